@@ -4,6 +4,8 @@
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 pub mod backlog;
+mod batcher;
+pub mod change_feed;
 pub mod clock;
 pub mod coalescing;
 pub mod databases;
@@ -20,6 +22,7 @@ pub mod peers;
 pub mod random;
 pub mod recent;
 pub mod redis_presence;
+pub mod request_load;
 mod runtime;
 pub mod sampled;
 pub mod scans;
@@ -29,4 +32,4 @@ pub mod supervisor;
 
 use tim_macros::boxed;
 
-pub use runtime::{Addresses, Handles, Runtime, server_mark};
+pub use runtime::{Addresses, Handles, Runtime, Sessions, server_mark};

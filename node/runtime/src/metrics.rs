@@ -31,6 +31,7 @@ pub struct Metrics {
     request_duration: Histogram,
     accounts_deleted: Counter,
     client_events: Counter,
+    client_syncs: Counter,
     webhook_events: Counter,
     webhook_duration: Histogram,
     push_wakes: Counter,
@@ -76,6 +77,7 @@ impl Default for Metrics {
             request_duration: histogram(&names::REQUEST_DURATION),
             accounts_deleted: counter(&names::ACCOUNT_DELETED),
             client_events: counter(&names::CLIENT_EVENTS),
+            client_syncs: counter(&names::CLIENT_SYNCS),
             webhook_events: counter(&names::WEBHOOK_EVENTS),
             webhook_duration: histogram(&names::WEBHOOK_DURATION),
             push_wakes: counter(&names::PUSH_NOTIFICATIONS),
@@ -182,6 +184,11 @@ impl Metrics {
             attribute(&names::EVENT_OUTCOME, outcome),
         ];
         self.client_events.add(count, &labels);
+    }
+
+    /// Counts a request for a conversation list.
+    pub fn list_synced(&self, scope: &'static str) {
+        self.client_syncs.add(1, &[attribute(&names::SYNC_SCOPE, scope)]);
     }
 
     /// Counts webhook events that were delivered or dropped.

@@ -1,17 +1,26 @@
-//! The handles that the layers above use, and presence lookups across the cluster.
+//! The handles that the layers above use, and this node's sessions as the cluster knows them.
+
+mod changes;
+mod lookups;
+mod relay;
+
+pub use lookups::Sessions;
 
 use crate::databases::Databases;
 use crate::datacenters::DataCenters;
 use crate::engine::Engine;
 use crate::foreign_sessions::ForeignSessions;
 use crate::health::HealthRegistry;
+
 use crate::metrics::Metrics;
 use crate::peers::{Peers, ToPeer};
-use crate::session::{Input, LocalAccounts, Relayed, SessionLocations, SessionTable};
+use crate::session::{Input, LocalAccounts, SessionTable};
 use crate::streams::Streams;
 use arc_swap::ArcSwap;
+use changes::ChangeFeed;
+use lookups::SharedLookups;
 use std::borrow::Borrow;
-use std::collections::HashMap;
+
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -23,7 +32,7 @@ use tim_core::cursor_sets::CursorSets;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_core::placement;
-use tim_core::presence::{Lookup, Registration, SessionEntry};
+use tim_core::presence::{Registration, SessionEntry};
 use tim_core::view::View;
 use tim_wire::IdScheme;
 use tokio::sync::watch;
@@ -75,6 +84,8 @@ pub struct Handles {
     pub data_centers: Option<Arc<DataCenters>>,
     pub foreign_sessions: ForeignSessions,
     pub streams: Streams,
+    pub change_feed: ChangeFeed,
+    pub shared_lookups: SharedLookups,
     pub members: watch::Receiver<Arc<Members>>,
     pub view: ArcSwap<View>,
     pub takes_logins: AtomicBool,
@@ -137,64 +148,6 @@ impl Runtime {
         self.engine.session_closed(session);
     }
 
-    /// Returns an account's sessions according to its presence primary, or none if the primary is unreachable.
-    #[crate::boxed]
-    pub async fn look_up(&self, account: &AccountId) -> Vec<SessionEntry> {
-        let mut found = self.look_up_all(vec![account.clone()]).await;
-        found.pop().map(|(_, sessions)| sessions).unwrap_or_default()
-    }
-
-    /// Returns whether the account's presence primary confirms that it is offline. Returns false if the primary is
-    /// unreachable or unsure.
-    #[crate::boxed]
-    pub async fn is_absent(&self, account: &AccountId) -> bool {
-        !self.absent_among(vec![account.clone()]).await.is_empty()
-    }
-
-    /// Returns the accounts that their presence primary confirms as offline. Omits accounts whose primary is
-    /// unreachable or unsure.
-    #[crate::boxed]
-    pub async fn absent_among(&self, accounts: Vec<AccountId>) -> Vec<AccountId> {
-        let found = self.ask_primaries(accounts).await.into_iter();
-        let absent = found.filter(|(_, lookup)| *lookup == Some(Lookup::Nobody));
-        absent.map(|(account, _)| account).collect()
-    }
-
-    /// Returns the accounts' sessions according to their presence primaries, in any order.
-    #[crate::boxed]
-    pub async fn look_up_all(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Vec<SessionEntry>)> {
-        let found = self.ask_primaries(accounts).await.into_iter();
-        let sessions = found.map(|(account, lookup)| match lookup {
-            Some(Lookup::Found(sessions) | Lookup::Unknown { seen: sessions }) => (account, sessions),
-            Some(Lookup::Nobody) | None => (account, Vec::new()),
-        });
-        sessions.collect()
-    }
-
-    /// Sends one lookup to each primary. The accounts of an unreachable primary get `None`.
-    async fn ask_primaries(&self, accounts: Vec<AccountId>) -> Vec<(AccountId, Option<Lookup>)> {
-        let view = self.view.load_full();
-        let mut found = Vec::with_capacity(accounts.len());
-        let mut by_primary: HashMap<NodeName, Vec<AccountId>> = HashMap::new();
-        for account in accounts {
-            match placement::shard_owners_of(&account, &view).primary.cloned() {
-                Some(primary) => by_primary.entry(primary).or_default().push(account),
-                None => found.push((account, None)),
-            }
-        }
-        for (primary, accounts) in by_primary {
-            let lookups = if primary == self.name {
-                self.engine.look_up(self.name.clone(), accounts.clone()).await
-            } else {
-                let asked = self.peers.look_up(&primary, view.hash(), &accounts).await;
-                asked.unwrap_or_default()
-            };
-            let lookups = lookups.into_iter().map(Some).chain(std::iter::repeat(None));
-            found.extend(accounts.into_iter().zip(lookups));
-        }
-        found
-    }
-
     /// Unregisters ended sessions at the account's presence primary, and waits, so that later requests see the change.
     #[crate::boxed]
     pub async fn forget_sessions(&self, account: &AccountId, registrations: Vec<Registration>) {
@@ -216,39 +169,6 @@ impl Runtime {
         } else {
             let message = PeerMessage::Evict(vec![entry.session]);
             self.peers.send(&entry.node, ToPeer::Engine(message, Vec::new()));
-        }
-    }
-
-    /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node. Delivery is
-    /// best effort.
-    pub fn relay(&self, to: &SessionLocations, without: &[SessionId], relayed: &Arc<Relayed>) {
-        for (node, sessions) in to.by_node() {
-            let sessions = sessions.iter().filter(|session| !without.contains(session));
-            self.relay_to_node(node, sessions.copied(), relayed);
-        }
-        for (peer, sessions) in to.by_data_center() {
-            if !self.foreign_sessions.forward(peer, sessions, without, relayed) {
-                self.metrics.frames_dropped.add(1, &[]);
-            }
-        }
-    }
-
-    /// Sends a transient frame to sessions on one node of this data centre.
-    pub fn relay_to_node(
-        &self,
-        node: &NodeName,
-        sessions: impl Iterator<Item = SessionId>,
-        relayed: &Arc<Relayed>,
-    ) {
-        if *node == self.name {
-            for session in sessions {
-                let _ = self.sessions.post(session, Input::Relayed(Arc::clone(relayed)));
-            }
-            return;
-        }
-        let sessions: Vec<SessionId> = sessions.collect();
-        if !sessions.is_empty() && !self.peers.relay(node, sessions, Arc::clone(relayed)) {
-            self.metrics.frames_dropped.add(1, &[]);
         }
     }
 }

@@ -50,6 +50,7 @@ mod signal_queue;
 mod signing;
 pub mod streamed;
 mod submit;
+mod sync_points;
 mod throttle;
 pub mod tim;
 mod transient;

@@ -17,6 +17,7 @@ mod network;
 mod operation;
 mod pins;
 mod push;
+mod read_events;
 pub mod receipts;
 mod search;
 mod typing;
@@ -35,6 +36,6 @@ pub async fn send_events(service: Arc<Service>) {
     tokio::select! {
         () = events::send_events(&service) => {}
         () = pins::send_events(&service) => {}
-        () = receipts::send_events(&service) => {}
+        () = read_events::send_events(&service) => {}
     }
 }

@@ -33,6 +33,27 @@ pub enum MailboxOp {
     Delete,
 }
 
+/// How an operation is ordered with the other frames of its connection. Responses always keep the order of their requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ordering {
+    /// It waits for the earlier requests, and all later frames wait for it.
+    Exclusive,
+    /// It waits for the earlier requests. Later messages and confirmations do not wait, because it cannot affect them.
+    Background,
+    /// It does not wait for background requests, because a later message must not overtake it.
+    Immediate,
+}
+
+impl Ordering {
+    pub fn of(op: &str) -> Self {
+        match op {
+            op::CONVERSATIONS | op::HISTORY | op::SEARCH | op::RECEIPTS | op::READ => Self::Background,
+            op::TYPING => Self::Immediate,
+            _ => Self::Exclusive,
+        }
+    }
+}
+
 impl Route {
     pub fn of(op: &str) -> Self {
         match op {

@@ -14,6 +14,7 @@ use crate::relationship_rates::RelationshipRates;
 use crate::search_limits::SearchLimits;
 use crate::send_hook::SendHook;
 use crate::signal_queue::Signals;
+use crate::sync_points::SyncPoints;
 use crate::throttle::Throttle;
 use std::sync::Arc;
 use tim_node_network::Network;
@@ -33,6 +34,7 @@ pub struct Service {
     pub(crate) send_hook: Option<SendHook>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
+    pub(crate) sync_points: SyncPoints,
     pub(crate) signals: Signals,
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) streamed: Arc<OpenStreams>,
@@ -58,6 +60,7 @@ impl Service {
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),
+            sync_points: SyncPoints::default(),
             signals: Signals::default(),
             open_requests: OpenRequests::default(),
             relationship_rates: RelationshipRates::default(),

@@ -73,7 +73,8 @@ impl Service {
         vouched: bool,
     ) -> Result<(), Error> {
         let conversation = placement::direct_conversation(from, to);
-        let state = self.runtime.databases.conversation_state(&conversation).await?;
+        let changes = self.runtime.changes().await;
+        let state = self.runtime.databases.membership(changes, conversation).await?;
         if vouched {
             return Ok(conversation::may_send_preauthorised(&state, from, to)?);
         }

@@ -176,6 +176,8 @@ fn runtime(
         metrics: Arc::default(),
         local_accounts: LocalAccounts::default(),
         foreign_sessions: Default::default(),
+        change_feed: Default::default(),
+        shared_lookups: Default::default(),
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
         takes_logins: AtomicBool::new(false),

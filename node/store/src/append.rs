@@ -17,8 +17,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 
 use tim_core::conversation::{
-    BatchResult, ConversationBatch, ConversationOutcome, ConversationState, Decision, FenceRefusal, Found,
-    KnownEntry, Operation, Replication, RoomMember, Submission, decide,
+    BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
+    Operation, Replication, RoomMember, Submission, decide,
 };
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, DataCenterNumber, Slot};
@@ -31,6 +31,7 @@ use crate::error::{Changed, Retry, StoreError};
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::replication::Topology;
+use crate::sql::state_cache::Cached;
 use crate::store::Database;
 use crate::transaction::{Backoff, Transaction};
 use events::Decided;
@@ -205,6 +206,7 @@ impl Database {
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut transaction = self.begin(Access::Write).await?;
+        transaction.written.reports_relations = true;
         let outcomes = transaction.append_cached(prepared, now).await?;
         if outcomes.changed {
             transaction.commit().await?;
@@ -266,7 +268,7 @@ struct Outcomes {
     /// Whether there is anything to commit.
     changed: bool,
     /// The states after the commit.
-    states: Vec<(ConversationId, ConversationState)>,
+    states: Vec<(ConversationId, Cached)>,
     /// How many batches were decided on the cache.
     cached: usize,
 }
@@ -441,7 +443,7 @@ impl Locked<'_> {
                     writes.replication.add(database, peers, one, &decided)?;
                 }
                 let version = state.version;
-                writes.states.push((one.batch.conversation, state));
+                writes.states.push((one.batch.conversation, state.into()));
                 Ok(ConversationOutcome::Done {
                     verdicts,
                     version,

@@ -32,10 +32,8 @@ impl Database {
         if ranges.iter().all(|(.., count)| *count == 0) {
             return Ok(vec![Vec::new(); ranges.len()]);
         }
-        self.transact(Access::Read, async |transaction| {
-            transaction.first_entries(ranges).await
-        })
-        .await
+        self.read(async |transaction| transaction.first_entries(ranges).await)
+            .await
     }
 }
 

@@ -21,7 +21,7 @@ const COLUMNS: [Column; 4] = [
 impl Database {
     /// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal gives `false`.
     pub async fn ends_by(&self, known: &[(ConversationId, Epoch, Seq)]) -> Result<Vec<bool>, StoreError> {
-        self.transact(Access::Read, async |transaction| transaction.ends_by(known).await)
+        self.read(async |transaction| transaction.ends_by(known).await)
             .await
     }
 }

@@ -13,37 +13,54 @@ use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, Epoch, Seq, Version};
 use tim_core::inbox::{Key, Relationship, Summary};
 
-use crate::admit::Admitted;
+use crate::admit::{Admitted, BY_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::keys::RowKey;
+
 use crate::read;
 use crate::schema::{CONVERSATION, ENCRYPTED, REPLICATED, ROOM_RELATIONS};
 use crate::sql::packed::{Packed, conversation_rows, narrow};
-use crate::statement::join;
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const _: () = assert!(ROOM_RELATIONS == 256);
 
-const COLUMNS: Packed<8, 0> = Packed {
-    numbers: [
-        "k.place",
-        "c.head",
-        "c.version",
-        "c.last_timestamp_ns",
-        "c.relations",
-        "COALESCE(t.up_to, 0)",
-        "COALESCE(2 * s.version + s.pinned, 0)",
-        // The account's standing in a room, or else the version of the peer's member state. `CASE` runs only one lookup.
-        "COALESCE(CASE WHEN (c.relations & 256) <> 0 \
-         THEN (SELECT r.standing FROM tim_room_member r \
-         WHERE r.slot = c.slot AND r.conversation = c.conversation AND r.account = ?) \
-         ELSE (SELECT MAX(p.version) FROM tim_member_state p \
-         WHERE p.slot = c.slot AND p.conversation = c.conversation AND p.account <> ?) END, 0)",
-    ],
-    bytes: [],
-};
+/// The columns of a summary. `$account` is the SQL expression for the key of the list's owner.
+macro_rules! columns {
+    ($account:literal) => {
+        Packed {
+            numbers: [
+                "k.place",
+                "c.head",
+                "c.version",
+                "c.last_timestamp_ns",
+                "c.relations",
+                "COALESCE(t.up_to, 0)",
+                "COALESCE(2 * s.version + s.pinned, 0)",
+                // The account's standing in a room, or else the version of the peer's member state. `CASE` runs only one lookup.
+                concat!(
+                    "COALESCE(CASE WHEN (c.relations & 256) <> 0 THEN (SELECT r.standing FROM tim_room_member r \
+                     WHERE r.slot = c.slot AND r.conversation = c.conversation AND r.account = ",
+                    $account,
+                    ") ELSE (SELECT MAX(p.version) FROM tim_member_state p \
+                     WHERE p.slot = c.slot AND p.conversation = c.conversation AND p.account <> ",
+                    $account,
+                    ") END, 0)"
+                ),
+            ],
+            bytes: [],
+        }
+    };
+}
+
+/// The part of the query that names the conversations and their list's owner.
+struct Source {
+    columns: Packed<8, 0>,
+    keys: String,
+    account: &'static str,
+    values: Vec<Value>,
+}
 
 impl Database {
     /// Summarises an account's conversations in one query that decrypts nothing. A conversation without a row is `None`.
@@ -52,17 +69,56 @@ impl Database {
         account: &AccountId,
         conversations: &[(InboxKey, Epoch)],
     ) -> Result<Vec<Admitted<Option<Summary>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.inbox_summaries(account, conversations).await
-        })
-        .await
+        let (keys, rows) = conversation_rows(
+            self.engine(),
+            conversations.iter().map(|(key, _)| (key.slot, &key.row)),
+        );
+        let owner = Value::from(self.keys().account(account).to_vec());
+        let values = [owner.clone(), owner.clone()]
+            .into_iter()
+            .chain(rows)
+            .chain([owner]);
+        let source = &Source {
+            columns: columns!("?"),
+            keys,
+            account: "?",
+            values: values.collect(),
+        };
+        self.read(async |transaction| transaction.inbox_summaries(source, conversations).await)
+            .await
+    }
+
+    /// [`Self::inbox_summaries`] for the conversations of several accounts. A row costs more.
+    pub async fn mixed_summaries(
+        &self,
+        wanted: &[((AccountId, InboxKey), Epoch)],
+    ) -> Result<Vec<Admitted<Option<Summary>>>, StoreError> {
+        let mut rows = KeyRows::new();
+        for (place, ((account, key), _)) in (0..).zip(wanted) {
+            let row = rows.row().number(place).number(key.slot.0.into());
+            row.bytes(&key.row).bytes(&self.keys().account(account));
+        }
+        let source = &Source {
+            columns: columns!("k.account"),
+            keys: key_rows(self.engine(), &BY_MEMBER),
+            account: "k.account",
+            values: vec![rows.finish()],
+        };
+        let conversations = &Vec::from_iter(wanted.iter().map(|((_, key), epoch)| (*key, *epoch)));
+        self.read(async |transaction| transaction.inbox_summaries(source, conversations).await)
+            .await
     }
 }
 
 impl Transaction {
     async fn inbox_summaries(
         &mut self,
-        account: &AccountId,
+        Source {
+            columns,
+            keys,
+            account,
+            values,
+        }: &Source,
         conversations: &[(InboxKey, Epoch)],
     ) -> Result<Vec<Admitted<Option<Summary>>>, StoreError> {
         let uses: Vec<_> = conversations
@@ -71,39 +127,33 @@ impl Transaction {
             .collect();
         let admitted = self.admit(&uses, Access::Read).await?;
         let engine = self.engine();
-        let keys = conversations.iter().map(|(key, _)| (key.slot, &key.row));
-        let (wanted, keys) = conversation_rows(engine, keys);
         let text = format!(
-            "SELECT {columns} FROM {wanted} {join} tim_conversation c \
+            "SELECT {columns} FROM {keys} {join} tim_conversation c \
              ON c.slot = k.slot AND c.conversation = k.conversation \
              LEFT JOIN tim_trimmed t ON t.slot = c.slot AND t.conversation = c.conversation \
-             LEFT JOIN tim_member_state s ON s.slot = c.slot AND s.conversation = c.conversation AND s.account = ?",
-            columns = COLUMNS.list(engine),
+             LEFT JOIN tim_member_state s ON s.slot = c.slot AND s.conversation = c.conversation AND s.account = {account}",
+            columns = columns.list(engine),
             join = join(engine),
         );
-        let account = Value::from(self.database.keys().account(account).to_vec());
-        let mut values = vec![account.clone(), account.clone()];
-        values.extend(keys);
-        values.push(account);
         let rows = self
-            .rows(summary("SELECT", CONVERSATION.name), &text, values)
+            .rows(summary("SELECT", CONVERSATION.name), &text, values.clone())
             .await?;
         let mut summaries: Vec<_> = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| None))
             .collect();
         let error = |error| self.database.error(error);
-        for [index, fields @ ..] in COLUMNS.read(engine, &rows).map_err(error)?.rows {
+        for [index, fields @ ..] in columns.read(engine, &rows).map_err(error)?.rows {
             let index: usize = narrow(index).map_err(error)?;
             if let Ok(found) = &mut summaries[index] {
-                *found = Some(decode(&conversations[index].0.row, fields).map_err(error)?);
+                *found = Some(decode(conversations[index].0.key(), fields).map_err(error)?);
             }
         }
         Ok(summaries)
     }
 }
 
-fn decode(key: &RowKey, fields: [i64; 7]) -> Result<Summary, DbErr> {
+fn decode(key: Key, fields: [i64; 7]) -> Result<Summary, DbErr> {
     let [head, version, timestamp_ns, relations, trimmed, own, other] = fields;
     let (relations, own): (i16, u64) = (narrow(relations)?, narrow(own)?);
     let (relationship, peer_version) = match read::decode_relations(relations)? {
@@ -115,7 +165,7 @@ fn decode(key: &RowKey, fields: [i64; 7]) -> Result<Summary, DbErr> {
         }
     };
     Ok(Summary {
-        key: Key(std::array::from_fn(|index| key[index])),
+        key,
         head: Seq(narrow(head)?),
         trimmed: Seq(narrow(trimmed)?),
         version: Version(narrow(version)?),

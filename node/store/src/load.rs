@@ -1,6 +1,6 @@
 //! Reads of conversations: states for homes and permission checks, entries for delivery, and positions for logins.
 //!
-//! Every call is one transaction under the fences of the rows it reads. A refusal by a fence affects only the items in
+//! Every call checks the fences of the rows it reads. A refusal by a fence affects only the items in
 //! its range.
 
 use sea_orm::QueryResult;
@@ -107,23 +107,20 @@ impl Database {
         &self,
         conversations: &[(ConversationId, Epoch)],
     ) -> Result<Vec<Admitted<ConversationState>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            let states = transaction.states(conversations).await?;
-            if let Some(cache) = self.state_cache() {
-                let found = conversations.iter().zip(&states);
-                cache.extend(found.filter_map(|((id, _), state)| Some((*id, state.clone().ok()?))));
-            }
-            Ok(states)
-        })
-        .await
+        let states = self
+            .read(async |transaction| transaction.states(conversations).await)
+            .await?;
+        if let Some(cache) = self.state_cache() {
+            let found = conversations.iter().zip(&states);
+            cache.extend(found.filter_map(|((id, _), state)| Some((*id, state.clone().ok()?))));
+        }
+        Ok(states)
     }
 
     /// Returns entries in order, for delivery.
     pub async fn entries_after(&self, query: EntriesAfter) -> Result<Vec<Entry>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.entries_after(query).await
-        })
-        .await
+        self.read(async |transaction| transaction.entries_after(query).await)
+            .await
     }
 
     /// Returns the heads and cursors for many sessions in one query.
@@ -144,10 +141,8 @@ impl Database {
         queries: &[PositionQuery],
         with_cleared: bool,
     ) -> Result<Vec<Admitted<Position>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.positions(queries, with_cleared).await
-        })
-        .await
+        self.read(async |transaction| transaction.positions(queries, with_cleared).await)
+            .await
     }
 }
 

@@ -12,7 +12,7 @@ use tim_core::conversation::MemberState;
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, Wanted};
+use crate::admit::{Admitted, BY_MEMBER, Wanted};
 use crate::contents::Fields;
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -21,19 +21,12 @@ use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::replication::rows::place;
 use crate::schema::MEMBER_STATE;
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 pub use receipts::{MAX_RECEIPTS, ReceiptPage};
 pub use write::MemberStateOutcome;
-
-const BY_MEMBER: [KeyColumn; 4] = [
-    KeyColumn::Number("place"),
-    KeyColumn::Number("slot"),
-    KeyColumn::Bytes("conversation"),
-    KeyColumn::Bytes("account"),
-];
 
 /// Names an account's state in a conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +43,7 @@ impl Database {
     ) -> Result<Vec<Admitted<Option<MemberState>>>, StoreError> {
         let wanted = ids.iter().map(|(id, epoch)| self.wanted_state(id, *epoch));
         let wanted = &wanted.collect::<Vec<_>>();
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let query = |transaction: &Transaction, keys| transaction.member_state_query(keys, Access::Read);
             let (rows, mut found) = transaction
                 .admit_each::<Option<MemberState>, 2>(wanted, query)

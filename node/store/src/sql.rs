@@ -17,12 +17,14 @@ pub mod explain;
 pub mod fence;
 pub(crate) mod key_state;
 pub mod keys;
+pub(crate) mod marks;
 pub(crate) mod packed;
 pub(crate) mod page;
 #[cfg(feature = "planted-bugs")]
 pub(crate) mod planted;
 pub(crate) mod projection;
 pub(crate) mod queries;
+pub(crate) mod query_share;
 pub(crate) mod read;
 pub(crate) mod schema;
 pub mod seal;

@@ -16,7 +16,7 @@ use tim_core::session::{Effect, Event, Session};
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{
-    CloseReason, Envelope, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
+    CloseReason, Envelope, Hint, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
 };
 use tim_node_service::Principal;
 use tim_wire::extension::login::EXTENSIONS;
@@ -142,6 +142,7 @@ impl Live {
             } => self.pushed(edge, mailbox, (conversation, entries, traces), cursor, out),
             Input::Core(event) => self.handle(edge, mailbox, *event, out),
             Input::Relayed(relayed) => self.relayed(edge, &relayed, out),
+            Input::Hint(hint) => self.hint(edge, &hint, out),
             Input::Settle(settled) => {
                 self.settled = Some(settled);
                 self.handle(edge, mailbox, Event::StopDelivery, out);
@@ -241,6 +242,20 @@ impl Live {
     /// Returns whether the frame is within the client's size limit.
     fn takes(&self, frame: &Bytes) -> bool {
         frame.len() <= self.frame_bytes_max
+    }
+
+    fn hint(&self, edge: &Edge, hint: &Hint, out: &mut Outbox) {
+        if self.extensions {
+            let frame = hint.frame(self.encoding);
+            let dropped = if self.takes(&frame) {
+                out.push_relayed(frame)
+            } else {
+                1
+            };
+            if dropped > 0 {
+                edge.runtime.metrics.frames_dropped.add(dropped, &[]);
+            }
+        }
     }
 
     fn relayed(&mut self, edge: &Edge, relayed: &Relayed, out: &mut Outbox) {

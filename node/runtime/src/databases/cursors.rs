@@ -92,9 +92,10 @@ impl Databases {
         });
     }
 
-    /// Sets the size of the cluster, on which [`Self::is_busy_with_cursors`] depends.
+    /// Sets the size of the cluster, on which pacing depends.
     pub(crate) fn set_nodes(&self, nodes: usize) {
         self.cursor_load.set_nodes(nodes);
+        self.request_load.set_nodes(nodes);
     }
 
     /// Returns whether the node saves cursors less often because of its load.

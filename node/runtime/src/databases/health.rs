@@ -42,6 +42,7 @@ impl Evidence {
         match error {
             // These concern other writers or a single row.
             StoreError::Contention { .. }
+            | StoreError::Overloaded { .. }
             | StoreError::DamagedRow { .. }
             | StoreError::RowTooNew { .. }
             | StoreError::TooLarge { .. }
@@ -93,6 +94,7 @@ pub(super) struct DatabaseHealth {
     failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
+    last_failure_ms: AtomicU64,
     /// Reads and writes that succeeded, by database.
     answers: RwLock<HashMap<DatabaseName, [AtomicU64; 2]>>,
 }
@@ -103,6 +105,7 @@ impl DatabaseHealth {
             registry,
             failures: Mutex::default(),
             count: AtomicUsize::new(0),
+            last_failure_ms: AtomicU64::new(0),
             answers: RwLock::default(),
         }
     }
@@ -110,6 +113,11 @@ impl DatabaseHealth {
     /// Returns whether all databases are healthy.
     pub(super) fn is_healthy(&self) -> bool {
         self.count.load(Ordering::Relaxed) == 0
+    }
+
+    pub(super) fn healthy_since(&self) -> Option<Moment> {
+        self.is_healthy()
+            .then(|| Moment(self.last_failure_ms.load(Ordering::Relaxed)))
     }
 
     /// Records a failed operation.
@@ -213,6 +221,7 @@ impl DatabaseHealth {
             last_probe: now,
         };
         failures.insert(database.clone(), failure);
+        self.last_failure_ms.fetch_max(now.0, Ordering::Relaxed);
         self.count.store(failures.len(), Ordering::Relaxed);
         self.registry
             .raise(Component::Database(database.as_str().to_owned()), effect, report);

@@ -1,6 +1,8 @@
 //! The reads of the conversation list, sent to all databases at once.
 
 use super::Databases;
+use super::shared_read::{SharedRead, as_query};
+use crate::change_feed::Changes;
 use futures::future::try_join_all;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
@@ -9,15 +11,24 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::change_log::{Mark, Stamp};
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, DatabaseName, Epoch};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::inbox::{Mentions, Summary};
-use tim_store::{Admitted, Database, InboxDetails, InboxKey, InboxList, InboxQuery, StoreError};
+use tim_store::{Admitted, Annotated, Database, InboxDetails, InboxKey, InboxList, InboxQuery, StoreError};
+use tim_wire::TimMessage;
 
 /// Conversations per statement.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 2_500;
 /// Connections per database for a list that needs several statements. More would leave too few for commits.
 const CONNECTIONS_MAX: usize = 2;
+/// A request with more conversations in one database has statements of its own.
+const SHARED_SUMMARIES_MAX: usize = 64;
+const SHARED_DETAILS_MAX: usize = 16;
+/// The pause between the shared syncs of a busy node.
+const PAUSE_MS_PER_NODE: u64 = 50;
+/// Bytes per read of edits.
+const EDIT_BYTES_MAX: usize = 1 << 20;
 /// Rows in all cached lists, which then take about 30 MB.
 const CACHED_ROWS_MAX: u64 = 200_000;
 /// The fixed size of a cached list, counted in rows.
@@ -25,12 +36,40 @@ const LIST_OVERHEAD: usize = 4;
 /// A list that is not used for this long is evicted.
 const CACHE_IDLE: Duration = Duration::from_secs(600);
 
-/// The decrypted lists of recent accounts. They need no invalidation, because the database confirms each use.
-pub(super) struct ListCache(Cache<AccountId, Arc<InboxList>>);
+/// The decrypted lists of recent accounts. The database confirms each use, unless the change logs do.
+pub(super) struct ListCache(Cache<AccountId, CachedList>);
+
+/// A list, and when the database last confirmed it.
+type CachedList = (Arc<InboxList>, Option<Stamp>);
+
+/// Turns entries into the content of a list. A node uses one value for all requests.
+#[derive(Debug, Clone, Copy)]
+pub struct Previews {
+    pub reduce: fn(&Entry) -> Option<TimMessage>,
+    pub is_mention: Mentions,
+}
+
+/// The shared reads of one database.
+#[derive(Debug)]
+pub(super) struct Reads {
+    summaries: SharedRead<(AccountId, InboxKey), Option<Summary>>,
+    details: SharedRead<InboxQuery, Option<InboxDetails<TimMessage>>>,
+    edits: SharedRead<(ConversationId, Seq), Option<Annotated>>,
+}
+
+impl Default for Reads {
+    fn default() -> Self {
+        Self {
+            summaries: SharedRead::new(SHARED_SUMMARIES_MAX, PAUSE_MS_PER_NODE),
+            details: SharedRead::new(SHARED_DETAILS_MAX, 0),
+            edits: SharedRead::new(SHARED_DETAILS_MAX, 0),
+        }
+    }
+}
 
 impl Default for ListCache {
     fn default() -> Self {
-        let weight = |_: &AccountId, list: &Arc<InboxList>| {
+        let weight = |_: &AccountId, (list, _): &CachedList| {
             u32::try_from(list.row_count() + LIST_OVERHEAD).unwrap_or(u32::MAX)
         };
         let cache = Cache::builder()
@@ -50,52 +89,106 @@ impl fmt::Debug for ListCache {
 }
 
 impl Databases {
-    /// Returns an account's current conversations. See [`Database::inbox_list`].
+    /// Returns an account's conversations if they are cached and unchanged.
+    pub fn cached_inbox_list(&self, changes: Changes<'_>, account: &AccountId) -> Option<Arc<InboxList>> {
+        let (list, stamp) = self.lists.0.get(account)?;
+        changes
+            .are_unchanged(&[Mark::membership_of(account.as_bytes())], stamp?)
+            .then_some(list)
+    }
+
+    /// Reads an account's conversations, and caches them. See [`Database::inbox_list`].
     #[crate::boxed]
-    pub async fn inbox_list(&self, account: &AccountId) -> Result<Arc<InboxList>, Report> {
+    pub async fn inbox_list(
+        &self,
+        changes: Changes<'_>,
+        account: &AccountId,
+    ) -> Result<Arc<InboxList>, Report> {
         let cached = self.lists.0.get(account);
-        let known = cached.as_ref();
+        let known = cached.as_ref().map(|(list, _)| list);
         let list = self
             .at(account.as_bytes(), false, |database, epoch| async move {
-                database.inbox_list(epoch, account, known).await
+                as_query(&database, database.inbox_list(epoch, account, known)).await
             })
             .await?;
-        if !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
-            self.lists.0.insert(account.clone(), Arc::clone(&list));
+        if changes.stamp().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
+            self.lists
+                .0
+                .insert(account.clone(), (Arc::clone(&list), changes.stamp()));
         }
         Ok(list)
     }
 
-    /// Returns a summary for each of [`InboxList::conversations`]. See [`Database::inbox_summaries`].
+    /// Returns a summary for each of an account's conversations. See [`Database::inbox_summaries`].
     #[crate::boxed]
     pub async fn inbox_summaries(
         &self,
         account: &AccountId,
-        list: &InboxList,
+        keys: &[InboxKey],
     ) -> Result<Vec<Option<Summary>>, Report> {
-        let keys: Vec<InboxKey> = list.conversations().iter().map(|(key, _)| *key).collect();
-        self.of_each_concurrently(
-            &keys,
-            |key| &key.conversation.0[..],
-            |database, asked| async move { database.inbox_summaries(account, &asked).await },
-        )
-        .await
+        let read = |database: Database, keys: Vec<(InboxKey, Epoch)>| async move {
+            let shared = &self.queues(database.name()).inbox.summaries;
+            if !shared.takes(keys.len()) {
+                return as_query(&database, database.inbox_summaries(account, &keys)).await;
+            }
+            let keys = keys
+                .into_iter()
+                .map(|(key, epoch)| ((account.clone(), key), epoch));
+            let read = shared.run(&self.request_load, database, keys.collect(), |database, keys| {
+                Box::pin(async move { as_query(&database, database.mixed_summaries(&keys)).await })
+            });
+            read.await
+        };
+        self.of_each_concurrently(keys, |key| &key.conversation.0[..], read)
+            .await
     }
 
     /// See [`Database::inbox_details`]. Returns the details of a prefix of the queries, and at least of the first.
-    pub async fn inbox_details<P: Send + Sync>(
+    #[crate::boxed]
+    pub async fn inbox_details(
         &self,
-        account: &AccountId,
         queries: &[InboxQuery],
-        reduce: fn(&Entry) -> Option<P>,
-        is_mention: Mentions,
-    ) -> Result<Vec<InboxDetails<P>>, Report> {
+        Previews { reduce, is_mention }: Previews,
+    ) -> Result<Vec<InboxDetails<TimMessage>>, Report> {
         let details = self.of_each_concurrently(
             queries,
             |query| &query.conversation.0[..],
-            |database, asked| async move { database.inbox_details(account, &asked, reduce, is_mention).await },
+            |database, keys| async move {
+                let shared = &self.queues(database.name()).inbox.details;
+                shared
+                    .run_limited(&self.request_load, database, keys, move |database, keys| {
+                        Box::pin(async move {
+                            as_query(&database, database.inbox_details(&keys, reduce, is_mention)).await
+                        })
+                    })
+                    .await
+            },
         );
         Ok(details.await?.into_iter().map_while(|details| details).collect())
+    }
+
+    /// [`Self::annotations`] for the previews of a page.
+    #[crate::boxed]
+    pub async fn inbox_edits(&self, messages: &[(ConversationId, Seq)]) -> Result<Vec<Annotated>, Report> {
+        let edits = self.of_each_concurrently(
+            messages,
+            |(conversation, _)| &conversation.0[..],
+            |database, keys| async move {
+                let shared = &self.queues(database.name()).inbox.edits;
+                shared
+                    .run_limited(&self.request_load, database, keys, |database, keys| {
+                        Box::pin(async move {
+                            as_query(&database, database.annotations(&keys, EDIT_BYTES_MAX)).await
+                        })
+                    })
+                    .await
+            },
+        );
+        Ok(edits
+            .await?
+            .into_iter()
+            .map_while(|annotated| annotated)
+            .collect())
     }
 
     /// Like [`Self::of_each`], without waiting for one database before querying the next.

@@ -2,8 +2,8 @@
 //! take the connections of other chat. Requests that arrive meanwhile share the next one.
 
 use super::Databases;
-use super::batcher::Batcher;
 use super::forward::forward;
+use crate::batcher::Batcher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;

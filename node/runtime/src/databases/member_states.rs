@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::forward::forward;
+use super::shared_read::as_query;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
@@ -13,6 +14,9 @@ use tokio::sync::oneshot;
 /// The most changes in one transaction.
 const CHANGES_PER_TRANSACTION: usize = super::SESSIONS_PER_QUERY_MAX;
 
+/// The pause between the transactions of a busy node.
+const PAUSE_MS_PER_NODE: u64 = 40;
+
 /// A change that waits for its database.
 #[derive(Debug)]
 pub(super) struct MemberStateJob {
@@ -21,13 +25,25 @@ pub(super) struct MemberStateJob {
 }
 
 forward! {
-    pub fn member_states(ids: &[MemberStateId]) -> Vec<Option<MemberState>>
-        => each(|id| &id.conversation.0[..]);
-    pub fn receipts(conversation: &ConversationId, after: Option<&AccountId>, limit: u32) -> ReceiptPage
-        => read(&conversation.0);
+pub fn member_states(ids: &[MemberStateId]) -> Vec<Option<MemberState>>
+    => each(|id| &id.conversation.0[..]);
 }
 
 impl Databases {
+    /// See [`tim_store::Database::receipts`].
+    #[crate::boxed]
+    pub async fn receipts(
+        &self,
+        conversation: &ConversationId,
+        after: Option<&AccountId>,
+        limit: u32,
+    ) -> Result<ReceiptPage, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            as_query(&database, database.receipts(epoch, conversation, after, limit)).await
+        })
+        .await
+    }
+
     /// Changes a member state and waits for the commit. The caller has authorised the change.
     pub async fn change_member_state(
         self: &Arc<Self>,
@@ -47,7 +63,13 @@ impl Databases {
         let queue = Arc::clone(&self.queues(&name).member_states);
         queue.add(job, Duration::ZERO, CHANGES_PER_TRANSACTION, move |jobs| {
             let databases = Arc::clone(&databases);
-            async move { Box::pin(databases.commit_member_states(jobs)).await }
+            async move {
+                let is_full = jobs.len() == CHANGES_PER_TRANSACTION;
+                Box::pin(databases.commit_member_states(jobs)).await;
+                if !is_full {
+                    databases.request_load.pause(PAUSE_MS_PER_NODE).await;
+                }
+            }
         });
         let stopped = || {
             Report::new(

@@ -2,7 +2,7 @@
 //! tracks each database's health.
 //!
 //! Requests of many sessions are batched: one query per database serves all that arrived while the last one ran
-//! (`batcher`). A refusal by a fence triggers a refresh of the map (`map`) and is returned as a failure, which
+//! (`shared_read`). A refusal by a fence triggers a refresh of the map (`map`) and is returned as a failure, which
 //! every caller retries.
 //!
 //! To expose a new query of the store, add one entry to a `forward!` table.
@@ -10,7 +10,7 @@
 mod accounts;
 mod append;
 mod attachments;
-mod batcher;
+
 mod blocks;
 mod changes;
 mod cursor_load;
@@ -29,6 +29,7 @@ mod mailboxes;
 mod manager;
 mod map;
 mod member_states;
+mod memberships;
 mod network;
 mod new_classes;
 mod presence;
@@ -41,6 +42,7 @@ mod rooms;
 mod roster;
 mod routing;
 mod sent;
+mod shared_read;
 mod shown;
 mod stats;
 pub mod token_record;
@@ -48,15 +50,17 @@ mod tokens;
 mod undelivered;
 mod waiting;
 
+pub use inbox::Previews;
 pub use map::follow;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use waiting::Waiting;
 
+use crate::batcher::Batcher;
 use crate::coalescing::CoalescingQueue;
 use crate::health::HealthRegistry;
+use crate::request_load::RequestLoad;
 use arc_swap::ArcSwap;
-use batcher::Batcher;
 use cursors::MoveJob;
 use declared::Declared;
 use health::{DatabaseHealth, Evidence};
@@ -103,6 +107,7 @@ pub struct Databases {
     pub event_clock: crate::clock::SharedEventClock,
     /// The disk quotas for other clusters.
     pub remote_storage: RemoteStorage,
+    pub request_load: Arc<RequestLoad>,
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
@@ -112,6 +117,7 @@ pub struct Databases {
     /// Limits concurrent member lists of large rooms.
     long_lists: Semaphore,
     lists: inbox::ListCache,
+    memberships: memberships::Caches,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
 }
 
@@ -127,6 +133,8 @@ struct Queues {
     cursor_failure: cursors::LastFailure,
     member_states: Arc<Batcher<MemberStateJob>>,
     mailboxes: mailboxes::Queues,
+    inbox: inbox::Reads,
+    memberships: memberships::Reads,
 }
 
 impl Default for Queues {
@@ -141,6 +149,8 @@ impl Default for Queues {
             cursor_failure: cursors::LastFailure::default(),
             member_states: Arc::new(Batcher::new(1)),
             mailboxes: mailboxes::Queues::default(),
+            inbox: inbox::Reads::default(),
+            memberships: memberships::Reads::default(),
         }
     }
 }
@@ -161,6 +171,7 @@ impl Databases {
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
             remote_storage: RemoteStorage::default(),
+            request_load: Arc::default(),
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             initial_layout: parking_lot::RwLock::default(),
@@ -169,6 +180,7 @@ impl Databases {
             stats: StatsCache::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
+            memberships: memberships::Caches::default(),
             queues: parking_lot::RwLock::default(),
         }
     }
@@ -222,6 +234,11 @@ impl Databases {
     /// Returns whether the database that holds `id` is known to be down.
     pub fn is_down(&self, id: &[u8]) -> bool {
         !self.health.is_healthy() && self.health.refuses_reads(&self.place(id).0, crate::clock::now())
+    }
+
+    /// Returns when a database last failed, or `None` if one still does. A failover may have lost commits.
+    pub(crate) fn healthy_since(&self) -> Option<tim_core::time::Moment> {
+        self.health.healthy_since()
     }
 
     /// Returns the current error of a database, if any.

@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::forward::forward;
+use super::shared_read::as_query;
 use super::shown::{Next, Reader};
 use crate::session::{Input, Mailbox};
 use std::sync::Arc;
@@ -239,7 +240,7 @@ impl Databases {
                 limit,
                 max_bytes: max_bytes.min(HISTORY_BYTES_MAX),
             };
-            database.visible_history(query, visibility, after).await
+            as_query(&database, database.visible_history(query, visibility, after)).await
         })
         .await
     }

@@ -1,12 +1,13 @@
 //! Reads of rooms, their members, and the rooms of an account.
 
 use super::Databases;
+use crate::change_feed::Changes;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{Database, Listed, StandingQuery};
+use tim_store::{Database, Listed};
 use tokio::sync::SemaphorePermit;
 
 /// The most member lists of large rooms in memory at once. Each takes about 10 MiB until it is sent.
@@ -83,15 +84,14 @@ impl Databases {
         self.standings_of(asked.collect()).await
     }
 
-    /// Returns an account's row in a room, if it has one.
+    /// [`Self::member`] without the cache.
     #[crate::boxed]
     pub async fn room_member(
         &self,
         room: &RoomId,
         account: &AccountId,
     ) -> Result<Option<RoomMember>, Report> {
-        let asked = vec![(placement::room_conversation(room), account.clone())];
-        Ok(self.member_rows(asked).await?.pop().flatten())
+        self.member(Changes::default(), room, account).await
     }
 
     /// Returns, for each direct conversation, the last entry that [`Self::hide_history`] has hidden from an account; 0 for none.
@@ -165,27 +165,5 @@ impl Databases {
         Ok(rows
             .map(|row| row.map(|row| row.standing).unwrap_or_default())
             .collect())
-    }
-
-    async fn member_rows(
-        &self,
-        asked: Vec<(ConversationId, AccountId)>,
-    ) -> Result<Vec<Option<RoomMember>>, Report> {
-        self.of_each(
-            &asked,
-            |(conversation, _)| &conversation.0[..],
-            |database, asked| async move {
-                let queries: Vec<StandingQuery> = asked
-                    .into_iter()
-                    .map(|((conversation, account), epoch)| StandingQuery {
-                        conversation,
-                        epoch,
-                        account,
-                    })
-                    .collect();
-                database.standings(&queries).await
-            },
-        )
-        .await
     }
 }

@@ -20,6 +20,8 @@ struct Inner {
     inputs: Vec<Input>,
     waker: Option<Waker>,
     closed: bool,
+    /// Whether the session takes `inputs` now. Not set while all of them are deferred.
+    is_due: bool,
 }
 
 impl Mailbox {
@@ -30,12 +32,35 @@ impl Mailbox {
             return Err(input);
         }
         inner.inputs.push(input);
+        inner.is_due = true;
         let waker = inner.waker.take();
         drop(inner);
         if let Some(waker) = waker {
             waker.wake();
         }
         Ok(())
+    }
+
+    /// Queues an input until the next [`Self::post`] or [`Self::flush`]. Returns whether it is the only one.
+    pub(super) fn post_deferred(&self, input: Input) -> Result<bool, Input> {
+        let mut inner = self.inner.lock();
+        if inner.closed {
+            return Err(input);
+        }
+        inner.inputs.push(input);
+        Ok(inner.inputs.len() == 1)
+    }
+
+    /// Wakes the session if it has deferred inputs.
+    pub(super) fn flush(&self) {
+        let mut inner = self.inner.lock();
+        inner.is_due = !inner.inputs.is_empty();
+        let is_due = inner.is_due;
+        let waker = inner.waker.take_if(|_| is_due);
+        drop(inner);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 
     /// Returns the number of pending inputs.
@@ -57,7 +82,7 @@ impl Mailbox {
     pub fn poll_take(&self, context: &mut Context<'_>, inputs: &mut Vec<Input>) -> Poll<()> {
         let mut inner = self.inner.lock();
         let rung = self.rung.swap(false, Ordering::AcqRel);
-        if !inner.inputs.is_empty() {
+        if std::mem::take(&mut inner.is_due) {
             if inputs.is_empty() {
                 // Hands the buffer over instead of copying; the idle session keeps none.
                 std::mem::swap(&mut inner.inputs, inputs);
@@ -79,7 +104,7 @@ impl Mailbox {
     /// Closes the mailbox and returns the pending inputs.
     pub fn close(&self) -> Vec<Input> {
         let mut inner = self.inner.lock();
-        inner.closed = true;
+        (inner.closed, inner.is_due) = (true, false);
         std::mem::take(&mut inner.inputs)
     }
 }

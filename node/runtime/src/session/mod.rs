@@ -2,6 +2,7 @@
 //!
 //! A session runs in its connection's task. Posting never waits.
 
+mod hint;
 mod local_accounts;
 mod locations;
 mod mailbox;
@@ -10,6 +11,7 @@ mod sender;
 mod stream_frame;
 mod table;
 
+pub use hint::Hint;
 pub use local_accounts::{LocalAccounts, SharedMeter, part_of};
 pub use locations::{SessionLocations, SessionsByNode};
 pub use mailbox::Mailbox;
@@ -51,6 +53,8 @@ pub enum Input {
     },
     /// A transient frame, which is not stored.
     Relayed(Arc<Relayed>),
+    /// A `typing` or `read` event.
+    Hint(Arc<Hint>),
     /// A frame of a virtual room that the session subscribes to.
     Stream { frame: Arc<StreamFrame>, form: Form },
     /// The session may not push to this virtual room, or the room does not exist.

@@ -18,6 +18,7 @@ use tim_core::id::{AccountId, ContentHash};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
 use tim_federation::Address;
+use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::{Runtime, random};
 use tim_store::{Hosting, HostingState, Listed, ListedConversation};
 
@@ -52,8 +53,9 @@ pub(crate) async fn rekey(
         }
     }
     // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
-    let list = databases.inbox_list(account).await?;
-    let summaries = databases.inbox_summaries(account, &list).await?;
+    let list = databases.inbox_list(Changes::default(), account).await?;
+    let keys = Vec::from_iter(list.conversations().iter().map(|(key, _)| *key));
+    let summaries = databases.inbox_summaries(account, &keys).await?;
     let principal = Principal::administered(account.clone(), None);
     let mut drafts = Vec::new();
     for ((_, listed), summary) in list.conversations().iter().zip(summaries) {

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
+use tim_core::placement;
+use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::clock;
 use tim_store::MemberStateId;
 
@@ -90,13 +92,18 @@ impl Service {
             return Ok(Visibility::after(hidden.pop().unwrap_or_default()));
         };
         let room = self.room(room).await?.ok_or(Refusal::NotAMember)?;
-        Ok(Visibility::of(&room, &self.member(&room, account).await?))
+        let member = self.member(Changes::default(), &room, account).await?;
+        Ok(Visibility::of(&room, &member))
     }
 
     /// Fails like [`Self::readable`], for an operation that reads no entry.
     pub(crate) async fn require_readable(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
         match chat {
-            Chat::Room(_) => self.entitled(account, chat).await.map(drop),
+            Chat::Room(room) => {
+                let (room, changes) = self.open_room(room).await?;
+                let room = room.ok_or(Refusal::NotAMember)?;
+                self.member(changes, &room, account).await.map(drop)
+            }
             Chat::Peer(_) => Ok(()),
         }
     }
@@ -115,13 +122,40 @@ impl Service {
 
     /// Returns a room if it is open and the account is a member that is not muted.
     pub(crate) async fn writable_room(&self, room: &RoomId, account: &AccountId) -> Result<Arc<Room>, Error> {
-        let room = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
-        room.may_speak(&self.member(&room, account).await?, clock::wall_ms())?;
-        Ok(room)
+        Ok(self.writable_room_with_changes(room, account).await?.0)
     }
 
-    async fn member(&self, room: &Room, account: &AccountId) -> Result<RoomMember, Error> {
-        let row = self.runtime.databases.room_member(&room.id, account).await?;
+    /// Also returns the changes for further reads from the cache.
+    pub(super) async fn writable_room_with_changes(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<(Arc<Room>, Changes<'_>), Error> {
+        let (room, changes) = self.open_room(room).await?;
+        let room = room.ok_or(Error::NoSuchRoom(None))?;
+        room.may_speak(&self.member(changes, &room, account).await?, clock::wall_ms())?;
+        Ok((room, changes))
+    }
+
+    /// [`Self::room`] from the cache, and the changes for further reads. Aligning an external room may commit, so it comes first.
+    async fn open_room(&self, room: &RoomId) -> Result<(Option<Arc<Room>>, Changes<'_>), Error> {
+        let exists = self.accounts.align_room(room).await?;
+        let changes = self.runtime.changes().await;
+        let state = self
+            .runtime
+            .databases
+            .membership(changes, placement::room_conversation(room))
+            .await?;
+        Ok((state.room.filter(|room| exists && !room.cancelled), changes))
+    }
+
+    async fn member(
+        &self,
+        changes: Changes<'_>,
+        room: &Room,
+        account: &AccountId,
+    ) -> Result<RoomMember, Error> {
+        let row = self.runtime.databases.member(changes, &room.id, account).await?;
         let member = row.filter(|row| row.standing.is_member());
         member.ok_or_else(|| Refusal::NotAMember.into())
     }

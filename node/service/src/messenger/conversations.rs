@@ -9,11 +9,15 @@ use crate::error::Error;
 use crate::mentions::is_mention;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::sync_points::SyncPoint;
 use page::Page;
 use std::collections::{HashSet, VecDeque};
+use tim_core::change_log::Mark;
 use tim_core::id::{AccountId, ConversationId, RoomId};
-use tim_core::inbox::{Changes, Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
-use tim_store::{InboxDetails, InboxList, InboxQuery, Listed, ListedConversation};
+use tim_core::inbox::{Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
+use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::databases::Previews;
+use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
 use tim_wire::extension::{TimResponse, op};
 
@@ -24,8 +28,10 @@ pub const PAGE_MAX: u32 = 100;
 const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 /// Maximum reads of edits per read of details.
 const EDIT_READS_MAX: usize = 4;
-/// Bytes per read of edits.
-const EDIT_BYTES_MAX: usize = 1 << 20;
+const PREVIEWS: Previews = Previews {
+    reduce: view::preview,
+    is_mention,
+};
 
 /// A conversation that is listed, unless its details show that it is empty.
 struct Candidate<'a> {
@@ -40,9 +46,10 @@ impl Candidate<'_> {
         self.summary.item(self.contact)
     }
 
-    fn query(&self) -> InboxQuery {
+    fn query(&self, account: &AccountId) -> InboxQuery {
         let shows_peer = self.contact != Some(Contact::Own) && self.summary.shows_peer_position();
         InboxQuery {
+            account: account.clone(),
             conversation: self.listed.conversation,
             summary: self.summary,
             peer: match &self.listed.what {
@@ -52,6 +59,12 @@ impl Candidate<'_> {
             has_open_request: self.contact.is_some_and(Contact::is_request),
         }
     }
+}
+
+/// The friends and rooms that an external user database defines. They override the stored friendships and memberships.
+struct External {
+    friends: Option<HashSet<AccountId>>,
+    rooms: Option<HashSet<RoomId>>,
 }
 
 pub(super) struct Request {
@@ -90,20 +103,82 @@ impl Service {
         let account = &principal.account;
         let mut page = Page::new(account, token, bytes_max)?;
         self.require_administered(principal).await?;
-        let list = self.runtime.databases.inbox_list(account).await?;
-        let candidates = Box::pin(self.candidates(account, &list)).await?;
+        let (databases, metrics) = (&self.runtime.databases, &self.runtime.metrics);
+        databases.request_load.count(account);
+        let external = Box::pin(self.external(account)).await?;
+        let changes = self.runtime.changes().await;
+        let point = token.and_then(|token| self.sync_points.get(changes, account, token));
+        if point
+            .as_ref()
+            .is_some_and(|point| changes.are_unchanged(&point.marks, point.stamp))
+        {
+            metrics.list_synced("none");
+            return page.finish(account, false);
+        }
+        let list = match point
+            .as_ref()
+            .and_then(|_| databases.cached_inbox_list(changes, account))
+        {
+            Some(list) => list,
+            None => databases.inbox_list(changes, account).await?,
+        };
+        let all = list.conversations();
+        // In a longer list, one conversation can push another out.
+        let point = point.filter(|_| all.len() <= MAX_CONVERSATIONS);
+        metrics.list_synced(if point.is_some() { "changed" } else { "all" });
+        let is_covered = |key: &InboxKey| {
+            point
+                .as_ref()
+                .is_some_and(|point| changes.are_unchanged(&[Mark::activity(key.slot)], point.stamp))
+        };
+        let wanted: Vec<_> = all.iter().filter(|(key, _)| !is_covered(key)).collect();
+        let candidates = Box::pin(self.candidates(account, &wanted, &external)).await?;
         let items: Vec<Item> = candidates.iter().map(Candidate::item).collect();
-        let Changes { removed, pending } = page.token.reconcile(&items);
-        page.removed = removed;
+        let difference = match point {
+            Some(_) => page
+                .token
+                .reconcile_part(wanted.iter().map(|(key, _)| key.key()), &items),
+            None => page.token.reconcile(&items),
+        };
+        page.removed = difference.removed;
+        let pending = (&candidates[..], &items[..], &difference.pending[..]);
+        let more = Box::pin(self.fill(&mut page, account, pending, (limit, with_hidden))).await?;
+        let response = page.finish(account, more)?;
+        // No node sees the changes to an external user database.
+        let is_tracked = !more && external.friends.is_none() && external.rooms.is_none();
+        if let (true, Some(stamp), Some(token)) = (is_tracked, changes.stamp(), &response.token) {
+            let point = match point {
+                Some(point) => point.advanced_to(stamp),
+                None => SyncPoint::new(
+                    stamp,
+                    all.iter().map(|(key, _)| Mark::activity(key.slot)).collect(),
+                ),
+            };
+            self.sync_points.insert(account, token, point);
+        }
+        Ok(response)
+    }
+
+    /// Adds the top of the `pending` indexes to a page, and returns whether any remain.
+    async fn fill(
+        &self,
+        page: &mut Page,
+        account: &AccountId,
+        (candidates, items, mut pending): (&[Candidate<'_>], &[Item], &[usize]),
+        (limit, with_hidden): (u32, bool),
+    ) -> Result<bool, Error> {
         let limit = limit.clamp(1, PAGE_MAX) as usize;
-        let (mut pending, mut loaded) = (&pending[..], VecDeque::new());
+        let mut loaded = VecDeque::new();
         for (round, spare) in (1..).zip(SPARE_PER_READ) {
             let needed = limit - page.conversations.len();
             if needed == 0 || pending.is_empty() {
                 break;
             }
             let wanted = &pending[..pending.len().min(needed + spare)];
-            let queries: Vec<InboxQuery> = wanted.iter().map(|index| candidates[*index].query()).collect();
+            let queries: Vec<InboxQuery> = wanted
+                .iter()
+                .map(|index| candidates[*index].query(account))
+                .collect();
             let details = Box::pin(self.inbox_details(account, &queries)).await?;
             let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
             pending = &pending[details.len()..];
@@ -121,13 +196,21 @@ impl Service {
                 break;
             }
         }
-        page.finish(account, !(pending.is_empty() && loaded.is_empty()))
+        Ok(!(pending.is_empty() && loaded.is_empty()))
     }
 
     /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
     pub(super) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
-        let list = self.runtime.databases.inbox_list(account).await?;
-        let mut candidates = self.candidates(account, &list).await?;
+        let list = self
+            .runtime
+            .databases
+            .inbox_list(Changes::default(), account)
+            .await?;
+        let (all, external) = (
+            Vec::from_iter(list.conversations()),
+            Box::pin(self.external(account)).await?,
+        );
+        let mut candidates = self.candidates(account, &all, &external).await?;
         candidates.retain(|Candidate { summary, .. }| {
             let is_invited =
                 matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
@@ -148,24 +231,33 @@ impl Service {
             .collect())
     }
 
+    async fn external(&self, account: &AccountId) -> Result<External, Error> {
+        let friends = self.accounts.external_roster(account).await.transpose()?;
+        let rooms = self.accounts.external_rooms(account).await.transpose()?;
+        Ok(External {
+            friends: friends.map(HashSet::from_iter),
+            rooms: rooms.map(HashSet::from_iter),
+        })
+    }
+
     async fn candidates<'a>(
         &self,
         account: &AccountId,
-        list: &'a InboxList,
+        conversations: &[&'a (InboxKey, ListedConversation)],
+        External { friends, rooms }: &External,
     ) -> Result<Vec<Candidate<'a>>, Error> {
-        let (accounts, databases) = (&self.accounts, &self.runtime.databases);
-        // An external user database overrides the stored friendships and memberships.
-        let friends = accounts.external_roster(account).await.transpose()?;
-        let friends: HashSet<AccountId> = friends.into_iter().flatten().collect();
-        let rooms = accounts.external_rooms(account).await.transpose()?;
-        let rooms: Option<HashSet<RoomId>> = rooms.map(HashSet::from_iter);
-        let summaries = databases.inbox_summaries(account, list).await?;
+        let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
+        let summaries = self.runtime.databases.inbox_summaries(account, &keys).await?;
         let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
             let summary = summary?;
             let contact = match (&listed.what, summary.relationship) {
                 (Listed::Direct(peer), Relationship::Direct(relations)) => {
                     Some(match Contact::of(relations, account, peer) {
-                        Contact::Unrelated if friends.contains(peer) => Contact::Friend,
+                        Contact::Unrelated
+                            if friends.as_ref().is_some_and(|friends| friends.contains(peer)) =>
+                        {
+                            Contact::Friend
+                        }
                         contact => contact,
                     })
                 }
@@ -183,7 +275,7 @@ impl Service {
                 contact,
             })
         };
-        let listed = list.conversations().iter().map(|(_, listed)| listed);
+        let listed = conversations.iter().map(|(_, listed)| listed);
         Ok(listed.zip(summaries).filter_map(candidate).collect())
     }
 
@@ -213,9 +305,7 @@ impl Service {
     ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
         let databases = &self.runtime.databases;
         let queries = &self.without_hidden(account, queries).await?;
-        let mut details = databases
-            .inbox_details(account, queries, view::preview, is_mention)
-            .await?;
+        let mut details = databases.inbox_details(queries, PREVIEWS).await?;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
             if let Some(preview) = &details.preview {
@@ -228,7 +318,7 @@ impl Service {
             if done == messages.len() {
                 break;
             }
-            for annotated in databases.annotations(&messages[done..], EDIT_BYTES_MAX).await? {
+            for annotated in databases.inbox_edits(&messages[done..]).await? {
                 let edit = annotated.edit.as_ref().and_then(view::preview);
                 if let (Some(preview), Some(edit)) = (&mut details[indexes[done]].preview, edit) {
                     preview.content = super::merge_edit(std::mem::take(&mut preview.content), edit);

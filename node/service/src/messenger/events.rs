@@ -13,18 +13,20 @@ use std::time::Duration;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Room, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
-use tim_node_runtime::Runtime;
 use tim_node_runtime::session::{Relayed, SessionLocations};
+use tim_node_runtime::{Runtime, Sessions};
 use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// In larger rooms, `typing` is not sent and `changed` goes only to the leaders and the affected accounts.
 pub(super) const ROOM_MEMBERS_MAX: u32 = 1_000;
+/// In larger rooms, `read` goes only to the reader, and `typing` to the sessions of a recent lookup.
+pub(super) const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 /// The pause after each batch, in which further events coalesce.
 pub(super) const COALESCE_FOR: Duration = Duration::from_millis(100);
 /// Conversations per queue whose recipients are looked up concurrently, and the time allowed for one.
-pub(super) const CONCURRENCY: usize = 8;
-const TIMEOUT: Duration = Duration::from_secs(3);
+const CONCURRENCY: usize = 8;
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
     TimEvent {
@@ -91,11 +93,7 @@ impl Service {
 }
 
 /// Sends one event within the time limit, and counts the outcome.
-pub(super) async fn attempt(
-    runtime: &Runtime,
-    kind: &'static str,
-    send: impl Future<Output = Result<(), Error>>,
-) {
+async fn attempt(runtime: &Runtime, kind: &'static str, send: impl Future<Output = Result<(), Error>>) {
     // Database errors are reported where they occur.
     let outcome = match tokio::time::timeout(TIMEOUT, send).await {
         Ok(Ok(())) => "sent",
@@ -139,11 +137,7 @@ async fn send_change(
 }
 
 /// Returns a room's members, or none if it has more than `members_max`.
-pub(super) async fn members_up_to(
-    runtime: &Runtime,
-    room: &Room,
-    members_max: u32,
-) -> Result<Vec<AccountId>, Error> {
+async fn members_up_to(runtime: &Runtime, room: &Room, members_max: u32) -> Result<Vec<AccountId>, Error> {
     if room.members > members_max {
         return Ok(Vec::new());
     }
@@ -151,10 +145,21 @@ pub(super) async fn members_up_to(
     Ok(Box::pin(members).await?)
 }
 
-pub(super) async fn send_event(runtime: &Runtime, accounts: Vec<AccountId>, event: &TimEvent) {
+async fn send_event(runtime: &Runtime, accounts: Vec<AccountId>, event: &TimEvent) {
     let found = Box::pin(runtime.look_up_all(accounts)).await;
     let sessions = found.into_iter().flat_map(|(_, sessions)| sessions).collect();
     relay_event(runtime, &sessions, &[], event);
+}
+
+/// Sends an event to some of the accounts of a lookup.
+pub(super) fn relay_to<'a>(
+    runtime: &Runtime,
+    found: &Sessions,
+    accounts: impl IntoIterator<Item = &'a AccountId>,
+    event: &TimEvent,
+) {
+    let sessions = accounts.into_iter().filter_map(|account| found.get(account));
+    relay_event(runtime, &sessions.flatten().cloned().collect(), &[], event);
 }
 
 pub(super) fn relay_event(runtime: &Runtime, to: &SessionLocations, without: &[SessionId], event: &TimEvent) {

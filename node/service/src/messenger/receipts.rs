@@ -1,8 +1,5 @@
 //! An account's own state in a conversation: its read position and receipts, preferences, hiding and clearing.
 
-use super::events::{
-    COALESCE_FOR, CONCURRENCY, attempt, event_of, in_room, members_up_to, send_event, with_peer,
-};
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
@@ -10,22 +7,20 @@ use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use futures::StreamExt as _;
-use tim_core::conversation::{Entry, MemberStateChange, Relation, Side};
+
+use tim_core::conversation::{Entry, MemberStateChange};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
-use tim_node_runtime::Runtime;
+
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::IdScheme;
-use tim_wire::extension::{TimEvent, TimReceipt, TimResponse, event, op};
+use tim_wire::extension::{TimReceipt, TimResponse, event, op};
 
 /// Maximum receipts in a page.
 pub const PAGE_MAX: u32 = 1_000;
 /// The JSON size of a receipt whose account ID is fully escaped. The rest of a response is smaller.
 const RECEIPT_BYTES_MAX: usize = 6 * MAX_NAME_BYTES + 48;
-/// In larger rooms, `read` goes only to the reader.
-const READ_ROOM_MEMBERS_MAX: u32 = 100;
 
 pub(super) enum Request {
     Read(Chat, Mid),
@@ -84,6 +79,7 @@ impl Service {
     /// Advances the account's read position. An earlier `mid` changes nothing.
     #[crate::boxed]
     pub async fn mark_read(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
+        self.runtime.databases.request_load.count(&principal.account);
         let change = MemberStateChange {
             read: Some(mid),
             ..MemberStateChange::default()
@@ -257,48 +253,4 @@ fn last_receipt(ids: &IdScheme, token: &str) -> Result<AccountId, Error> {
     id.and_then(|id| AccountId::new(id).ok()).ok_or_else(|| {
         Error::Invalid("token: not from a page of receipts; omit it to start at the first page".to_owned())
     })
-}
-
-/// Sends the queued `read` events. Never returns.
-pub(super) async fn send_events(service: &Service) {
-    let runtime = &service.runtime;
-    loop {
-        let batch = futures::stream::iter(service.events.reads.take().await);
-        let send = |((reader, chat), mid)| {
-            attempt(
-                runtime,
-                event::READ,
-                Box::pin(send_read(runtime, reader, chat, mid)),
-            )
-        };
-        batch.for_each_concurrent(CONCURRENCY, send).await;
-        tokio::time::sleep(COALESCE_FOR).await;
-    }
-}
-
-async fn send_read(runtime: &Runtime, reader: AccountId, chat: Chat, mid: Mid) -> Result<(), Error> {
-    let event = TimEvent {
-        mid: Some(mid.0.cast_signed()),
-        ..event_of(event::READ, Some(&reader))
-    };
-    let databases = &runtime.databases;
-    let state = databases.conversation_state(&chat.conversation(&reader)).await?;
-    match (chat, state.room) {
-        (Chat::Peer(peer), _) => {
-            let is_blocked = |side| state.relations.get(side) == Relation::Blocked;
-            if peer != reader && !is_blocked(Side::Smaller) && !is_blocked(Side::Larger) {
-                send_event(runtime, vec![peer.clone()], &with_peer(&event, &reader)).await;
-            }
-            send_event(runtime, vec![reader], &with_peer(&event, &peer)).await;
-        }
-        (Chat::Room(_), Some(room)) => {
-            let mut recipients = members_up_to(runtime, &room, READ_ROOM_MEMBERS_MAX).await?;
-            if !recipients.contains(&reader) {
-                recipients = vec![reader];
-            }
-            send_event(runtime, recipients, &in_room(event, &room.id)).await;
-        }
-        (Chat::Room(_), None) => {}
-    }
-    Ok(())
 }

@@ -1,6 +1,8 @@
 //! The `typing` operation and its event.
 
-use super::events::{ROOM_MEMBERS_MAX, event_of, in_room, relay_event, send_event, with_peer};
+use super::events::{
+    ROOM_MEMBERS_MAX, SMALL_ROOM_MEMBERS_MAX, event_of, in_room, relay_event, relay_to, with_peer,
+};
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
@@ -24,6 +26,7 @@ impl Service {
     /// Notifies the other members that the caller is typing. A repeat within 2 s has no effect.
     async fn typing(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         let me = &principal.account;
+        self.runtime.databases.request_load.count(me);
         if self
             .events
             .typists
@@ -44,18 +47,33 @@ impl Service {
     pub(crate) async fn show_typing(&self, me: &AccountId, chat: &Chat) -> Result<(), Error> {
         let key = (me.clone(), chat.conversation(me));
         let event = event_of(event::TYPING, Some(me));
+        let runtime = &self.runtime;
         match chat {
-            Chat::Peer(peer) => send_event(&self.runtime, vec![peer.clone()], &with_peer(&event, me)).await,
+            Chat::Peer(peer) => {
+                let sessions = runtime.look_up_shared(vec![peer.clone()]).await;
+                relay_to(runtime, &sessions, [peer], &with_peer(&event, me));
+            }
             Chat::Room(room) => {
-                let members = self.writable_room(room, me).await?.members;
-                if members > ROOM_MEMBERS_MAX {
+                let (found, changes) = self.writable_room_with_changes(room, me).await?;
+                let event = in_room(event, room);
+                if found.members > ROOM_MEMBERS_MAX {
                     self.events.typists.insert(key, ());
                     return Ok(());
+                } else if found.members > SMALL_ROOM_MEMBERS_MAX {
+                    let audience = self.audiences.of(runtime, room, found.members).await?;
+                    let own = runtime.look_up(me).await;
+                    let own: Vec<SessionId> = own.iter().map(|entry| entry.origin_id()).collect();
+                    relay_event(runtime, &audience.sessions, &own, &event);
+                } else {
+                    let members = runtime.databases.members(changes, room).await?;
+                    let sessions = runtime.look_up_shared(members.to_vec()).await;
+                    relay_to(
+                        runtime,
+                        &sessions,
+                        members.iter().filter(|member| *member != me),
+                        &event,
+                    );
                 }
-                let audience = self.audiences.of(&self.runtime, room, members).await?;
-                let own = self.runtime.look_up(me).await;
-                let own: Vec<SessionId> = own.iter().map(|entry| entry.origin_id()).collect();
-                relay_event(&self.runtime, &audience.sessions, &own, &in_room(event, room));
             }
         }
         self.events.typists.insert(key, ());

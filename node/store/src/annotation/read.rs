@@ -62,10 +62,8 @@ impl Database {
         messages: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.annotations(messages, max_bytes).await
-        })
-        .await
+        self.read(async |transaction| transaction.annotations(messages, max_bytes).await)
+            .await
     }
 
     fn by_index(&self, rows: Vec<QueryResult>) -> Result<HashMap<usize, QueryResult>, StoreError> {

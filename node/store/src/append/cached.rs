@@ -2,23 +2,28 @@
 //!
 //! The decision is made on the cached state. One statement then moves each head, if the row still equals that state and no
 //! message is stored already. Every other conversation is loaded and decided again in the same transaction.
+//!
+//! That row also confirms a room and its members, because whatever changes them raises its version.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use tim_core::conversation::{
-    ConversationOutcome, ConversationState, Decision, Found, Operation, Submission, Verdict, decide,
+    ConversationOutcome, ConversationState, Decision, Found, Operation, RoomMember, RoomOperation,
+    Submission, Verdict, concerned, decide,
 };
 
-use super::write::Writes;
+use super::write::{Writes, relations_cell};
 use super::{AppendTime, Outcomes, Prepared};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
+
 use crate::schema::{CONVERSATION, Column, Kind};
 use crate::sql::arrays;
 use crate::sql::conditional::{ConditionalUpdate, INDEX, parameter};
-use crate::statement::{Cell, Row};
-use crate::store::Database;
+use crate::sql::state_cache::Cached;
+use crate::statement::{Cell, KeyRows, Row};
+
 use crate::transaction::Transaction;
 
 /// Compares the whole row: after a failover that lost commits, a version can stand for another state.
@@ -70,6 +75,7 @@ struct Tentative {
     index: usize,
     before: ConversationState,
     after: ConversationState,
+    senders: Vec<RoomMember>,
     verdicts: Vec<Verdict>,
 }
 
@@ -82,9 +88,7 @@ impl Tentative {
             Cell::Number(before.version.0.cast_signed()),
             Cell::Number(before.head.0.cast_signed()),
             Cell::Number(before.last_timestamp_ns),
-            Cell::Number(i64::from(
-                i16::from(before.relations.to_byte()) | read::flags(before),
-            )),
+            relations_cell(before),
             Cell::Number(after.head.0.cast_signed()),
             Cell::Number(after.last_timestamp_ns),
             Cell::Number(self.index as i64),
@@ -107,39 +111,40 @@ impl Tentative {
 
 /// Whether storing it changes nothing but the head of its conversation.
 fn is_ordinary(submission: &Submission) -> bool {
-    use Operation::{Application, Message, System};
-    matches!(submission.operation, Message | Application | System)
-        && submission.replicated.is_none()
+    use Operation::{Application, Message, Room, System};
+    matches!(
+        submission.operation,
+        Message | Application | System | Room(RoomOperation::Message | RoomOperation::Application)
+    ) && submission.replicated.is_none()
         && submission.federated.is_none()
 }
 
-impl Database {
-    /// Never rejects, because only the database can show that a message is not a retry of a stored one.
-    fn decide_on_cache(&self, index: usize, one: &Prepared<'_>, now: AppendTime) -> Option<Tentative> {
-        let before = self.state_cache()?.take(&one.batch.conversation)?;
-        if !one
-            .batch
-            .submissions
-            .iter()
-            .all(|submission| is_ordinary(submission))
-        {
-            return None;
-        }
-        let is_stored = |verdict: &Verdict| matches!(verdict, Verdict::Store { .. });
-        match decide(&before, Found::default(), one.batch, now.wall_ns) {
-            Decision::Apply {
-                verdicts,
-                state: after,
-                changed: true,
-                ..
-            } if verdicts.iter().all(is_stored) => Some(Tentative {
-                index,
-                before,
-                after,
-                verdicts,
-            }),
-            _ => None,
-        }
+/// Never rejects, because only the database can show that a message is not a retry of a stored one.
+fn decide_on_cache(index: usize, one: &Prepared<'_>, cached: Cached, now: AppendTime) -> Option<Tentative> {
+    let Cached {
+        state: before,
+        senders,
+    } = cached;
+    let found = Found {
+        members: &senders,
+        ..Found::default()
+    };
+    let is_stored = |verdict: &Verdict| matches!(verdict, Verdict::Store { .. });
+    match decide(&before, found, one.batch, now.wall_ns) {
+        Decision::Apply {
+            verdicts,
+            state: after,
+            members,
+            changed: true,
+            ..
+        } if members.is_empty() && verdicts.iter().all(is_stored) => Some(Tentative {
+            index,
+            before,
+            after,
+            senders,
+            verdicts,
+        }),
+        _ => None,
     }
 }
 
@@ -161,6 +166,7 @@ impl Transaction {
             index,
             before,
             after,
+            senders,
             verdicts,
         } in confirmed
         {
@@ -174,7 +180,13 @@ impl Transaction {
                 version: after.version,
                 cursors: Vec::new(),
             });
-            states.push((one.batch.conversation, after));
+            states.push((
+                one.batch.conversation,
+                Cached {
+                    state: after,
+                    senders,
+                },
+            ));
         }
         self.write_behind_heads(writes).await?;
         let others = prepared.iter().zip(&decided).filter(|(_, done)| done.is_none());
@@ -196,14 +208,56 @@ impl Transaction {
         })
     }
 
+    /// Returns the cached state of each batch of ordinary messages, and reads the rows of a room's new senders. They need no lock: if they
+    /// are newer than the state, the head does not move.
+    async fn cached_states(&mut self, prepared: &[Prepared<'_>]) -> Result<Vec<Option<Cached>>, StoreError> {
+        let (mut states, mut keys) = (Vec::with_capacity(prepared.len()), KeyRows::new());
+        for (index, one) in prepared.iter().enumerate() {
+            let submissions = || one.batch.submissions.iter();
+            let cached = self
+                .database
+                .state_cache()
+                .and_then(|cache| cache.take(&one.batch.conversation));
+            let cached = cached.filter(|_| submissions().all(|submission| is_ordinary(submission)));
+            if let Some(Cached { senders, .. }) = cached.as_ref().filter(|cached| cached.state.room.is_some())
+            {
+                let mut missing: BTreeSet<_> = submissions()
+                    .flat_map(|submission| concerned(submission))
+                    .collect();
+                missing.retain(|account| senders.iter().all(|known| known.account != *account));
+                for account in missing {
+                    let row = keys.row().number(index as i64).number(one.slot.0.into());
+                    row.bytes(&one.conversation)
+                        .bytes(&self.database.keys().account(&account));
+                }
+            }
+            states.push(cached);
+        }
+        if !keys.is_empty() {
+            self.take(&Vec::from_iter(prepared.iter().map(|one| one.slot)))
+                .await?;
+        }
+        for (index, member) in self
+            .members_by(keys, |index| prepared[index].conversation)
+            .await?
+        {
+            if let Some(cached) = &mut states[index] {
+                cached.senders.push(member);
+            }
+        }
+        Ok(states)
+    }
+
     /// Returns the decisions that the database has confirmed. Their conversations are locked and updated.
     async fn move_heads(
         &mut self,
         prepared: &[Prepared<'_>],
         now: AppendTime,
     ) -> Result<Vec<Tentative>, StoreError> {
-        let decide = |(index, one)| self.database.decide_on_cache(index, one, now);
-        let mut decisions: Vec<Tentative> = prepared.iter().enumerate().filter_map(decide).collect();
+        let cached = self.cached_states(prepared).await?.into_iter().enumerate();
+        let decide =
+            |(index, cached): (usize, Option<Cached>)| decide_on_cache(index, &prepared[index], cached?, now);
+        let mut decisions: Vec<Tentative> = cached.filter_map(decide).collect();
         if decisions.is_empty() {
             return Ok(decisions);
         }

@@ -15,6 +15,7 @@ use crate::outbox::Stored;
 use crate::push::NoticeWrites;
 use crate::read;
 use crate::schema::{CONVERSATION, KEY_EPOCH, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::sql::state_cache::Cached;
 use crate::statement::{Cell, OnConflict, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -30,12 +31,13 @@ pub(super) struct Writes {
     members: Vec<Row>,
     key_epochs: Vec<Row>,
     events: Vec<Row>,
+    has_new_relations: bool,
     pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
     pub(super) signed: SignedWrites,
     pub(super) notices: NoticeWrites,
     /// The new states, for the cache.
-    pub(super) states: Vec<(ConversationId, ConversationState)>,
+    pub(super) states: Vec<(ConversationId, Cached)>,
 }
 
 impl Writes {
@@ -54,11 +56,8 @@ impl Writes {
     ) -> Result<(), StoreError> {
         let slot = Cell::Number(i64::from(one.slot.0));
         let version = Cell::Number(state.version.0 as i64);
-        let relations = match state.room {
-            Some(_) => ROOM_RELATIONS,
-            None => i16::from(state.relations.to_byte()),
-        };
-        let relations = relations | read::flags(state);
+        self.has_new_relations |=
+            state.relations != before.map(|before| before.relations).unwrap_or_default();
         let rows = match before {
             None => &mut self.first,
             Some(_) => &mut self.again,
@@ -68,7 +67,7 @@ impl Writes {
             Cell::bytes(&one.conversation),
             Cell::Number(state.head.0 as i64),
             Cell::Number(state.last_timestamp_ns),
-            Cell::Number(i64::from(relations)),
+            relations_cell(state),
             version.clone(),
         ]);
         if state.key_epoch != before.map_or(0, |before| before.key_epoch) {
@@ -186,6 +185,15 @@ impl Writes {
     }
 }
 
+/// Returns the `relations` column of a conversation's row.
+pub(super) fn relations_cell(state: &ConversationState) -> Cell {
+    let relations = match state.room {
+        Some(_) => ROOM_RELATIONS,
+        None => i16::from(state.relations.to_byte()),
+    };
+    Cell::Number(i64::from(relations | read::flags(state)))
+}
+
 /// Returns the row that replaces the kind and the body of a stored entry.
 pub(super) fn rewritten_row(
     database: &Database,
@@ -242,6 +250,9 @@ impl Transaction {
     }
 
     pub(super) async fn write_appended(&mut self, writes: Writes) -> Result<(), StoreError> {
+        if writes.has_new_relations {
+            self.written.membership();
+        }
         // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate. The
         // transaction is then retried.
         if !writes.first.is_empty() {

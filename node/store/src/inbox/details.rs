@@ -6,19 +6,21 @@ use tim_core::inbox::{Mentions, Relationship, Scan, Summary};
 use tim_core::placement;
 
 use super::recent::Recent;
-use crate::admit::Admitted;
+use crate::admit::{Admitted, BY_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::schema::MEMBER_STATE;
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 /// One conversation of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InboxQuery {
+    /// The owner of the list.
+    pub account: AccountId,
     pub conversation: ConversationId,
     /// Its summary. The details may be newer.
     pub summary: Summary,
@@ -105,28 +107,28 @@ fn scan(
 }
 
 impl Database {
-    /// Loads the details of a page. `reduce` turns each preview into a small value as soon as it is read, so that large
+    /// Loads the details of one or more pages. `reduce` turns each preview into a small value as soon as it is read, so that large
     /// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
     pub async fn inbox_details<P: Send + Sync>(
         &self,
-        account: &AccountId,
         queries: &[(InboxQuery, Epoch)],
         reduce: fn(&Entry) -> Option<P>,
         is_mention: Mentions,
     ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction
-                .inbox_details(account, queries, reduce, is_mention)
-                .await
-        })
-        .await
+        let body = async |transaction: &mut Transaction| {
+            transaction.inbox_details(queries, reduce, is_mention).await
+        };
+        // The query of events changes a planner setting, which needs a transaction.
+        match queries.iter().any(|(query, _)| query.summary.is_replicated) {
+            true => self.transact(Access::Read, body).await,
+            false => self.read(body).await,
+        }
     }
 }
 
 impl Transaction {
     async fn inbox_details<P: Send + Sync>(
         &mut self,
-        account: &AccountId,
         queries: &[(InboxQuery, Epoch)],
         reduce: fn(&Entry) -> Option<P>,
         is_mention: Mentions,
@@ -146,8 +148,8 @@ impl Transaction {
             .filter(|index| admitted[*index].is_ok())
             .map(target)
             .collect();
-        let states = self.inbox_member_states(account, &targets).await?;
-        let memberships = self.inbox_memberships(account, &targets).await?;
+        let states = self.inbox_member_states(&targets).await?;
+        let memberships = self.inbox_memberships(&targets).await?;
         let replicated = targets
             .iter()
             .enumerate()
@@ -159,7 +161,12 @@ impl Transaction {
         let mut recents = Vec::with_capacity(targets.len());
         for (index, target) in targets.iter().enumerate() {
             let membership = memberships[index].as_ref();
-            let scan = scan(account, states[index][0], &target.query.summary, membership);
+            let scan = scan(
+                &target.query.account,
+                states[index][0],
+                &target.query.summary,
+                membership,
+            );
             let base = replicas.get(&index).map_or(Seq(0), |replica| replica.base);
             recents.push(Recent::new(target, scan.with_mentions(is_mention), base, reduce));
         }
@@ -259,30 +266,24 @@ impl Transaction {
     }
 
     /// Returns the account's state and the peer's for each target.
-    async fn inbox_member_states(
-        &self,
-        account: &AccountId,
-        targets: &[Target<'_>],
-    ) -> Result<Vec<[MemberState; 2]>, StoreError> {
+    async fn inbox_member_states(&self, targets: &[Target<'_>]) -> Result<Vec<[MemberState; 2]>, StoreError> {
         let (mut keys, mut wanted) = (KeyRows::new(), Vec::new());
         for (index, target) in targets.iter().enumerate() {
-            for (side, member) in std::iter::once(account).chain(&target.query.peer).enumerate() {
+            for (side, member) in std::iter::once(&target.query.account)
+                .chain(&target.query.peer)
+                .enumerate()
+            {
                 let member = self.database.keys().account(member);
                 target.key_row(&mut keys, wanted.len()).bytes(&member);
                 wanted.push((index, side, member));
             }
         }
-        let columns = [
-            KeyColumn::Number("place"),
-            KeyColumn::Number("slot"),
-            KeyColumn::Bytes("conversation"),
-            KeyColumn::Bytes("account"),
-        ];
+
         let query = Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
             format!(
                 "SELECT k.place, s.sealed FROM {keys} {join} tim_member_state s \
                  ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account",
-                keys = key_rows(self.engine(), &columns),
+                keys = key_rows(self.engine(), &BY_MEMBER),
                 join = join(self.engine()),
             )
         });
@@ -302,14 +303,13 @@ impl Transaction {
 
     async fn inbox_memberships(
         &self,
-        account: &AccountId,
         targets: &[Target<'_>],
     ) -> Result<Vec<Option<(Room, RoomMember)>>, StoreError> {
-        let account = self.database.keys().account(account);
         let (mut room_keys, mut member_keys) = (KeyRows::new(), KeyRows::new());
         for (index, target) in targets.iter().enumerate() {
             if let Relationship::Room(_) = target.query.summary.relationship {
                 target.key_row(&mut room_keys, index);
+                let account = self.database.keys().account(&target.query.account);
                 target.key_row(&mut member_keys, index).bytes(&account);
             }
         }

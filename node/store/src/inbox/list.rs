@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use sea_orm::{QueryResult, Value};
 use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::inbox::Key;
 use tim_core::placement;
 
 use crate::error::StoreError;
@@ -31,8 +32,16 @@ const ROWS: Packed<2, 2> = Packed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InboxKey {
     pub conversation: ConversationId,
-    pub(super) slot: Slot,
+    pub slot: Slot,
     pub(super) row: RowKey,
+}
+
+impl InboxKey {
+    /// Returns the conversation's key in the list.
+    #[must_use]
+    pub fn key(&self) -> Key {
+        Key(std::array::from_fn(|index| self.row[index]))
+    }
 }
 
 /// The decrypted list of an account. A row's key determines its content, so equal keys mean an equal list.
@@ -77,7 +86,7 @@ impl Database {
         known: Option<&Arc<InboxList>>,
     ) -> Result<Arc<InboxList>, StoreError> {
         let error = |error| self.error(error);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;

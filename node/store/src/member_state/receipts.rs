@@ -41,7 +41,7 @@ impl Database {
         limit: u32,
     ) -> Result<ReceiptPage, StoreError> {
         let limit = limit.clamp(1, MAX_RECEIPTS) as usize;
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;

@@ -5,14 +5,14 @@ use tim_core::conversation::{QuietRuns, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::admit::{Admitted, BY_CONVERSATION, BY_MEMBER, Wanted};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
 use crate::schema::{ROOM, ROOM_MEMBER};
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -28,14 +28,6 @@ pub struct StandingQuery {
     pub epoch: Epoch,
     pub account: AccountId,
 }
-
-/// The columns of key rows that select room members.
-const BY_MEMBER: [KeyColumn; 4] = [
-    KeyColumn::Number("place"),
-    KeyColumn::Number("slot"),
-    KeyColumn::Bytes("conversation"),
-    KeyColumn::Bytes("account"),
-];
 
 impl Database {
     /// Returns all accounts that have one of `standings` in a room. It reads them page by page.
@@ -71,7 +63,7 @@ impl Database {
         let mut behind: Option<RowKey> = None;
         loop {
             let page = self
-                .transact(Access::Read, async |transaction| {
+                .read(async |transaction| {
                     transaction
                         .room_page(conversation, epoch, standings, behind)
                         .await
@@ -93,7 +85,7 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<QuietRuns, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
@@ -107,10 +99,8 @@ impl Database {
         &self,
         queries: &[StandingQuery],
     ) -> Result<Vec<Admitted<Option<RoomMember>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.standings(queries).await
-        })
-        .await
+        self.read(async |transaction| transaction.standings(queries).await)
+            .await
     }
 }
 

@@ -24,6 +24,14 @@ pub(crate) const BY_CONVERSATION: [KeyColumn; 3] = [
     KeyColumn::Bytes("conversation"),
 ];
 
+/// The columns of key rows that select an account's rows in a conversation.
+pub(crate) const BY_MEMBER: [KeyColumn; 4] = [
+    KeyColumn::Number("place"),
+    KeyColumn::Number("slot"),
+    KeyColumn::Bytes("conversation"),
+    KeyColumn::Bytes("account"),
+];
+
 /// The columns of key rows that select accounts.
 pub(crate) const BY_ACCOUNT: [KeyColumn; 3] = [
     KeyColumn::Number("place"),

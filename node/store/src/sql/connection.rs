@@ -78,6 +78,22 @@ impl Connections {
         }
     }
 
+    /// Returns how many connections have broken, timed out or led to a standby.
+    pub(crate) fn lost(&self) -> u64 {
+        match self {
+            Self::Sqlite(_) => 0,
+            Self::Server(pool) => pool.lost(),
+        }
+    }
+
+    /// Returns how many reads can run at once.
+    pub(crate) fn readers_max(&self) -> u32 {
+        match self {
+            Self::Sqlite(_) => sqlite::MAX_SQLITE_READERS,
+            Self::Server(pool) => pool.size_max(),
+        }
+    }
+
     /// Uses only new connections from now on. Running transactions finish first.
     pub(crate) fn retire(&self) {
         match self {

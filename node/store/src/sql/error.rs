@@ -32,7 +32,7 @@ pub enum Retry {
 }
 
 /// A failed database operation.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// The DSN is invalid. Nothing changed; needs action.
     #[error("database {database}: {source}")]
@@ -61,6 +61,9 @@ pub enum StoreError {
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
     #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
     Contention { database: DatabaseName, attempts: u32 },
+    /// A client's query has waited too long for its share of the connections. Nothing changed; retry.
+    #[error("database {database} has too many queries waiting on this node")]
+    Overloaded { database: DatabaseName },
     /// The connection broke during the commit, which may have succeeded. Read the state before reporting an outcome.
     #[error("database {database}: the outcome of a commit is unknown: {reason}")]
     CommitInDoubt {
@@ -288,6 +291,7 @@ impl StoreError {
             Self::Unreachable { .. }
             | Self::Timeout { .. }
             | Self::Contention { .. }
+            | Self::Overloaded { .. }
             | Self::CommitInDoubt { .. }
             | Self::CommitStalled { .. }
             | Self::AccessDenied { .. }
@@ -331,7 +335,7 @@ impl StoreError {
             Self::BadDsn { .. } => &storage::MALFORMED_DSN,
             Self::UnknownDatabase { .. } => &storage::UNKNOWN_DATABASE,
             Self::Unreachable { .. } => &storage::UNREACHABLE,
-            Self::Timeout { .. } | Self::Contention { .. } => &storage::TIMEOUT,
+            Self::Timeout { .. } | Self::Contention { .. } | Self::Overloaded { .. } => &storage::TIMEOUT,
             Self::CommitInDoubt { .. } => &storage::COMMIT_IN_DOUBT,
             Self::CommitStalled { .. } => &storage::COMMIT_STALLED,
             Self::UnsupportedServer { .. } => &storage::UNSUPPORTED_SERVER,
@@ -366,6 +370,9 @@ impl StoreError {
         let report = Report::new(self.cause(), self.to_string());
         let remedy = match self {
             Self::Unreachable { reason, .. } => reason.remedy(),
+            Self::Overloaded { .. } => {
+                Some("retry later; if it persists, raise storage.connections_max or add nodes or databases")
+            }
             _ => None,
         };
         match remedy {

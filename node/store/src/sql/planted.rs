@@ -1,4 +1,4 @@
-//! Bugs that tests plant in the conditional updates, to show that the model finds them. Only with the feature `planted-bugs`.
+//! Bugs that tests plant in the conditional updates and unlocked reads, to show that the model finds them. Only with the feature `planted-bugs`.
 
 use crate::admit::Admitted;
 use crate::store::Database;
@@ -12,6 +12,8 @@ pub enum PlantedBug {
     SkipCommitFence,
     /// A cursor update without a read ignores the fence.
     SkipCursorFence,
+    /// A read without a transaction does not check its fences afterwards.
+    SkipReadFence,
 }
 
 impl Database {

@@ -1,13 +1,39 @@
-//! The last known state of direct conversations. It may be stale: each use compares it with the row.
+//! The last known state of conversations. It may be stale: each use compares it with the row.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tim_core::conversation::ConversationState;
+use tim_core::conversation::{ConversationState, RoomMember};
 use tim_core::id::{ConversationId, Version};
 
-/// Entries per generation. Two full generations take about 20 MB.
+/// The weight of a generation, in direct conversations. Two full generations take about 25 MB.
 const GENERATION_MAX: usize = 100_000;
+const BYTES_PER_WEIGHT: usize = 128;
+const MEMBER_WEIGHT: usize = 3;
+/// The rows that are kept per room: those of the latest new senders.
+const SENDERS_MAX: usize = 64;
+
+/// A conversation as of one version.
+#[derive(Debug)]
+pub(crate) struct Cached {
+    pub(crate) state: ConversationState,
+    /// The rows of some members of a room.
+    pub(crate) senders: Vec<RoomMember>,
+}
+
+impl From<ConversationState> for Cached {
+    fn from(state: ConversationState) -> Self {
+        let senders = Vec::new();
+        Self { state, senders }
+    }
+}
+
+impl Cached {
+    fn weight(&self) -> usize {
+        let room = self.state.room.as_ref();
+        1 + room.map_or(0, |room| room.memory_bytes() / BYTES_PER_WEIGHT) + MEMBER_WEIGHT * self.senders.len()
+    }
+}
 
 /// When the new generation is full, the old one is evicted.
 #[derive(Debug, Default)]
@@ -15,8 +41,18 @@ pub(crate) struct StateCache(Mutex<Generations>);
 
 #[derive(Debug, Default)]
 struct Generations {
-    new: HashMap<ConversationId, ConversationState>,
-    old: HashMap<ConversationId, ConversationState>,
+    new: HashMap<ConversationId, Cached>,
+    /// The weight of `new`.
+    weight: usize,
+    old: HashMap<ConversationId, Cached>,
+}
+
+impl Generations {
+    fn take(&mut self, conversation: &ConversationId) -> Option<Cached> {
+        let (older, newer) = (self.old.remove(conversation), self.new.remove(conversation));
+        self.weight -= newer.as_ref().map_or(0, Cached::weight);
+        newer.or(older)
+    }
 }
 
 impl StateCache {
@@ -25,23 +61,32 @@ impl StateCache {
     }
 
     /// Removes and returns a state, so that a commit that fails leaves none behind.
-    pub(crate) fn take(&self, conversation: &ConversationId) -> Option<ConversationState> {
-        let Generations { new, old } = &mut *self.lock();
-        let older = old.remove(conversation);
-        new.remove(conversation).or(older)
+    pub(crate) fn take(&self, conversation: &ConversationId) -> Option<Cached> {
+        self.lock().take(conversation)
     }
 
     /// Stores those states that the conversation's row alone can confirm.
-    pub(crate) fn extend(&self, states: impl IntoIterator<Item = (ConversationId, ConversationState)>) {
-        let Generations { new, old } = &mut *self.lock();
-        for (conversation, state) in states {
-            if state.version == Version(0) || state.room.is_some() || state.replica.is_some() {
+    pub(crate) fn extend(&self, states: impl IntoIterator<Item = (ConversationId, impl Into<Cached>)>) {
+        let generations = &mut *self.lock();
+        for (conversation, cached) in states {
+            let mut cached: Cached = cached.into();
+            if cached.state.version == Version(0) || cached.state.replica.is_some() {
                 continue;
             }
-            if new.len() >= GENERATION_MAX {
-                *old = std::mem::take(new);
+            if let Some(same) = generations
+                .take(&conversation)
+                .filter(|known| known.state == cached.state)
+            {
+                cached = same;
             }
-            new.insert(conversation, state);
+            cached
+                .senders
+                .drain(..cached.senders.len().saturating_sub(SENDERS_MAX));
+            if generations.weight >= GENERATION_MAX {
+                (generations.old, generations.weight) = (std::mem::take(&mut generations.new), 0);
+            }
+            generations.weight += cached.weight();
+            generations.new.insert(conversation, cached);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
 use tim_core::feature::FeatureGate;
@@ -16,10 +16,13 @@ use tracing::Span;
 use crate::connection::{Connections, Limits};
 use crate::dsn::{Dsn, Engine};
 use crate::error::{DriverError, Fault, StoreError};
+use crate::fence::Fence;
 use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
+use crate::sql::marks::SharedLog;
+use crate::sql::query_share::QueryShare;
 use crate::sql::state_cache::StateCache;
 use crate::sql::topology::Topology;
 use crate::statement::placeholders;
@@ -39,7 +42,7 @@ pub struct StoreConfig {
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
-    databases: Arc<RwLock<BTreeMap<DatabaseName, Database>>>,
+    pub(crate) databases: Arc<RwLock<BTreeMap<DatabaseName, Database>>>,
 }
 
 pub(crate) struct Shared {
@@ -53,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
     state_cache: StateCache,
+    pub(crate) changes: SharedLog,
     pub(crate) cached_batches: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
@@ -83,8 +87,11 @@ pub(crate) struct Inner {
     pub(crate) dsn: Dsn,
     pub(crate) connections: Connections,
     pub(crate) limits: Limits,
+    pub(crate) queries: QueryShare,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
+    /// The fences as last seen.
+    pub(crate) fences: Mutex<Vec<Fence>>,
     pub(crate) level: RwLock<Option<StoredLevel>>,
     pub(crate) key_state: RwLock<Option<KeyState>>,
     /// The active key generation as last seen. Each transaction reads it again.
@@ -149,6 +156,7 @@ impl Store {
             ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
             state_cache: StateCache::default(),
+            changes: SharedLog::default(),
             cached_batches: AtomicU64::default(),
             topology: RwLock::default(),
             federation: OnceLock::new(),
@@ -269,14 +277,17 @@ impl Store {
 
 impl Database {
     fn new(name: DatabaseName, dsn: Dsn, limits: Limits, shared: Arc<Shared>) -> Self {
+        let connections = Connections::new(&dsn.target, limits);
         Self {
             inner: Arc::new(Inner {
-                connections: Connections::new(&dsn.target, limits),
+                queries: QueryShare::new(connections.readers_max()),
+                connections,
                 limits,
                 name,
                 dsn,
                 shared,
                 layout: RwLock::default(),
+                fences: Mutex::default(),
                 level: RwLock::default(),
                 key_state: RwLock::default(),
                 active_key: AtomicU32::new(1),
@@ -341,6 +352,7 @@ impl Database {
     pub fn limit_connections(&self, most: u32) {
         if let Connections::Server(pool) = &self.inner.connections {
             pool.limit(most);
+            self.inner.queries.resize(self.inner.connections.readers_max());
         }
     }
 

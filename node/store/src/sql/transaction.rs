@@ -6,6 +6,7 @@
 
 mod backoff;
 mod sqlite;
+mod unlocked;
 
 use std::sync::atomic::Ordering;
 
@@ -23,6 +24,7 @@ use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
+use crate::sql::marks::Written;
 use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::store::Database;
 
@@ -53,6 +55,9 @@ pub(crate) struct Transaction {
     /// The generation of the key that writes use, as read with the fences.
     pub(crate) active_key: u32,
     changes: Vec<Row>,
+    pub(crate) written: Written,
+    /// Its statements run outside a transaction; see [`Database::read`].
+    pub(crate) is_unlocked: bool,
 }
 
 impl Transaction {
@@ -102,6 +107,7 @@ impl Transaction {
     }
 
     async fn traced(&self, summary: Summary, statement: Statement) -> Result<Response, StoreError> {
+        self.written.statement(summary);
         let span = self.database.statement_span(summary);
         let response = self.execute(statement).instrument(span).await;
         response.map_err(|error| self.database.driver_error(error))
@@ -151,6 +157,7 @@ impl Transaction {
         };
         self.explain(summary, text, &values).await?;
         self.database.count_statement();
+        self.written.statement(summary);
         inner.later(self.database.statement(text, values)).await;
         Ok(())
     }
@@ -158,6 +165,9 @@ impl Transaction {
     /// Runs statements without preparing them.
     #[tim_macros::boxed]
     pub(crate) async fn run_plain(&self, summary: Summary, text: &str) -> Result<(), StoreError> {
+        if self.is_unlocked {
+            return Err(self.needs_transaction());
+        }
         let statement = Statement::from_string(self.database.backend(), text);
         self.traced(summary, statement).await.map(drop)
     }
@@ -321,14 +331,22 @@ impl Transaction {
             changes.dedup_by(|later, first| later[..3] == first[..3]);
             self.upsert_unrecorded(&CHANGE, changes).await?;
         }
-        let Self { inner, database, .. } = self;
+        let Self {
+            inner,
+            database,
+            written,
+            ..
+        } = self;
+        let marks = written.committing(&database);
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
         let committed = match inner {
             Inner::Server(lease) => lease.into_inner().commit().instrument(span).await,
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        committed.map_err(|error| database.commit_error(error))
+        let committed = committed.map_err(|error| database.commit_error(error));
+        marks.end(&committed);
+        committed
     }
 
     /// Rolls back. Nothing is changed, even if that fails.
@@ -421,6 +439,8 @@ impl Database {
             fences: Vec::new(),
             active_key: self.inner.active_key.load(Ordering::Relaxed),
             changes: Vec::new(),
+            written: Written::default(),
+            is_unlocked: false,
         }
     }
 

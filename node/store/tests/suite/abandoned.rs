@@ -1,12 +1,16 @@
 //! Statements and commits that keep running on the server after the node has given up on them.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tim_store::{Changed, Foreign, Limits};
 
 use crate::database::{Kind, PgBouncer, Server, is_mysql};
-use crate::support::{Engine, Fresh, Pair, Raw, limited, on_every_server, until, with_friends, within_limit};
+use crate::marks::BeforeCommit;
+use crate::support::{
+    Engine, Fresh, Pair, Raw, limited_node, on_every_server, until, with_friends, within_limit,
+};
 
 on_every_server!(blocked_queries_of_a_user_database_stay_within_the_limit);
 
@@ -55,10 +59,20 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
         pair.befriend(&setup).await;
     }
     setup.close().await;
-    let database = limited(
+    let (store, database) = limited_node(
         &direct.replace(&format!(":{}/", server.port()), &format!(":{port}/")),
         THREE,
     );
+    let doubts = Cell::new(0);
+    let send = async |pair: &Pair, version: u64| {
+        let before = BeforeCommit::of(&store);
+        let result = pair.send(&database, version).await;
+        if matches!(&result, Err(error) if error.changed() == Changed::Perhaps) {
+            before.assert_in_doubt(&store, pair.id);
+            doubts.set(doubts.get() + 1);
+        }
+        result
+    };
     let run = |statements: &[&str]| {
         for statement in statements {
             server.sql(statement).unwrap();
@@ -73,12 +87,13 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     let (early, last, others) = (&pairs[0], &pairs[1], &pairs[2..]);
     let mut version = 2;
     while server.sql(replication.waiting).unwrap() == "0" {
-        version += u64::from(early.send(&database, version).await.is_ok());
+        version += u64::from(send(early, version).await.is_ok());
     }
 
-    for result in join_all(others.iter().map(|pair| pair.send(&database, 2))).await {
+    for result in join_all(others.iter().map(|pair| send(pair, 2))).await {
         result.unwrap_err();
     }
+    assert!(doubts.get() > 0);
     until("the probe names the wait", || async {
         let report = database
             .probe()

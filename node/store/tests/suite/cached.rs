@@ -1,10 +1,13 @@
 //! Commits and cursor updates that PostgreSQL runs without reading. `model.rs` compares their results with the pure decision.
 
-use tim_core::conversation::{ConversationOutcome, FenceRefusal, Refusal, Verdict};
+use tim_core::conversation::{
+    ConversationOutcome, FenceRefusal, Refusal, RoomBody, RoomMute, RoomOperation, Verdict,
+};
 use tim_core::id::{DeviceClass, Seq};
 use tim_store::{Advanced, CursorAdvance, Database};
 
-use crate::support::{EPOCH, Engine, Fresh, Pair, append_one, stored};
+use crate::room::Room;
+use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, stored};
 
 async fn friends() -> (Fresh, Database, Pair) {
     let fresh = Fresh::new(Engine::Postgres).await;
@@ -95,4 +98,80 @@ async fn fence_of_another_epoch_refuses_commits_and_cursor_updates() {
     assert_eq!(fresh.sum("position", "tim_member").await, "1");
     fresh.sql("UPDATE tim_fence SET epoch = 1").await;
     assert_eq!(stored(&append_one(&database, batch).await), [Seq(3)]);
+}
+
+async fn send_to(room: &mut Room, database: &Database, sender: &str) -> Result<Seq, Refusal> {
+    room.ask(database, sender, sender, RoomOperation::Message).await
+}
+
+/// Returns a room of alice and bob, in which the cache has bob as a sender.
+async fn room_with_sender(database: &Database, name: &str) -> Room {
+    let mut room = Room::named(name);
+    for operation in [RoomOperation::Create, RoomOperation::Pull] {
+        room.ask(database, "alice", "bob", operation).await.unwrap();
+    }
+    send_to(&mut room, database, "bob").await.unwrap();
+    room
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn room_message_reads_only_the_fence_and_the_row_of_a_new_sender() {
+    const UPDATE: &str = "UPDATE tim_conversation";
+    let (_fresh, database, pair) = friends().await;
+    let mut room = room_with_sender(&database, "room").await;
+    let before = database.statements_sent();
+    pair.send(&database, 2).await.unwrap();
+    let direct = database.statements_sent() - before;
+    database.explain_from_now_on();
+    // The plans accumulate, and list a repeated statement once.
+    for (sender, reads, expected) in [
+        ("bob", 0, &[UPDATE][..]),
+        ("alice", 1, &["SELECT tim_room_member", UPDATE][..]),
+        ("alice", 0, &["SELECT tim_room_member", UPDATE][..]),
+        ("bob", 0, &["SELECT tim_room_member", UPDATE][..]),
+    ] {
+        let before = database.statements_sent();
+        send_to(&mut room, &database, sender).await.unwrap();
+        assert_eq!(database.statements_sent() - before, direct + reads, "{sender}");
+        let mut summaries = Vec::from_iter(database.explained().into_iter().map(|one| one.summary));
+        summaries.retain(|summary| summary != "SELECT tim_fence");
+        assert_eq!(summaries, expected, "{sender}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn cached_sender_is_refused_after_another_node_mutes_or_removes_it() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let (database, other) = (fresh.node().await, fresh.node().await);
+    let (alice, bob, body) = (
+        account("alice"),
+        account("bob"),
+        RoomMute { until_ms: i64::MAX }.to_body(),
+    );
+    for (operation, refusal) in [
+        (RoomOperation::Mute, Refusal::Muted),
+        (RoomOperation::Kick, Refusal::NotAMember),
+    ] {
+        // How the home learns the new version.
+        for source in ["conflict", "reload", "elsewhere"] {
+            let mut room = room_with_sender(&database, &format!("{operation:?}-{source}")).await;
+            let message = room.submission(&bob, &bob, RoomOperation::Message, body.clone());
+            let outdated = room.batch(vec![message]);
+            let change = room.submission(&alice, &bob, operation, body.clone());
+            room.run(&other, vec![change]).await;
+            if source == "conflict" {
+                let outcome = append_one(&database, outdated).await;
+                assert_eq!(outcome, ConversationOutcome::Conflict { known: vec![None] });
+            } else if source == "reload" {
+                room.state(&database).await;
+            }
+            // The second attempt finds the state that the first has cached.
+            for _ in 0..2 {
+                let result = send_to(&mut room, &database, "bob").await;
+                assert_eq!(result, Err(refusal), "{source}");
+            }
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tim_core::conversation::{MemberStateChange, Operation, Submission};
+use tim_core::conversation::{MemberStateChange, Operation, RoomOperation, Submission};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass, Epoch, Mid};
 use tim_core::inbox::Summary;
@@ -13,13 +13,15 @@ use tim_store::{
     ClassEntry, Database, InboxDetails, InboxQuery, ListEntry, Listed, ListedConversation, MemberStateId,
 };
 
-use crate::member_state::ship_states;
+use crate::member_state::{self, ship_states};
 use crate::replication::site::Site;
+use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine, submission};
 
 on_every_engine!(
     cached_list_equals_the_stored_one,
     previews_and_unread_counts_follow_the_log,
+    shared_call_equals_one_call_per_account,
     replicated_conversation_is_scanned_by_mid,
     concurrent_messages_are_unread_until_the_reader_has_them
 );
@@ -92,6 +94,7 @@ async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetail
     let mut queries = Vec::new();
     for pair in pairs {
         let query = InboxQuery {
+            account: pair.other.clone(),
             conversation: pair.id,
             summary: summary(database, pair).await,
             peer: Some(pair.one.clone()),
@@ -100,7 +103,6 @@ async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetail
         queries.push((query, EPOCH));
     }
     let details = database.inbox_details(
-        &pairs[0].other,
         &queries,
         |entry| Some(String::from_utf8_lossy(&entry.body[..entry.body.len().min(5)]).into_owned()),
         |_, _| false,
@@ -203,6 +205,65 @@ async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
     let others = others.map(|(id, epoch)| (database.inbox_key(id), epoch));
     let summaries = database.inbox_summaries(&many.other, &others).await.unwrap();
     assert!(matches!(summaries[..], [Ok(None), Err(_)]), "{summaries:?}");
+}
+
+async fn shared_call_equals_one_call_per_account(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let site = Site::open(&fresh, 1).await;
+    let (database, pair, mut room) = (&site.database, Pair::new("alice", "bob"), Room::named("room"));
+    pair.befriend(database).await;
+    site.submit(messages(&pair, 3, b"text")).await;
+    for (sender, target, operation) in [
+        ("alice", "alice", RoomOperation::Create),
+        ("alice", "bob", RoomOperation::Pull),
+        ("alice", "alice", RoomOperation::Message),
+        ("carol", "carol", RoomOperation::Join),
+    ] {
+        room.ask(database, sender, target, operation).await.unwrap();
+    }
+    change(database, &pair, &pair.other, Mid(4)).await;
+    let pinned = member_state::id(room.conversation, &pair.one);
+    member_state::change(&site, vec![(pinned, member_state::pin(true))]).await;
+
+    let load = async |queries: &[(InboxQuery, Epoch)]| {
+        let details = database.inbox_details(queries, |entry| Some(entry.seq), |_, _| false);
+        Box::pin(details).await.unwrap()
+    };
+    let unknown = Pair::new("unknown", "bob").id;
+    let keys = [
+        (room.conversation, Epoch(0)),
+        (pair.id, EPOCH),
+        (unknown, EPOCH),
+        (room.conversation, EPOCH),
+    ]
+    .map(|(id, epoch)| (database.inbox_key(id), epoch));
+    let (mut wanted, mut summaries) = (Vec::new(), Vec::new());
+    let (mut queries, mut pages) = (Vec::new(), Vec::new());
+    for (name, peer) in [("alice", "bob"), ("bob", "alice"), ("carol", "alice")] {
+        let (owner, start) = (account(name), queries.len());
+        let found = database.inbox_summaries(&owner, &keys).await.unwrap();
+        for ((key, epoch), summary) in keys.into_iter().zip(&found) {
+            wanted.push(((owner.clone(), key), epoch));
+            if let Ok(Some(summary)) = summary {
+                let query = InboxQuery {
+                    account: owner.clone(),
+                    conversation: key.conversation,
+                    summary: *summary,
+                    peer: (key.conversation == pair.id).then(|| account(peer)),
+                    has_open_request: false,
+                };
+                queries.push((query, epoch));
+            }
+        }
+        summaries.push(found);
+        pages.push(load(&queries[start..]).await);
+    }
+    for (one, other) in [(0, 1), (0, 2), (1, 2)] {
+        assert!(summaries[one] != summaries[other] && pages[one] != pages[other]);
+    }
+    let mixed = database.mixed_summaries(&wanted).await.unwrap();
+    assert_eq!(mixed, summaries.concat());
+    assert_eq!(load(&queries).await, pages.concat());
 }
 
 async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {

@@ -7,8 +7,8 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{TestRng, TestRunner};
 use tim_core::conversation::{
     Annotations, ConversationBatch, ConversationOutcome, ConversationState, Decision, EntryKind,
-    FenceRefusal, Found, KnownEntry, Operation, RoomMember, RoomOperation, Submission, Verdict, concerned,
-    decide,
+    FenceRefusal, Found, KnownEntry, Operation, RoomBody, RoomMember, RoomMute, RoomOperation, Submission,
+    Verdict, concerned, decide,
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
@@ -282,12 +282,19 @@ fn in_room(room: &Room, mut made: Submission, sent: &Sent) -> Submission {
         (Operation::Revoke(seq), _) => Revoke(seq),
         (Operation::Edit(seq), _) => Edit(seq),
         (Operation::React(seq), _) => React(seq),
+        // Only rivals and long histories have these keys, so that the latter often commit from the cache.
+        (Operation::Message, 32..) => Message,
+        (Operation::AddFriend, 24..44) => Pull,
+        (Operation::AddFriend, 44..) => Mute,
         (_, key) => plain[usize::from(key) % plain.len()],
     };
     made.conversation = room.conversation;
     made.operation = Operation::Room(operation);
     if operation == Create {
         made.body = room.creation();
+    } else if operation == Mute {
+        let until_ms = i64::from(sent.content) * i64::MAX;
+        made.body = RoomMute { until_ms }.to_body();
     }
     made
 }

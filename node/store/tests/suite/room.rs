@@ -76,7 +76,7 @@ impl Room {
         }
     }
 
-    fn batch(&self, submissions: Vec<Submission>) -> ConversationBatch {
+    pub(crate) fn batch(&self, submissions: Vec<Submission>) -> ConversationBatch {
         ConversationBatch {
             conversation: self.conversation,
             expected_version: Version(self.version),
@@ -122,7 +122,7 @@ impl Room {
         }
     }
 
-    async fn state(&self, database: &Database) -> ConversationState {
+    pub(crate) async fn state(&self, database: &Database) -> ConversationState {
         let asked = [(self.conversation, self.epoch)];
         database
             .open_conversations(&asked)

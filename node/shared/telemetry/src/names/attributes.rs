@@ -170,7 +170,11 @@ attributes! {
         description: "`sent`, `dropped` (the queue was full), `failed` (the recipients could not be determined)",
     }
 
-    WEBHOOK_OUTCOME = "tim.webhook.outcome" {
+    SYNC_SCOPE = "tim.sync.scope" {
+        description: "what the node read from the databases: `none`, the `changed` conversations, or `all`",
+    }
+
+    WEBHOOK_OUTCOME =  "tim.webhook.outcome" {
         description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded), `content_omitted` (accepted without its content; also counted as `accepted`)",
     }
 

@@ -333,6 +333,12 @@ metrics! {
         attributes: [EVENT_KIND, EVENT_OUTCOME],
     }
 
+    CLIENT_SYNCS: Counter = "tim.client.syncs" {
+        unit: "{request}",
+        description: "requests for a conversation list",
+        attributes: [SYNC_SCOPE],
+    }
+
     WEBHOOK_EVENTS: Counter = "tim.webhook.events" {
         unit: "{event}",
         description: "webhook events delivered, or dropped because the queue was full",

@@ -57,6 +57,20 @@ impl Lease {
         }
     }
 
+    /// Creates a lease whose statements commit by themselves. Until [`Self::end_unlocked`], it is cancelled like a transaction.
+    pub(super) fn unlocked(pool: Pool, connection: Connection) -> Self {
+        let session = connection.session;
+        let mut lease = Self::new(pool, connection);
+        (lease.stage, lease.remains.session) = (Stage::Open, session);
+        lease
+    }
+
+    /// Releases the connection of [`Self::unlocked`], on which no statement is running. Returns whether it is still usable.
+    pub(crate) fn end_unlocked(mut self) -> bool {
+        self.stage = Stage::Idle;
+        self.connection.is_some()
+    }
+
     fn connection(&mut self) -> Result<&mut Connection, DriverError> {
         let closed = || DriverError::new(Fault::Connection, "the connection was closed after an error");
         self.connection.as_mut().ok_or_else(closed)
@@ -174,13 +188,17 @@ impl Lease {
         self.pending = None;
         let Some(result) = outcome else {
             self.connection = None;
+            self.pool.count_lost();
             self.pool.evict_idle(sent);
             return Err(DriverError::timeout());
         };
         let result = result.map_err(DriverError::from);
         match result.as_ref().map_err(|error| error.fault) {
             Err(Fault::ReadOnly) => self.leave_server(),
-            Err(Fault::Connection | Fault::Tls) => self.connection = None,
+            Err(Fault::Connection | Fault::Tls) => {
+                self.connection = None;
+                self.pool.count_lost();
+            }
             _ => {}
         }
         result
@@ -200,6 +218,7 @@ impl Lease {
             close_later(connection);
         }
         self.remains.session = None;
+        self.pool.count_lost();
         self.pool.retire();
     }
 

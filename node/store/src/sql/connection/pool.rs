@@ -20,6 +20,8 @@ use crate::error::{DriverError, Fault};
 
 /// An idle connection is closed after this long, before a firewall or NAT gateway drops it silently.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+/// A connection that has responded this recently is used without the liveness check of `BEGIN`.
+const RECENT: Duration = Duration::from_secs(1);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Backoff after a failed connection attempt. It doubles up to the maximum.
@@ -54,6 +56,7 @@ struct State {
     /// With the time of their release. The newest is used first, so that surplus connections expire.
     idle: Vec<(Connection, Instant)>,
     leased: u32,
+    lost: u64,
     /// Leases whose `COMMIT` has been admitted.
     committing: u32,
     abandoned: Abandoned,
@@ -137,6 +140,18 @@ impl Pool {
         state.close_surplus();
     }
 
+    pub(super) fn lost(&self) -> u64 {
+        self.state().lost
+    }
+
+    pub(super) fn count_lost(&self) {
+        self.state().lost += 1;
+    }
+
+    pub(super) fn size_max(&self) -> u32 {
+        self.state().limit
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -150,6 +165,19 @@ impl Pool {
             lease.begin(isolation).await?;
         }
         Ok(lease)
+    }
+
+    /// Takes a recently used connection for statements outside a transaction, if one is idle and no request is waiting. Through a
+    /// pooler, such statements would lack the session's settings.
+    pub(crate) fn begin_unlocked(&self) -> Option<Lease> {
+        let _first = self.0.queue.try_lock().ok()?;
+        let mut state = self.state();
+        let has_room = state.room(Use::Request) > 0 && state.checker != Checker::Acquiring;
+        let (connection, _) = state.idle.pop_if(|(connection, released)| {
+            has_room && !connection.stateless && released.elapsed() < RECENT
+        })?;
+        state.leased += 1;
+        Some(Lease::unlocked(self.clone(), connection))
     }
 
     async fn acquire(&self) -> Result<Lease, DriverError> {

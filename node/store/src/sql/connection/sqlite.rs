@@ -12,7 +12,7 @@ use super::{LIFETIME_MAX, STATEMENT_CACHE};
 use crate::fence::Access;
 
 /// Reading connections per file, besides the one writer. Each is a thread.
-const MAX_SQLITE_READERS: u32 = 4;
+pub(super) const MAX_SQLITE_READERS: u32 = 4;
 
 /// Longest wait for a connection, in particular the only writer. Only this node's requests queue for it.
 const SQLITE_TURN_LIMIT: Duration = Duration::from_secs(10);

@@ -43,7 +43,12 @@ impl Transaction {
                 fence.admits(*slot, *epoch, access)
             })
         };
-        Ok(uses.iter().map(judge).collect())
+        let admitted: Vec<_> = uses.iter().map(judge).collect();
+        // The cached fence may be the outdated one.
+        if self.is_unlocked && admitted.iter().any(Result::is_err) {
+            return Err(self.needs_transaction());
+        }
+        Ok(admitted)
     }
 
     /// Returns the query that [`Self::admit`] would run for these uses, so that it can be batched and its result passed
@@ -59,8 +64,9 @@ impl Transaction {
             (_, self.active_key) = self.database.adopt_key(row, COLUMN_COUNT)?;
         }
         let fences: Result<Vec<Fence>, _> = rows.iter().map(read).collect();
-        self.fences
-            .extend(fences.map_err(|error| self.database.error(error))?);
+        let fences = fences.map_err(|error| self.database.error(error))?;
+        self.database.cache_fences(&fences);
+        self.fences.extend(fences);
         Ok(())
     }
 
@@ -81,6 +87,10 @@ impl Transaction {
     /// Takes the fences over slots in shared mode until the transaction ends. Slots without a fence are skipped.
     #[tim_macros::boxed]
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
+        if self.is_unlocked {
+            return self.assume_fences(slots);
+        }
+        self.written.slots.extend(slots);
         for _ in 0..=MAX_LAYOUT_READS {
             let layout = self.database.layout();
             let missing = self.missing(slots, &layout);
@@ -203,7 +213,7 @@ impl Transaction {
         Ok(())
     }
 
-    fn fence_query(&self, starts: &[Slot]) -> Option<Query> {
+    pub(crate) fn fence_query(&self, starts: &[Slot]) -> Option<Query> {
         let engine = self.engine();
         let mut keys = KeyRows::new();
         for start in starts {

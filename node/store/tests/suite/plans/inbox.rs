@@ -13,14 +13,20 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
     let summaries = database
         .inbox_summaries(account, &[(database.inbox_key(conversation), EPOCH)])
         .await;
+    let mixed = [((account.clone(), database.inbox_key(conversation)), EPOCH)];
+    assert_eq!(
+        database.mixed_summaries(&mixed).await.unwrap(),
+        *summaries.as_ref().unwrap()
+    );
     let query = InboxQuery {
+        account: account.clone(),
         conversation,
         summary: summaries.unwrap().remove(0).unwrap().unwrap(),
         peer: None,
         has_open_request: true,
     };
     let details = database
-        .inbox_details(account, &[(query, EPOCH)], |_| Some(()), |_, _| false)
+        .inbox_details(&[(query, EPOCH)], |_| Some(()), |_, _| false)
         .await;
     assert!(details.unwrap().remove(0).unwrap().unwrap().preview.is_some());
     let query = HistoryQuery {

@@ -1,4 +1,4 @@
-//! Batches requests to one database: those that arrive while a query runs share the next one.
+//! Batches requests: those that arrive while a batch runs share the next one.
 
 use parking_lot::Mutex;
 use std::future::Future;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// A queue with workers that exist only while there is work.
 #[derive(Debug)]
-pub(super) struct Batcher<J> {
+pub(crate) struct Batcher<J> {
     inner: Mutex<Inner<J>>,
     workers_max: usize,
 }
@@ -19,7 +19,7 @@ struct Inner<J> {
 }
 
 impl<J: Send + 'static> Batcher<J> {
-    pub(super) fn new(workers_max: usize) -> Self {
+    pub(crate) fn new(workers_max: usize) -> Self {
         Self {
             inner: Mutex::new(Inner {
                 jobs: Vec::new(),
@@ -31,7 +31,7 @@ impl<J: Send + 'static> Batcher<J> {
 
     /// Adds a job, and starts a worker if one is needed. The worker waits `delay` for more jobs, then calls `run` with
     /// at most `batch_max` jobs at a time until the queue is empty.
-    pub(super) fn add<F, R>(self: &Arc<Self>, job: J, delay: Duration, batch_max: usize, run: F)
+    pub(crate) fn add<F, R>(self: &Arc<Self>, job: J, delay: Duration, batch_max: usize, run: F)
     where
         F: Fn(Vec<J>) -> R + Send + 'static,
         R: Future<Output = ()> + Send,
@@ -73,7 +73,7 @@ impl<J: Send + 'static> Batcher<J> {
 
     /// Returns the number of queued jobs.
     #[cfg(test)]
-    pub(super) fn length(&self) -> usize {
+    pub(crate) fn length(&self) -> usize {
         self.inner.lock().jobs.len()
     }
 }

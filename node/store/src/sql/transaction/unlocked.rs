@@ -1,0 +1,122 @@
+//! Reads on PostgreSQL without a transaction or a lock: two statements for a row instead of five.
+//!
+//! A range is served under one epoch for a single, unbroken period. If an earlier transaction has seen that, and the fence still shows
+//! it after the read, then it held throughout. Whenever this is not certain, the read is repeated in a transaction.
+
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+
+use futures::future::BoxFuture;
+use tim_core::id::Slot;
+use tokio::sync::Mutex;
+
+use super::{Inner, SendBody, Transaction, Work};
+use crate::connection::Connections;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::{Access, Fence};
+use crate::store::Database;
+
+impl Database {
+    /// [`Self::transact`] for a read that begins by taking its fences. `body` may see rows that a repartition has half removed, in
+    /// which case its result is discarded. It must therefore have no other effect.
+    pub(crate) fn read<'a, T: Send + 'a, B>(&'a self, body: B) -> BoxFuture<'a, Result<T, StoreError>>
+    where
+        B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
+        B: for<'t> SendBody<'t, T> + Copy + Send + Sync + 'a,
+    {
+        Box::pin(self.read_work(Box::new(body)))
+    }
+
+    async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>) -> Result<T, StoreError> {
+        if let Some(mut transaction) = self.begin_unlocked() {
+            let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
+            let unknown_before = unknown_keys();
+            let result = match work.run(&mut transaction).await {
+                Ok(value) => transaction.confirm_fences().await.map(|()| value),
+                Err(error) => Err(error),
+            };
+            let is_connected = match transaction.inner {
+                Inner::Server(lease) => lease.into_inner().end_unlocked(),
+                Inner::Sqlite(_) => true,
+            };
+            match result {
+                Ok(value) if unknown_keys() == unknown_before => return Ok(value),
+                // The server has ended the statement, and would do so again.
+                Err(error @ StoreError::Timeout { .. }) if is_connected => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        self.retry(Access::Read, work).await
+    }
+
+    /// Not on MySQL, where a proxy may send a statement outside a transaction to a replica.
+    fn begin_unlocked(&self) -> Option<Transaction> {
+        let (Connections::Server(pool), Engine::Postgres) = (&self.inner.connections, self.engine()) else {
+            return None;
+        };
+        Some(Transaction {
+            is_unlocked: true,
+            ..self.transaction(Inner::Server(Mutex::new(pool.begin_unlocked()?)))
+        })
+    }
+
+    /// Keeps fences that were just read, in place of those that they overlap.
+    pub(crate) fn cache_fences(&self, fences: &[Fence]) {
+        let mut cached = self.inner.fences.lock().unwrap_or_else(PoisonError::into_inner);
+        for fence in fences {
+            if !cached.contains(fence) {
+                cached.retain(|old| old.to <= fence.from || fence.to <= old.from);
+                cached.push(fence.clone());
+            }
+        }
+    }
+}
+
+impl Transaction {
+    /// The error that repeats the read in a transaction.
+    pub(crate) fn needs_transaction(&self) -> StoreError {
+        StoreError::Contention {
+            database: self.database.name().clone(),
+            attempts: 1,
+        }
+    }
+
+    /// Takes the fences over slots from the cache.
+    pub(crate) fn assume_fences(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
+        let cached = self
+            .database
+            .inner
+            .fences
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        for slot in slots {
+            if !self.fences.iter().any(|fence| fence.covers(*slot)) {
+                let fence = cached
+                    .iter()
+                    .find(|fence| fence.covers(*slot) && fence.is_serving());
+                let fence = fence.ok_or_else(|| self.needs_transaction())?;
+                self.fences.push(fence.clone());
+            }
+        }
+        Ok(())
+    }
+
+    #[tim_macros::boxed]
+    async fn confirm_fences(&mut self) -> Result<(), StoreError> {
+        #[cfg(feature = "planted-bugs")]
+        if self.database.inner.planted.get() == Some(&crate::PlantedBug::SkipReadFence) {
+            return Ok(());
+        }
+        let assumed = std::mem::take(&mut self.fences);
+        let starts: Vec<Slot> = assumed.iter().map(|fence| fence.from).collect();
+        let rows = self.rows_found(self.fence_query(&starts)).await?;
+        self.hold(&rows)?;
+        let period = |fence: &Fence| (fence.from, fence.to, fence.epoch, fence.is_serving());
+        let is_unchanged = |old: &Fence| self.fences.iter().any(|new| period(new) == period(old));
+        match assumed.iter().all(is_unchanged) {
+            true => Ok(()),
+            false => Err(self.needs_transaction()),
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! The change log: every commit that changes a cached row records that row's mark.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use tim_core::change_log::{Mark, Position};
+use tim_core::conversation::{
+    MemberState, Operation, RoomBody, RoomConfiguration, RoomMute, RoomOperation, SentMessages, Submission,
+};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Seq};
+use tim_core::placement;
+use tim_store::{
+    CursorAdvance, DeletedId, Deletion, Keep, ListEntry, Listed, ListedConversation, Removal, Retention,
+    Store,
+};
+
+use crate::member_state::{change, id, pin};
+use crate::replication::site::{Site, now_ns};
+use crate::room::Room;
+use crate::support::{EPOCH, Engine, Fresh, Pair, on_every_engine, submission, whole};
+
+on_every_engine!(every_change_is_marked_and_messages_mark_only_activity);
+
+/// The index of an account.
+type Who = usize;
+const OWNER: Who = 0;
+const GUEST: Who = 1;
+
+/// The index of a conversation.
+type Which = usize;
+const DIRECT: Which = 0;
+const ROOM: Which = 1;
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Direct(Who, Operation),
+    InRoom(Who, RoomOperation),
+    /// An operation in the direct conversation and a room message, in one commit.
+    Together(Operation),
+    List(Who, Which),
+    Pin(Who, Which),
+    MergePin(Who, Which),
+    /// Moves a cursor on from a position.
+    Confirm(Which, u64),
+    Trim,
+    DetachFromChat,
+    DetachFromRoom(Who),
+    EraseEntries(Which),
+    RemoveTraces(Which),
+    HideHistory,
+    RemoveListing(Who, Which),
+    RemoveChat,
+    FinishDeletion(Who),
+}
+
+const SETUP: [Step; 7] = [
+    Step::List(OWNER, DIRECT),
+    Step::List(OWNER, ROOM),
+    Step::List(GUEST, ROOM),
+    Step::Direct(OWNER, Operation::AddFriend),
+    Step::Direct(GUEST, Operation::AddFriend),
+    Step::InRoom(OWNER, RoomOperation::Create),
+    Step::InRoom(OWNER, RoomOperation::Pull),
+];
+
+/// In this order, every step but [`Step::Confirm`] changes a cached row.
+const STEPS: [Step; 33] = [
+    Step::Direct(OWNER, Operation::Message),
+    Step::Direct(GUEST, Operation::Application),
+    Step::InRoom(GUEST, RoomOperation::Message),
+    Step::InRoom(OWNER, RoomOperation::Application),
+    Step::Confirm(DIRECT, 0),
+    Step::Confirm(DIRECT, 1),
+    Step::Confirm(ROOM, 0),
+    Step::Pin(GUEST, DIRECT),
+    Step::Pin(GUEST, ROOM),
+    Step::MergePin(GUEST, DIRECT),
+    Step::MergePin(OWNER, ROOM),
+    Step::Together(Operation::RemoveFriend),
+    Step::Direct(GUEST, Operation::BlockAccount),
+    Step::InRoom(OWNER, RoomOperation::Configure),
+    Step::InRoom(OWNER, RoomOperation::Kick),
+    Step::InRoom(GUEST, RoomOperation::Join),
+    Step::InRoom(OWNER, RoomOperation::Pull),
+    Step::InRoom(GUEST, RoomOperation::Leave),
+    Step::InRoom(OWNER, RoomOperation::Ban),
+    Step::InRoom(OWNER, RoomOperation::Pull),
+    Step::InRoom(OWNER, RoomOperation::Mute),
+    Step::Trim,
+    Step::DetachFromChat,
+    Step::DetachFromRoom(GUEST),
+    Step::EraseEntries(DIRECT),
+    Step::EraseEntries(ROOM),
+    Step::RemoveTraces(DIRECT),
+    Step::RemoveTraces(ROOM),
+    Step::HideHistory,
+    Step::RemoveListing(GUEST, ROOM),
+    Step::RemoveChat,
+    Step::DetachFromRoom(OWNER),
+    Step::FinishDeletion(OWNER),
+];
+
+/// Two accounts, their direct conversation and a room.
+struct World<'a> {
+    site: &'a Site,
+    pair: Pair,
+    room: Room,
+}
+
+impl World<'_> {
+    fn account(&self, who: Who) -> &AccountId {
+        [&self.pair.one, &self.pair.other][who]
+    }
+
+    fn conversation(&self, which: Which) -> ConversationId {
+        [self.pair.id, self.room.conversation][which]
+    }
+
+    fn direct(&self, who: Who, operation: Operation) -> Submission {
+        let (sender, peer) = (self.account(who), self.account(1 - who));
+        submission(&self.pair, sender, peer, operation, b"text")
+    }
+
+    fn in_room(&self, who: Who, operation: RoomOperation) -> Submission {
+        let configuration = RoomConfiguration {
+            history_hidden: Some(true),
+            ..RoomConfiguration::default()
+        };
+        let body = match operation {
+            RoomOperation::Create => self.room.creation(),
+            RoomOperation::Mute => RoomMute { until_ms: i64::MAX }.to_body(),
+            RoomOperation::Configure => configuration.to_body(),
+            _ => Bytes::from_static(b"text"),
+        };
+        let (sender, target) = (self.account(who), self.account(1 - who));
+        self.room.submission(sender, target, operation, body)
+    }
+
+    /// Returns all that nodes cache, each value with the mark that invalidates it.
+    async fn observe(&self) -> Vec<(Mark, String)> {
+        let (database, ids) = (&self.site.database, [self.pair.id, self.room.conversation]);
+        let (keys, mut values) = (ids.map(|id| (database.inbox_key(id), EPOCH)), Vec::new());
+        for account in [&self.pair.one, &self.pair.other] {
+            let list = database.inbox_list(EPOCH, account, None).await.unwrap();
+            values.push((Mark::membership_of(account.as_bytes()), format!("{list:?}")));
+            let summaries = database.inbox_summaries(account, &keys).await.unwrap();
+            for ((key, _), summary) in keys.iter().zip(summaries) {
+                values.push((Mark::activity(key.slot), format!("{:?}", summary.unwrap())));
+            }
+        }
+        let wanted = ids.map(|id| (id, EPOCH));
+        let states = database.open_conversations(&wanted).await.unwrap();
+        for (id, state) in ids.iter().zip(states) {
+            let (state, members) = (state.unwrap(), database.room_members(id, EPOCH).await.unwrap());
+            let membership = (state.relations, state.room, members);
+            values.push((Mark::membership_of(&id.0), format!("{membership:?}")));
+        }
+        values
+    }
+
+    async fn run(&self, step: Step) {
+        let (site, database, guest) = (self.site, &self.site.database, self.account(GUEST));
+        match step {
+            Step::Direct(who, operation) => drop(site.submit(vec![self.direct(who, operation)]).await),
+            Step::InRoom(who, operation) => drop(site.submit(vec![self.in_room(who, operation)]).await),
+            Step::Together(operation) => {
+                let direct = site.batch(vec![self.direct(OWNER, operation)]).await;
+                let message = self.in_room(OWNER, RoomOperation::Message);
+                let batches = [direct, site.batch(vec![message]).await];
+                database.append(&batches, now_ns()).await.unwrap();
+            }
+            Step::List(who, which) => {
+                let what = match which {
+                    DIRECT => Listed::Direct(self.account(1 - who).clone()),
+                    _ => Listed::Room(self.room.id.clone()),
+                };
+                let conversation = self.conversation(which);
+                let entry = ListEntry {
+                    account: self.account(who).clone(),
+                    epoch: EPOCH,
+                    listed: ListedConversation { conversation, what },
+                };
+                database.list_conversations(&[entry]).await.unwrap();
+            }
+            Step::Pin(who, which) => {
+                let id = id(self.conversation(which), self.account(who));
+                change(site, vec![(id, pin(true))]).await;
+            }
+            Step::MergePin(who, which) => {
+                let mut state = MemberState::default();
+                state.pinned = state.pinned.with(true, now_ns() / 1_000_000);
+                let states = vec![((id(self.conversation(which), self.account(who)), state), EPOCH)];
+                let merged = database.merge_member_states(DataCenterNumber(2), &states);
+                merged.await.unwrap().remove(0).unwrap();
+            }
+            Step::Confirm(which, from) => {
+                let advance = CursorAdvance {
+                    conversation: self.conversation(which),
+                    epoch: EPOCH,
+                    account: guest.clone(),
+                    class: DeviceClass(1),
+                    from: Seq(from),
+                    to: Seq(from + 1),
+                };
+                database.advance_cursors(&[advance]).await.unwrap();
+            }
+            Step::Trim => {
+                let keep = Keep {
+                    age_ns: Some(1),
+                    ..Keep::default()
+                };
+                let retention = Retention {
+                    direct: keep,
+                    room: keep,
+                    system: keep,
+                };
+                database.trim_page(&retention, None, now_ns()).await.unwrap();
+            }
+            Step::DetachFromChat => database.detach_from_chat(EPOCH, &self.pair.id).await.unwrap(),
+            Step::DetachFromRoom(who) => {
+                let account = self.account(who);
+                let detached = database.detach_from_room(EPOCH, &self.room.id, account, now_ns(), false);
+                detached.await.unwrap();
+            }
+            Step::EraseEntries(which) => {
+                let deletion = Deletion {
+                    account: guest.clone(),
+                    begun_ms: 1,
+                    sent: SentMessages::Erased,
+                    foreign: false,
+                };
+                let (id, mut next) = (self.conversation(which), Some(Seq(0)));
+                while let Some(behind) = next {
+                    let erased = database.erase_entries(EPOCH, &id, &deletion, behind);
+                    next = erased.await.unwrap();
+                }
+            }
+            Step::RemoveTraces(which) => {
+                let id = self.conversation(which);
+                database.remove_traces(EPOCH, &id, guest).await.unwrap();
+            }
+            Step::HideHistory => database.hide_history(EPOCH, &self.pair.id, guest).await.unwrap(),
+            Step::RemoveListing(who, which) => {
+                let (account, id) = (self.account(who), self.conversation(which));
+                database.remove_listing(EPOCH, account, &id).await.unwrap();
+            }
+            Step::RemoveChat => {
+                while database.remove_conversation(EPOCH, &self.pair.id).await.unwrap() == Removal::Some {}
+            }
+            Step::FinishDeletion(who) => {
+                let finished = database.finish_deletion(EPOCH, self.account(who), DeletedId::Free);
+                finished.await.unwrap();
+            }
+        }
+    }
+
+    /// Returns the only marks that a frequent step may record. `None` allows any.
+    fn allowed_marks(&self, step: Step) -> Option<Vec<Mark>> {
+        let which = match step {
+            Step::Confirm(..) => return Some(Vec::new()),
+            Step::Direct(_, Operation::Message | Operation::Application) => DIRECT,
+            Step::InRoom(_, RoomOperation::Message | RoomOperation::Application) => ROOM,
+            Step::Pin(_, which) | Step::MergePin(_, which) => which,
+            _ => return None,
+        };
+        Some(vec![Mark::activity(placement::slot(&self.conversation(which).0))])
+    }
+}
+
+/// The first history has the order of [`STEPS`], and the others are shuffled.
+async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let site = Site::of(&fresh.raw_node().0, "d0", EPOCH, 1);
+    site.database.prepare().await.unwrap();
+    site.database.create_fences(&whole("d0")).await.unwrap();
+    for seed in 0..3 {
+        let world = World {
+            site: &site,
+            pair: Pair::new(&format!("owner{seed}"), &format!("guest{seed}")),
+            room: Room::named(&format!("room{seed}")),
+        };
+        let mut steps = STEPS.to_vec();
+        if seed > 0 {
+            steps.shuffle(&mut StdRng::seed_from_u64(seed));
+        }
+        let mut before = Box::pin(world.observe()).await;
+        for step in SETUP.into_iter().chain(steps) {
+            let from = end_of_log(&site.store);
+            Box::pin(world.run(step)).await;
+            let after = Box::pin(world.observe()).await;
+            let marks = site.store.read_changes(from).marks.unwrap();
+            let context = format!("seed {seed}, {step:?}, {marks:?}");
+            for ((mark, old), (_, new)) in before.iter().zip(&after) {
+                let is_covered = old == new || marks.contains(mark);
+                assert!(is_covered, "{context}: no {mark:?} for {old} -> {new}");
+            }
+            if let Some(allowed) = world.allowed_marks(step) {
+                assert!(marks.iter().all(|mark| allowed.contains(mark)), "{context}");
+            }
+            let may_change_nothing = seed > 0 || matches!(step, Step::Confirm(..));
+            assert!(may_change_nothing || before != after, "{context}: no effect");
+            before = after;
+        }
+    }
+}
+
+fn end_of_log(store: &Store) -> Position {
+    store.read_changes(Position::default()).next
+}
+
+/// The state of a change log before a commit.
+pub(crate) struct BeforeCommit(Position, Instant);
+
+impl BeforeCommit {
+    pub(crate) fn of(store: &Store) -> Self {
+        Self(end_of_log(store), Instant::now())
+    }
+
+    /// Checks that a message's commit is marked, and that later pages repeat the mark for the 30 s in which it may complete.
+    pub(crate) fn assert_in_doubt(&self, store: &Store, conversation: ConversationId) {
+        let mark = Mark::activity(placement::slot(&conversation.0));
+        let first = store.read_changes(self.0);
+        let second = store.read_changes(first.next);
+        let may_have_expired = self.1.elapsed() >= Duration::from_secs(29);
+        assert!(first.marks.is_none_or(|marks| marks.contains(&mark)));
+        assert!(second.marks.is_none_or(|marks| marks.contains(&mark)) || may_have_expired);
+    }
+}
