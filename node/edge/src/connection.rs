@@ -2,9 +2,10 @@
 //! that other tasks post to its session.
 //!
 //! The task is one small future, and never blocks on a write: outgoing frames queue in the [`Outbox`]. Reading pauses
-//! while an operation of this connection (a login or a database query) runs, or while the maximum number of messages
-//! awaits an outcome. Further input then stays in the socket.
+//! while an operation of this connection (such as a login) runs, or while the maximum number of messages
+//! awaits an outcome. Further input then stays in the socket. The messenger's queries run in the [`background`] instead.
 
+mod background;
 mod closing;
 mod commands;
 mod frames;
@@ -19,6 +20,7 @@ use crate::probe::Probe;
 use crate::request_share::RequestShare;
 use crate::session::Live;
 use crate::unread::Unread;
+use background::Background;
 use bytes::Bytes;
 use commands::mailbox::{self, MailboxUse};
 pub(super) use frames::LOGIN_FRAME_BYTES_MAX;
@@ -58,6 +60,7 @@ pub(crate) struct Connection {
     pub(crate) grant: Option<Grant>,
     /// Run in order. A message's outcome may queue one while another is running.
     operations: VecDeque<Queued>,
+    background: Background,
     /// Frames read so far. Errors identify a frame by this number.
     pub(crate) frame_number: u64,
     opened: Moment,
@@ -101,13 +104,15 @@ struct Queued {
     work: Operation,
     /// It does not start until the client has read most of its pending output.
     waits_for_reader: bool,
+    /// It does not start until the background requests have been answered.
+    waits_for_background: bool,
 }
 
 enum Wake {
     Frame(Bytes),
     Inputs(Vec<Input>),
     Done(Continuation),
-    /// A streamed message has its outcome.
+    /// A streamed message or a background request has its outcome.
     Finished(Continuation),
     /// Mailboxes have queued frames.
     Queued,
@@ -142,6 +147,7 @@ impl Connection {
             live: None,
             grant: None,
             operations: VecDeque::new(),
+            background: Background::default(),
             frame_number: 0,
             opened: clock::now(),
             armed: None,
@@ -253,12 +259,17 @@ impl Connection {
         if self.asking.poll_yields(context).is_ready() && self.out.closing().is_none() {
             return Poll::Ready(Wake::Yields);
         }
+        if let Poll::Ready(wake) = self.poll_background(context) {
+            return Poll::Ready(wake);
+        }
         if !self.operations.is_empty() {
             self.pause_unfinished();
         }
         if let Some(operation) = self.operations.front_mut() {
             // Writing has been tried, so its progress wakes this task.
-            if operation.waits_for_reader && self.out.is_behind() {
+            if (operation.waits_for_reader && self.out.is_behind())
+                || (operation.waits_for_background && !self.background.is_empty())
+            {
                 return Poll::Pending;
             }
             operation.waits_for_reader = false;

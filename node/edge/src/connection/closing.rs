@@ -63,6 +63,7 @@ impl Connection {
             self.log_out();
         }
         self.grant = None;
+        self.background.finish();
         self.writers = None;
         self.mailboxes = None;
         if let Some(live) = self.live.take() {

@@ -53,6 +53,7 @@ impl Connection {
         self.operations.push_back(Queued {
             work,
             waits_for_reader,
+            waits_for_background: false,
         });
         self.note_busy();
     }

@@ -71,7 +71,8 @@ impl Connection {
         let full = self.live.as_ref().is_some_and(|live| live.pending.is_full(most));
         let ends = self.out.closing().is_some() || self.turned_away.is_some();
         let holds = self.mailboxes.as_deref().is_some_and(MailboxUse::is_busy);
-        full || ends || holds || self.out.is_behind() || !self.operations.is_empty()
+        let waits = !self.operations.is_empty() || self.background.is_full();
+        full || ends || holds || waits || self.out.is_behind()
     }
 
     /// Writes queued frames for as long as the socket accepts them.

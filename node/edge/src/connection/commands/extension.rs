@@ -8,10 +8,10 @@ use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
 use tim_node_service::accounts::{Requester, blocks};
-use tim_node_service::route::Route;
+use tim_node_service::route::{Ordering, Route};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
-use tim_wire::extension::{TimRequest, TimResponse};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 
@@ -32,12 +32,39 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let (call, request) = Call::decode(frame);
     let request = match request {
         Ok(request) => request,
-        Err(error) => return call.respond(connection, Err(error.into())),
+        Err(error) => return call.respond_in_order(connection, Err(error.into())),
     };
     let Some(live) = &mut connection.live else { return };
     live.learn(&connection.edge, frame);
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
-    super::after_outcomes(connection, move |connection| match Route::of(&request.op) {
+    let kind = (frame.payload.len(), request.op == op::READ);
+    super::after_outcomes(connection, move |connection| {
+        let Some(live) = &connection.live else { return };
+        let ordering = Ordering::of(&request.op);
+        if ordering == Ordering::Exclusive {
+            return connection
+                .after_background(move |connection| run_exclusive(connection, call, request, bytes_max));
+        }
+        let (service, principal) = (Arc::clone(&connection.edge.service), live.principal());
+        let work = async move {
+            service
+                .extension(&principal, request, bytes_max)
+                .await
+                .map_err(Refusal::from)
+        };
+        match ordering {
+            Ordering::Background => {
+                connection.in_background(kind, work, |connection, result| call.respond(connection, result))
+            }
+            _ => connection.wait(work, |connection, result| {
+                call.respond_in_order(connection, result)
+            }),
+        }
+    });
+}
+
+fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, bytes_max: usize) {
+    match Route::of(&request.op) {
         Route::DeleteAccount => delete_account(connection, call, request),
         Route::Stream(step) => {
             let respond: streamed::Respond =
@@ -48,7 +75,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             |service, principal| async move { service.extension(&principal, request, bytes_max).await },
             |connection, result| call.respond(connection, result.map_err(Refusal::from)),
         ),
-    });
+    }
 }
 
 /// Responds before the account's sessions are closed, because this session is one of them.
@@ -72,7 +99,7 @@ fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) 
 
 /// Answers a request that is disabled or rate-limited.
 pub(super) fn refuse(connection: &mut Connection, frame: &ClientFrame, refusal: Refusal) {
-    Call::decode(frame).0.respond(connection, Err(refusal));
+    Call::decode(frame).0.respond_in_order(connection, Err(refusal));
 }
 
 impl Call {
@@ -91,6 +118,10 @@ impl Call {
             span,
         };
         (call, request)
+    }
+
+    fn respond_in_order(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+        connection.respond_in_order(|connection| self.respond(connection, result));
     }
 
     fn respond(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {

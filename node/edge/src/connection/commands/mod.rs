@@ -69,7 +69,12 @@ fn in_turn(connection: &mut Connection, frame: &ClientFrame, whole: Bytes, waite
             return connection.note_waiting(frame_bytes, is_question);
         }
     }
-    take(connection, frame, whole);
+    if is_question && frame.number != tim_wire::extension::COMMAND {
+        let frame = frame.clone();
+        connection.after_background(move |connection| take(connection, &frame, whole));
+    } else {
+        take(connection, frame, whole);
+    }
     connection.note_waiting(frame_bytes, is_question);
 }
 

@@ -52,9 +52,8 @@ pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bo
     let is_appended = writer.is_some_and(|writer| writer.take_turn() && append(writer, &request).is_ok());
     if is_appended && request.id != UNACKNOWLEDGED {
         let encoding = connection.encoding(frame.encoding);
-        connection
-            .out
-            .push(response_frame(&success(request.id), encoding));
+        let response = response_frame(&success(request.id), encoding);
+        connection.respond_in_order(|connection| connection.out.push(response));
     }
     is_appended
 }
