@@ -158,11 +158,14 @@ mod messenger {
     //! The extensions that messenger apps use.
 
     mod attachments;
+    mod busy_node;
+    mod caches;
     mod client;
     mod devices;
     mod lifecycle;
     mod lists;
     mod messages;
+    mod request_order;
     mod room_state;
     mod rooms;
     mod streamed;

@@ -60,10 +60,9 @@ impl Runner {
             Mode::DataCenters | Mode::CutDataCenters => Topology::DataCenters,
             Mode::Federation => Topology::Federation,
         };
-        Self {
-            subject: Box::pin(Subject::start(topology, policy)).await,
-            mode,
-        }
+        let subject = Box::pin(Subject::start(topology, policy)).await;
+        Box::pin(subject.await_trusted_caches()).await;
+        Self { subject, mode }
     }
 
     async fn run(&self, history: &[Step]) -> Result<(), Violation> {
@@ -107,9 +106,13 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
         Mode::Federation => generator::federated_history,
         _ => generator::history,
     };
-    let mut first = None;
+    let (mut first, mut cached_syncs) = (None, runner.subject.cached_syncs().await);
     for seed in seeds {
         let Err(violation) = runner.run(&generate(seed)).await else {
+            if matches!(mode, Mode::Cluster | Mode::DataCenters) {
+                let before = std::mem::replace(&mut cached_syncs, runner.subject.cached_syncs().await);
+                assert!(cached_syncs > before, "seed {seed}: no sync used the caches");
+            }
             eprintln!("seed {seed} passed");
             continue;
         };

@@ -16,6 +16,7 @@
 pub mod administered;
 pub mod attachments;
 pub mod authority;
+pub mod caches;
 pub mod collector;
 pub mod databases;
 pub mod datacenters;

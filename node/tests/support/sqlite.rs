@@ -1,7 +1,7 @@
 //! SQL on a node's SQLite file, without the store's code.
 
 use super::PATIENCE;
-use sqlx::sqlite::{SqliteConnectOptions, SqliteRow};
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{ConnectOptions as _, Connection as _, Row as _, TypeInfo as _, ValueRef as _};
 use std::path::Path;
 
@@ -54,4 +54,26 @@ pub fn sum(data: &Path, sql: &str) -> usize {
     databases
         .map(|file| query(&file, sql)[0][0].text().parse::<usize>().unwrap())
         .sum()
+}
+
+/// The write lock of a file. Reads continue while it is held.
+pub struct WriteLock(SqliteConnection);
+
+impl WriteLock {
+    pub async fn take(file: &Path) -> Self {
+        let options = SqliteConnectOptions::new().filename(file).busy_timeout(PATIENCE);
+        let mut lock = Self(Box::pin(options.connect()).await.unwrap());
+        lock.run("BEGIN IMMEDIATE").await;
+        lock
+    }
+
+    pub async fn release(mut self) {
+        self.run("ROLLBACK").await;
+        Box::pin(self.0.close()).await.unwrap();
+    }
+
+    async fn run(&mut self, sql: &str) {
+        let query = sqlx::query(sqlx::AssertSqlSafe(sql));
+        Box::pin(query.execute(&mut self.0)).await.unwrap();
+    }
 }

@@ -4,13 +4,15 @@ use crate::model::action::{
     Action, Call, Chat, DEVICES, Device, Marker, Request, Role, RoomRequest, Step, USERS, User,
 };
 use crate::model::driver::{Driver, Received, markers};
+use crate::model::lists::syncing_device;
 use crate::model::rules::Denial;
 use crate::model::signals::{Expected, Signal};
 use crate::model::state::Model;
 use crate::model::subject::Subject;
+use crate::support::caches::SyncedList;
 use crate::support::{PATIENCE, virtual_time};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -55,7 +57,10 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     for (user, device) in devices() {
         let mut reads = Vec::from_iter(used.iter().copied().map(Request::History));
         match device {
-            Device::Classic => reads.push(Request::Export),
+            Device::Classic => {
+                reads.push(Request::Export);
+                reads.extend((syncing_device(user) == device).then_some(Request::List));
+            }
             Device::Modern => {
                 reads.extend(read.iter().copied().map(Request::Receipts));
                 reads.extend(pinned.iter().copied().map(Request::Pins));
@@ -83,6 +88,8 @@ fn devices() -> impl Iterator<Item = (User, Device)> {
 pub(crate) struct Checker<'a> {
     pub(crate) driver: Driver<'a>,
     pub(crate) model: Model,
+    /// The devices' copies of their conversation lists.
+    pub(crate) lists: BTreeMap<(User, Device), SyncedList>,
     /// Until then, nodes may reuse the permission and the recipients of a transient message or a `typing` event.
     cached_until: Instant,
 }
@@ -92,6 +99,7 @@ impl<'a> Checker<'a> {
         Self {
             model: Model::new(driver.subject.policy),
             driver,
+            lists: BTreeMap::new(),
             cached_until: Instant::now(),
         }
     }
@@ -170,7 +178,11 @@ impl<'a> Checker<'a> {
         }
         self.await_delivery(marker, action).await?;
         self.check_signals(action, &expected).await?;
-        self.check_visibility(&before)
+        self.check_visibility(&before)?;
+        if before != self.model {
+            Box::pin(self.sync_outdated_lists()).await?;
+        }
+        Ok(())
     }
 
     async fn perform(&mut self, marker: Marker, action: Action, denial: Option<Denial>) -> Checked {

@@ -1,11 +1,17 @@
-//! Compares the conversation list with the model.
+//! Compares the conversation list with the model, both as loaded without a token and as kept current by syncs.
 
-use crate::model::action::{Chat, User};
+use crate::model::action::{Chat, DEVICES, Device, USERS, User};
 use crate::model::checker::{Checked, Checker, Violation, check};
 use crate::model::driver::Driver;
 use crate::model::reads::marker_of;
 use crate::model::state::Listing;
-use tim_wire::extension::TimConversation;
+use crate::support::caches::SyncedList;
+use tim_wire::extension::{TimConversation, TimResponse};
+
+/// Returns the device that syncs a user's list between steps. Each node has half of them.
+pub(crate) fn syncing_device(user: User) -> Device {
+    DEVICES[user % DEVICES.len()]
+}
 
 impl Driver<'_> {
     pub(crate) fn listing_of<'i>(&self, item: &'i TimConversation) -> Listing<'i> {
@@ -29,8 +35,57 @@ impl Driver<'_> {
 }
 
 impl Checker<'_> {
+    /// A list that was loaded without a token agrees with the model, and a sync of the device's copy has the same result.
+    pub(crate) async fn check_loaded_list(
+        &mut self,
+        caller: (User, Device),
+        response: TimResponse,
+    ) -> Checked {
+        self.check_list(caller.0, response.conversations.as_deref().unwrap_or_default())?;
+        let mut loaded = SyncedList::default();
+        loaded.apply(response);
+        let synced = self.sync_list(caller).await;
+        check!(
+            synced == loaded.conversations,
+            "synced list",
+            "{synced:?} instead of {:?}",
+            loaded.conversations
+        );
+        Ok(())
+    }
+
+    /// One sync makes a copy that differs from the model agree with it. It must come before the conversation's next change, which
+    /// would hide that a node has missed this one.
+    pub(crate) async fn sync_outdated_lists(&mut self) -> Checked {
+        for user in 0..USERS {
+            let caller = (user, syncing_device(user));
+            let copy = self.lists.get(&caller);
+            let is_current = copy.is_some_and(|copy| self.check_list(user, &copy.conversations).is_ok());
+            if !is_current && self.driver.online.contains_key(&caller) {
+                let synced = self.sync_list(caller).await;
+                self.check_list(user, &synced).map_err(|violation| Violation {
+                    rule: "synced list",
+                    detail: format!("{caller:?}: {}", violation.detail),
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Syncs an online device's copy, and returns it.
+    async fn sync_list(&mut self, caller: (User, Device)) -> Vec<TimConversation> {
+        let copy = self.lists.entry(caller).or_default();
+        copy.sync(self.driver.online.get_mut(&caller).unwrap()).await;
+        copy.conversations.clone()
+    }
+
+    fn check_list(&self, user: User, list: &[TimConversation]) -> Checked {
+        self.check_listings(user, list)?;
+        self.check_previews(user, list)
+    }
+
     /// The list holds the user's rooms and contacts, with its preference and the read positions that it may see.
-    pub(crate) fn check_listings(&self, user: User, list: &[TimConversation]) -> Checked {
+    fn check_listings(&self, user: User, list: &[TimConversation]) -> Checked {
         let chat_of =
             |item: &TimConversation| self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());
         for chat in Chat::all() {
@@ -78,7 +133,7 @@ impl Checker<'_> {
     }
 
     /// Order, previews and the counts of unread messages and mentions follow from the messages that the user can read.
-    pub(crate) fn check_previews(&self, user: User, list: &[TimConversation]) -> Checked {
+    fn check_previews(&self, user: User, list: &[TimConversation]) -> Checked {
         let mut found = Vec::from_iter(list.iter().map(|item| {
             let chat = self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());
             (

@@ -28,9 +28,7 @@ impl Checker<'_> {
         match (request, response) {
             (Request::History(chat), None) => self.check_pages(user, chat).await?,
             (Request::List, Some(response)) => {
-                let list = response.conversations.unwrap_or_default();
-                self.check_listings(user, &list)?;
-                self.check_previews(user, &list)?;
+                Box::pin(self.check_loaded_list((user, device), response)).await?;
             }
             (Request::Receipts(chat), Some(response)) => {
                 let receipts = response.receipts.into_iter().flatten();

@@ -3,6 +3,7 @@
 use crate::model::action::{CLUSTERS, Policy, Role};
 use crate::model::hook;
 use crate::support::administered::make_token;
+use crate::support::caches::{await_trusted, sync_counts};
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::federation::Federation;
@@ -105,6 +106,22 @@ impl Subject {
             tokens: roles.zip(tokens.map(|(token, _)| token)).collect(),
             _cluster: cluster,
         }
+    }
+
+    /// Waits until all nodes use their caches of lists and permissions.
+    pub(crate) async fn await_trusted_caches(&self) {
+        let nodes = Vec::from_iter(self.sites.iter().map(|site| (site.client_port, site.admin_port)));
+        Box::pin(await_trusted(&nodes)).await;
+    }
+
+    /// Returns the number of syncs that have read only changed conversations, or none.
+    pub(crate) async fn cached_syncs(&self) -> u64 {
+        let mut total = 0;
+        for site in &self.sites {
+            let [none, changed, _] = sync_counts(site.admin_port).await;
+            total += none + changed;
+        }
+        total
     }
 
     /// Sets one site's wall clock ahead, and corrects the others.

@@ -1,6 +1,8 @@
-//! The budgets and limits of search, and how hiding and clearing show in the list.
+//! The budgets and limits of search, how hiding and clearing show in the list, and the cost of an unchanged list.
 
 use super::{create_room, membership, roster, start_with, user};
+use crate::support::caches::UNTRUSTED_FOR;
+use crate::support::eventually;
 use futures::future::join_all;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_node_service::messenger::Chat;
@@ -194,4 +196,37 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
         service.submit(&alice, change(operation)).await.unwrap();
     }
     assert_eq!(list(&service, &alice).await.len(), 1);
+}
+
+#[tim_macros::scenario]
+async fn unchanged_list_and_permissions_need_no_statement() {
+    let (service, _node) = start_with(|_| {}).await;
+    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    roster(&service, &alice, &bob, Operation::AddFriend).await;
+    roster(&service, &bob, &alice, Operation::AddFriend).await;
+    let chats = [
+        Chat::Peer(bob.account.clone()),
+        Chat::Room(create_room(&service, &alice).await),
+    ];
+    tokio::time::sleep(UNTRUSTED_FOR).await;
+    let store = service.runtime.databases.store();
+    let database = store.database(&store.databases()[0]).unwrap();
+    let before = database.statements_sent();
+    assert_eq!(list(&service, &alice).await.len(), chats.len());
+    assert!(database.statements_sent() > before);
+
+    let mut token: Option<String> = None;
+    eventually("a sync and two checks without a statement", async || {
+        let before = database.statements_sent();
+        let sync = TimRequest {
+            token: token.take(),
+            ..request(op::CONVERSATIONS, None, None)
+        };
+        token = call(&service, &alice, sync).await.unwrap().token;
+        for chat in &chats {
+            Box::pin(service.require_writable(&alice, chat)).await.unwrap();
+        }
+        database.statements_sent() == before
+    })
+    .await;
 }

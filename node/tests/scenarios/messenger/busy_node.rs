@@ -1,0 +1,179 @@
+//! A node with so many active accounts that it batches their requests and defers their `typing` and `read` events.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::TestCluster;
+use crate::support::caches::SyncedList;
+use crate::support::messenger::{in_room, with_peer};
+use crate::support::people::OPEN;
+use crate::support::person::Person;
+use crate::support::raw::Raw;
+use futures::future::join_all;
+use std::time::Duration;
+use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event, op};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, ServerFrame, WireStruct as _};
+use tokio::time::{Instant, timeout};
+
+/// A node is busy from 24 accounts on.
+const MEMBERS: usize = 25;
+const PERMISSION_DENIED: i32 = 4105;
+
+/// A room whose founder is on node 1, and whose other members are on node 0.
+struct Room {
+    id: String,
+    founder: Person,
+    members: Vec<Person>,
+    /// The founder's messages.
+    mids: Vec<i64>,
+}
+
+async fn join(cluster: &TestCluster, node: usize, name: &str) -> Person {
+    let id = cluster.register(node, name).await;
+    let raw = Box::pin(Raw::online(cluster.port(node), name, None, Encoding::Thrift)).await;
+    Person { id, raw }
+}
+
+fn read(room: &str, mid: i64) -> TimRequest {
+    TimRequest {
+        mid: Some(mid),
+        ..in_room(op::READ, room)
+    }
+}
+
+fn is_typing(frame: &ServerFrame) -> bool {
+    let decode = || TimResponse::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
+    frame.number == extension::COMMAND && decode().event.is_some_and(|found| found.kind == event::TYPING)
+}
+
+/// Reads up to the message with this index, and checks the list before and after.
+async fn read_and_sync(member: &mut Raw, room: &str, mids: &[i64], index: usize) {
+    let shown = |list: &SyncedList| {
+        let item = &list.conversations[0];
+        (item.read_mid, item.unread as usize)
+    };
+    let mut list = SyncedList::load(member).await;
+    assert_eq!(shown(&list), (None, mids.len()));
+    member.call(read(room, mids[index])).await;
+    list.sync(member).await;
+    assert_eq!(shown(&list), (Some(mids[index]), mids.len() - 1 - index));
+}
+
+impl Room {
+    async fn create(cluster: &TestCluster) -> Self {
+        let mut founder = join(cluster, 1, "founder").await;
+        let mut members = Vec::new();
+        for number in 0..MEMBERS {
+            members.push(join(cluster, 0, &format!("member{number}")).await);
+        }
+        let ids = Vec::from_iter(members.iter().map(|member| member.id.as_str()));
+        let id = founder.new_room(OPEN, &ids).await;
+        let mut mids = Vec::new();
+        for text in ["one", "two", "three"] {
+            mids.push(founder.send_text_in(&id, text).await.mid.unwrap());
+        }
+        for member in &mut members {
+            member.skip_to_text("three").await;
+        }
+        Self {
+            id,
+            founder,
+            members,
+            mids,
+        }
+    }
+
+    /// Makes node 0 busy for a second, with requests that have no other effect.
+    async fn make_busy(&mut self) {
+        // The node's counting window may end during the first round.
+        for _ in 0..2 {
+            let mut calls = Vec::new();
+            for Person { id, raw } in &mut self.members {
+                calls.push(raw.call(with_peer(op::TYPING, id)));
+            }
+            join_all(calls).await;
+        }
+    }
+
+    async fn typing_event_is_deferred_but_arrives(&mut self) {
+        self.make_busy().await;
+        let began = Instant::now();
+        self.founder.call(in_room(op::TYPING, &self.id)).await;
+        for member in &mut self.members {
+            let typist = member.event(event::TYPING).await.account;
+            assert_eq!(typist.as_ref(), Some(&self.founder.id));
+        }
+        assert!(
+            began.elapsed() >= Duration::from_millis(80),
+            "the node is not busy"
+        );
+    }
+
+    /// Neighbours in a batch have different positions.
+    async fn each_member_gets_its_own_list_and_all_read_events(&mut self) {
+        self.make_busy().await;
+        let (mut reads, mut positions) = (Vec::new(), Vec::new());
+        for (number, Person { id, raw }) in self.members.iter_mut().enumerate() {
+            let index = number % self.mids.len();
+            positions.push((id.clone(), self.mids[index]));
+            reads.push(read_and_sync(raw, &self.id, &self.mids, index));
+        }
+        join_all(reads).await;
+        for receiver in [&mut self.founder, &mut self.members[0]] {
+            for (reader, mid) in &positions {
+                let fits =
+                    |found: &TimEvent| found.kind == event::READ && found.account.as_ref() == Some(reader);
+                assert_eq!(receiver.event_where(fits).await.mid, Some(*mid));
+            }
+        }
+    }
+
+    /// Returns the message's `mid`.
+    async fn typing_event_precedes_its_message(&mut self) -> i64 {
+        self.make_busy().await;
+        self.members[0].send_request(in_room(op::TYPING, &self.id)).await;
+        self.members[0].say_in(&self.id, "typed").await;
+        let receiver = &mut self.members[1];
+        let fits = |frame: &ServerFrame| is_typing(frame) || frame.command() == Some(Command::Message);
+        let first = receiver.frame_where(fits).await;
+        assert!(is_typing(&first), "{first:?}");
+        receiver.skip_to_text("typed").await.mid.unwrap()
+    }
+
+    /// The node has cached the members for the earlier events.
+    async fn removed_member_gets_and_causes_no_events(&mut self, mid: i64) {
+        let (removed, typist) = (self.members[1].id.clone(), self.members[2].id.clone());
+        self.founder
+            .performs(business::KICK_ROOM, &self.id, Some(removed.as_str()))
+            .await;
+        self.make_busy().await;
+        self.members[2].call(in_room(op::TYPING, &self.id)).await;
+        self.members[3].call(read(&self.id, mid)).await;
+        let is_new = |found: &TimEvent| match found.kind.as_str() {
+            event::TYPING => found.account.as_ref() == Some(&typist),
+            event::READ => found.mid == Some(mid),
+            _ => false,
+        };
+        for _ in 0..2 {
+            self.members[4].event_where(is_new).await;
+        }
+        let removed = &mut self.members[1];
+        let late = timeout(Duration::from_millis(300), removed.event_where(is_new)).await;
+        assert!(late.is_err(), "{late:?}");
+        for request in [in_room(op::TYPING, &self.id), read(&self.id, mid)] {
+            let error = removed.try_call(request).await.error.unwrap();
+            assert_eq!(error.code, Some(PERMISSION_DENIED));
+        }
+    }
+}
+
+#[tim_macros::scenario]
+async fn lists_and_events_are_correct_on_a_busy_node() {
+    let cluster = TestCluster::start(2, &["d0", "d1"]).await;
+    let mut room = Box::pin(Room::create(&cluster)).await;
+    cluster.await_trusted_caches().await;
+    room.typing_event_is_deferred_but_arrives().await;
+    room.each_member_gets_its_own_list_and_all_read_events().await;
+    let mid = room.typing_event_precedes_its_message().await;
+    Box::pin(room.removed_member_gets_and_causes_no_events(mid)).await;
+}
