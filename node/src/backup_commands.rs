@@ -164,14 +164,9 @@ impl BackupCommand {
 }
 
 async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::Result<Option<Manifest>> {
-    let (rule, source) = (id_scheme(config).rule(), place.to_string());
-    let databases = Restore::new(
-        store_config(config)?,
-        &rule,
-        dsns(config)?,
-        limits(config),
-        &source,
-    );
+    let (store, source) = (store_config(config)?, place.to_string());
+    let rule = id_scheme(config, store.keys.login_names()).rule();
+    let databases = Restore::new(store, &rule, dsns(config)?, limits(config), &source);
     let target = Target {
         cluster: cluster(config)?,
         databases: databases.map_err(|error| error.report())?,

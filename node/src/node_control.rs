@@ -101,6 +101,7 @@ impl Control {
             databases: status.databases.iter().map(api_database).collect(),
             drain: status.drain.is_some().then(|| self.drain_progress()),
             certificates: certificates.collect(),
+            security: Some(status.security.reply()),
             repartition: status
                 .repartition
                 .as_ref()

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::membership::MemberState;
+use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
@@ -139,7 +140,20 @@ async fn collect(node: &Layers) -> ClusterOverview {
         databases: databases.collect(),
         repartition: latest_repartition(node),
         data_center: data_center.map(|handle| data_centers::overview(handle, peers.concat())),
+        advice: advice(&node.config),
     }
+}
+
+fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
+    if config.exposed_by().is_none() {
+        return Vec::new();
+    }
+    let diagnoses = config.advice().into_iter().map(|advice| Diagnosis {
+        code: advice.cause.code.to_owned(),
+        detail: advice.detail.to_owned(),
+        remedy: Some(advice.remedy),
+    });
+    diagnoses.collect()
 }
 
 /// Also returns the data centres as that node sees them. `state` is `None` for a node that is not a gossip member.

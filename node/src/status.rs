@@ -1,6 +1,7 @@
 //! The node's status, served as JSON at `/status` and to the operator over gRPC.
 
 mod rewind;
+mod security;
 
 pub(crate) use rewind::Rewind;
 
@@ -78,6 +79,8 @@ pub(crate) struct Status {
     /// The latest restore, or failover that may have lost commits; null if there has been none.
     pub(crate) rewind: Option<Rewind>,
     pub(crate) certificates: Vec<Certificate>,
+    /// The settings that are unsafe on the internet.
+    pub(crate) security: security::Security,
     /// The drain in progress, if any.
     pub(crate) drain: Option<Drain>,
     /// The repartition under way, if there is one.
@@ -320,6 +323,7 @@ impl Status {
             databases: databases(node),
             rewind: Rewind::of(&node.databases),
             certificates: certificates(node),
+            security: security::Security::of(&node.config),
             drain: drain_status(node),
             repartition: repartition::Status::running(&node.control, &node.repartition),
             data_center: node.data_centers.as_deref().map(data_centers::status),

@@ -6,8 +6,8 @@ use tim_client::wire::extension::mailbox::{
     TimMailbox, TimMailboxEntry, TimMailboxInfo, TimMailboxRequest, TimMailboxTokens,
 };
 use tim_client::wire::extension::{
-    self, TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimReaction,
-    TimReceipt, TimRequest, TimResponse,
+    self, TimAttachment, TimConversation, TimDevice, TimEvent, TimFetch, TimHistoryItem, TimLimits,
+    TimReaction, TimReceipt, TimRequest, TimResponse,
 };
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
@@ -36,6 +36,7 @@ numbers lose precision. A Thrift payload is a bare struct in the compact protoco
 In both encodings, omit unset fields and ignore unknown ones.
 
 The body of a POST to `/tim2` (commands 14 and 15) is also a client frame. The response is command 12 with a `TimAck`, in the request's encoding.
+Command 98 with a `TimFetch` is a [read without a session](accounts.md#fetch-without-a-session), and gets command 98 with a `TimResponse`.
 
 ";
 
@@ -228,7 +229,7 @@ fn described(command: Command) -> &'static str {
 }
 
 /// The name, purpose and fields of each struct, the most used first.
-const STRUCTS: [(&str, &str, &[Field]); 27] = [
+const STRUCTS: [(&str, &str, &[Field]); 28] = [
     (
         "TimAuth",
         "Credentials for registration or login: a name and password, or a token.",
@@ -281,6 +282,11 @@ const STRUCTS: [(&str, &str, &[Field]); 27] = [
         "TimRequest",
         "A request of command 98. See the [messenger extension](messenger.md#requests-and-responses).",
         TimRequest::FIELDS,
+    ),
+    (
+        "TimFetch",
+        "A [read without a session](accounts.md#fetch-without-a-session).",
+        TimFetch::FIELDS,
     ),
     (
         "TimResponse",

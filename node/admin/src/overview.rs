@@ -27,6 +27,8 @@ pub struct ClusterOverview {
     pub repartition: Option<RepartitionOverview>,
     /// Null unless the cluster is one of several data centres.
     pub data_center: Option<DataCenterOverview>,
+    /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows that it is exposed.
+    pub advice: Vec<Diagnosis>,
 }
 
 /// This data centre.

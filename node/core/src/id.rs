@@ -259,6 +259,11 @@ bytes16_type!(
     ContentHash
 );
 
+impl ContentHash {
+    /// The hash of every message that is sent by REST, whose client ID alone identifies it.
+    pub const ANY: Self = Self([0xff; 16]);
+}
+
 impl MessageKey {
     /// The mark of an administrator's key. It follows the timestamp with which keys begin.
     const ADMINISTRATOR: [u8; 4] = *b"admn";
@@ -274,6 +279,20 @@ impl MessageKey {
     #[must_use]
     pub fn is_by_administrator(&self) -> bool {
         self.0[6..10] == Self::ADMINISTRATOR
+    }
+
+    /// Marks the key of an empty reaction with the `mid` of the reaction that it removes.
+    #[must_use]
+    pub fn removing(mut self, reaction: Mid) -> Self {
+        let mark = u32::from_be_bytes(*b"rmvl") ^ reaction.0 as u32;
+        self.0[6..10].copy_from_slice(&mark.to_be_bytes());
+        self
+    }
+
+    /// See [`Self::removing`].
+    #[must_use]
+    pub fn removes(self, reaction: Mid) -> bool {
+        self == self.removing(reaction)
     }
 
     /// Returns the `id` that clients see for a message without a client ID. It is always positive.

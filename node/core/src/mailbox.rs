@@ -142,6 +142,8 @@ pub enum Operation {
     Expire,
     /// Merges another data centre's copy.
     Merge(Box<Shipment>),
+    /// Applies an operation unless it would add a mailbox or an entry, which is [`Refusal::Full`]. A retry thus succeeds.
+    WithoutGrowth(Box<Operation>),
 }
 
 /// Why an operation is refused. Nothing has changed.
@@ -183,6 +185,14 @@ pub fn apply(
     effects: &mut Effects,
 ) -> Result<(), Refusal> {
     match operation {
+        Operation::WithoutGrowth(inner) => {
+            if mailbox.is_none() && matches!(**inner, Operation::Create { .. }) {
+                return Err(Refusal::Full);
+            }
+            let mut full = *context;
+            full.limits.entries = 0;
+            return apply(mailbox, inner, &full, effects);
+        }
         Operation::Create { key, last_day } if mailbox.is_none() => {
             *mailbox = Some(Mailbox::new(*key, *last_day, context.today));
         }
@@ -199,7 +209,7 @@ pub fn apply(
         Operation::Delete => mailbox.delete(context.today, effects),
         Operation::Expire => mailbox.expire(context, effects),
         _ if mailbox.is_deleted() => return Err(Refusal::Deleted),
-        Operation::Create { .. } => {}
+        Operation::Create { .. } | Operation::WithoutGrowth(_) => {}
         Operation::Touch => mailbox.used_day = mailbox.used_day.max(context.today),
         Operation::Trim(position) => mailbox.drop_through(|origin| position.get(origin), effects),
         Operation::Put { key, new_key, data } => {

@@ -190,7 +190,8 @@ pub struct Config {
     pub max_unconfirmed_echoes: usize,
     /// The maximum number of echoes that wait for earlier entries. Further ones are written out of order.
     pub max_owed_echoes: usize,
-    /// The maximum number of out-of-order entries that are kept while a gap is fetched.
+    /// The maximum number of out-of-order entries that are kept while a gap is fetched. Each may take an equal share of
+    /// `max_unconfirmed_bytes`.
     pub max_held: usize,
     /// Entries per fetch.
     pub fetch_limit: u32,

@@ -68,7 +68,7 @@ pub enum Answer {
     /// A duplicate of a stored entry.
     Known {
         /// The stored entry.
-        known: KnownEntry,
+        known: Box<KnownEntry>,
         /// The delivery cursor of the sending device's class, if the home knows it.
         cursor: Option<Seq>,
     },
@@ -85,7 +85,7 @@ pub enum Answer {
 pub enum Outcome {
     /// Stored and durable. Pass `entry` to the session as [`crate::session::Event::Accepted`].
     Stored {
-        /// As stored, with the submission's body.
+        /// As stored. If it has been erased, it has the submission's body.
         entry: Arc<Entry>,
         /// An error for the sender although the entry was stored (4117).
         refusal: Option<Refusal>,

@@ -11,6 +11,10 @@ use tim_node_runtime::backlog::Backlog;
 use tim_node_runtime::listener::Admission;
 use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::{Service, Throttle};
+use tokio::sync::Semaphore;
+
+/// Fetches that run or wait for their client at once. Their responses take at most 64 MiB.
+const FETCHES_MAX: usize = 256;
 
 /// The client port's limits, timers and handles.
 #[derive(Debug)]
@@ -30,6 +34,7 @@ pub struct Edge {
     pub(crate) outbound: Arc<Pool>,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
+    pub(crate) fetches: Arc<Semaphore>,
 }
 
 impl Edge {
@@ -46,6 +51,7 @@ impl Edge {
             outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
             throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
+            fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
             runtime,
             service,
             presence_notifier,

@@ -1,4 +1,4 @@
-//! The routes of the client port: the WebSocket on `/tim` and `/`, registration and tokens on `/tim2`, the list of data
+//! The routes of the client port: the WebSocket on `/tim` and `/`, registration, tokens and fetches on `/tim2`, the list of data
 //! centres on `/route`, attachments, a landing page, and the chat page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
@@ -128,7 +128,7 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     granted
 }
 
-/// `/tim2`: one frame in the body, and one ack in the response. Any other request gets an empty 200, as in upstream
+/// `/tim2`: one frame in the body, and one in the response. Any other request gets an empty 200, as in upstream
 /// tim.
 async fn request(
     State(edge): State<Arc<Edge>>,

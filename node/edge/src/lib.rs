@@ -7,6 +7,7 @@ mod attachments;
 mod chat_page;
 mod connection;
 mod edge;
+mod fetch;
 mod http;
 mod outbox;
 mod pages;

@@ -1,6 +1,7 @@
-//! Requests that need no session: registration and login tokens.
+//! Requests that need no session: registration, login tokens and fetches.
 
 use crate::edge::Edge;
+use crate::fetch;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::net::IpAddr;
@@ -8,11 +9,14 @@ use tim_node_service::Error;
 use tim_node_service::accounts::{Accounts, Requester};
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
-/// Handles `/tim2`. Commands other than register and token get an empty response, as in upstream tim.
+/// Handles `/tim2`. Commands other than register, token and 98 get an empty response, as in upstream tim.
 pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Bytes {
     let Ok(frame) = ClientFrame::parse(body) else {
         return Bytes::new();
     };
+    if frame.number == tim_wire::extension::COMMAND {
+        return Box::pin(fetch::respond(edge, &frame, from)).await;
+    }
     let command = match frame.command() {
         Some(command @ (Command::Register | Command::Token)) => command,
         _ => return Bytes::new(),

@@ -16,6 +16,8 @@ pub(super) struct Unread {
     unstored: Option<Box<Share>>,
     /// All other output, including any frame that is being written, because half a frame cannot be dropped.
     rest: Option<Box<Share>>,
+    /// Stored messages that the session keeps until the client confirms earlier ones, beyond the connection's own limit.
+    pub(super) retained_bytes: usize,
 }
 
 /// Updates one share, or releases it if `bytes` is too small to count.
@@ -32,7 +34,9 @@ impl Unread {
     /// Counts an outbox's contents. Ready once a share is evicted, with what must be given up.
     pub(super) fn poll_count(&mut self, out: &Outbox, pool: &Arc<Pool>, context: &Context<'_>) -> Poll<Loss> {
         count(&mut self.unstored, out.unstored_bytes(), pool, Loss::Frames);
-        count(&mut self.rest, out.held_bytes(), pool, Loss::Connection);
+        // A message that is still being written is among both.
+        let rest = out.held_bytes().max(self.retained_bytes);
+        count(&mut self.rest, rest, pool, Loss::Connection);
         for (share, loss) in [(&self.unstored, Loss::Frames), (&self.rest, Loss::Connection)] {
             if let Some(share) = share
                 && share.poll_yields(context).is_ready()
@@ -97,6 +101,17 @@ mod tests {
             Poll::Ready(Loss::Connection)
         );
         assert!(new.poll_yields(&context).is_pending() && old.poll_yields(&context).is_ready());
+    }
+
+    #[test]
+    fn client_that_reads_without_confirming_is_evicted() {
+        let (pool, context) = (Pool::new(100 * KIB), Context::from_waker(Waker::noop()));
+        let mut unread = Unread {
+            retained_bytes: 101 * KIB,
+            ..Unread::default()
+        };
+        let polled = unread.poll_count(&streamed(&[]), &pool, &context);
+        assert_eq!(polled, Poll::Ready(Loss::Connection));
     }
 
     #[test]

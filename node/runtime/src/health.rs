@@ -52,6 +52,8 @@ pub enum Component {
     Presence,
     /// The directory or bucket for attachments.
     Attachments,
+    /// The cluster's limit on the total size of attachments or mailboxes.
+    Ceiling(&'static str),
     /// This data centre's phase.
     DataCenter,
     /// The copy that fills a joining data centre.
@@ -116,6 +118,7 @@ impl fmt::Display for Component {
             Self::SendHook => formatter.write_str("send hook"),
             Self::Push(service) => write!(formatter, "push service {service}"),
             Self::Attachments => formatter.write_str("attachment store"),
+            Self::Ceiling(pool) => write!(formatter, "ceiling for {pool}"),
             Self::Presence => formatter.write_str("presence store"),
             Self::DataCenter => formatter.write_str("data centre"),
             Self::Join => formatter.write_str("join"),

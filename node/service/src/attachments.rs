@@ -22,6 +22,7 @@ pub use upload::{Continuation, Progress, UploadBody};
 pub(crate) use foreign::ENCRYPTED;
 pub(crate) use records::{attachment_id, parse_id};
 
+use crate::ceiling::Ceiling;
 use crate::error::{AttachmentError, Error};
 use permits::Permits;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use tim_core::id::{AccountId, MessageKey};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_store::Pool;
 use tim_store::attachment::object_name;
 use tim_telemetry::{Counter, counter, names};
 use tokio::sync::{Notify, OnceCell};
@@ -42,6 +44,7 @@ pub struct Attachments {
     blobs: OnceCell<Blobs>,
     uploads: Permits,
     downloads: Permits,
+    pub(crate) ceiling: Arc<Ceiling>,
     copies: replicate::Copies,
     /// The records, by owner and ID, that could not be swept after their message was erased.
     unswept: CoalescingQueue<(AccountId, MessageKey), ()>,
@@ -60,6 +63,7 @@ impl Attachments {
             blobs: OnceCell::new(),
             uploads: Permits::new("attachments.uploads_max", config.uploads_max),
             downloads: Permits::new("attachments.downloads_max", config.downloads_max),
+            ceiling: Ceiling::new(Pool::Attachments, config.total_bytes_max),
             copies: replicate::Copies::default(),
             unswept: CoalescingQueue::default(),
             log: LogLimit::default(),

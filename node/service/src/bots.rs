@@ -24,7 +24,7 @@ impl Service {
         Ok(Principal::user(holder.account, &sender, holder.class))
     }
 
-    /// Counts a bot's request like a frame of a session. Its account's rate is shared with that account's sessions on this node.
+    /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that account's sessions on this node.
     pub fn count_bot_request(&self, bot: &Principal) -> Result<(), Error> {
         let throttle = &self.throttle;
         let device = throttle.bot_meter(&bot.account, Some(bot.class));

@@ -1,66 +1,25 @@
-//! The content of replies, edits and reactions, and the keys of `extend` that the server reserves.
+//! Validates reactions and the reserved keys of `extend`, and sets the keys that belong to the server.
 
 use crate::chat::Chat;
 use crate::command::Body;
-use crate::edit::RESERVED_PREFIX;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
-use tim_core::id::MessageKey;
+use tim_core::id::{MessageKey, RoomId};
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT, INCOMPLETE,
-    KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO, TRUNCATED,
+    ATTACHMENT, CONTENT_WITHHELD, KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO,
 };
-use tim_wire::structs::operation::{BURN, NORMAL, REVOKE};
-
-/// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because members who cannot read
-/// the original receive it too.
-pub fn edit_for_others(edit: TimMessage) -> TimMessage {
-    if !has_key(&edit, CONTENT_WITHHELD) {
-        return edit;
-    }
-    TimMessage {
-        data_string: None,
-        data_binary: None,
-        extend: Some([withheld()].into()),
-        ..edit
-    }
-}
-
-fn withheld() -> (String, String) {
-    (CONTENT_WITHHELD.to_owned(), "1".to_owned())
-}
+use tim_wire::structs::operation::NORMAL;
 
 fn has_key(message: &TimMessage, key: &str) -> bool {
     let extend = message.extend.as_ref();
     extend.is_some_and(|extend| extend.contains_key(key))
 }
 
-/// Validates a sender's message, and removes what only the server may set and what its `odType` does not use.
-pub(crate) fn sanitize(message: &mut TimMessage) -> Result<(), Error> {
-    match message.od_type {
-        REACTION => sanitize_reaction(message)?,
-        EDIT => {
-            if let Some(extend) = &mut message.extend {
-                extend.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
-            }
-        }
-        // A client may erase by sending back a copy of the message.
-        REVOKE | BURN => (message.data_string, message.data_binary, message.extend) = (None, None, None),
-        _ => return check_reserved_keys(message),
-    }
-    (message.extra, message.udtype, message.udshow, message.bn_type) = (None, None, None, None);
-    Ok(())
-}
-
-/// Keeps the text, and of an encrypted reaction also the key epoch and the ciphertext.
-fn sanitize_reaction(message: &mut TimMessage) -> Result<(), Error> {
-    let epoch = key_epoch(message).map(|epoch| (KEY_EPOCH.to_owned(), epoch.to_string()));
-    message.data_binary.take_if(|_| epoch.is_none());
-    message.extend = epoch.map(|epoch| [epoch].into());
+fn check_reaction(message: &TimMessage) -> Result<(), Error> {
     let text_bytes = message.data_string.as_ref().map_or(0, String::len);
     let data_bytes = message.data_binary.as_ref().map_or(0, Bytes::len);
     for (field, bytes, max) in [
@@ -76,25 +35,10 @@ fn sanitize_reaction(message: &mut TimMessage) -> Result<(), Error> {
     Ok(())
 }
 
-/// A value that is not a number is no error, because a plain conversation may use the key for anything.
-fn key_epoch(message: &TimMessage) -> Option<u64> {
-    message.extend.as_ref()?.get(KEY_EPOCH)?.parse().ok()
-}
-
-fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
-    let Some(extend) = &mut message.extend else {
+fn check_reserved_keys(message: &TimMessage) -> Result<(), Error> {
+    let Some(extend) = &message.extend else {
         return Ok(());
     };
-    for key in [
-        ATTACHMENT_NAME,
-        ATTACHMENT_TYPE,
-        ATTACHMENT_SIZE,
-        CONTENT_WITHHELD,
-        TRUNCATED,
-        INCOMPLETE,
-    ] {
-        extend.remove(key);
-    }
     if message.od_type != NORMAL && extend.contains_key(ATTACHMENT) {
         return Err(Error::Invalid(format!(
             "message.extend: {ATTACHMENT} is valid only with odType 1"
@@ -115,14 +59,26 @@ fn check_reserved_keys(message: &mut TimMessage) -> Result<(), Error> {
 }
 
 impl Body {
-    /// Returns the key epoch that the sender has encrypted for.
-    pub(crate) fn key_epoch(&self) -> Option<u64> {
-        key_epoch(&self.0)
+    /// Returns the allowed fields of an account's message, if they are valid.
+    pub(crate) fn validated(given: TimMessage, room: Option<&RoomId>) -> Result<Self, Error> {
+        let body = Self::new(given, room);
+        match body.0.od_type {
+            REACTION => check_reaction(&body.0)?,
+            _ => check_reserved_keys(&body.0)?,
+        }
+        Ok(body)
     }
 
-    /// Marks an edit for [`edit_for_others`].
+    /// Returns the key epoch that the sender has encrypted for. A value that is not a number is no error, because a plain
+    /// conversation may use the key for anything.
+    pub(crate) fn key_epoch(&self) -> Option<u64> {
+        self.0.extend.as_ref()?.get(KEY_EPOCH)?.parse().ok()
+    }
+
+    /// Marks an edit for [`edit_for_others`](crate::allow_list::edit_for_others).
     pub(crate) fn withhold_content(&mut self) {
-        self.0.extend.get_or_insert_default().extend([withheld()]);
+        let extend = self.0.extend.get_or_insert_default();
+        extend.insert(CONTENT_WITHHELD.to_owned(), "1".to_owned());
     }
 }
 
@@ -145,6 +101,7 @@ impl Service {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tim_wire::extension::message::{EDIT, ENCRYPTED_PLACEHOLDER};
 
     fn message(od_type: i8, text: &str, extend: &[(&str, &str)]) -> TimMessage {
         let extend = extend.iter().map(|(key, value)| ((*key).into(), (*value).into()));
@@ -155,8 +112,8 @@ mod tests {
         }
     }
 
-    fn sanitized(mut message: TimMessage) -> Result<TimMessage, Error> {
-        sanitize(&mut message).map(|()| message)
+    fn is_valid(message: TimMessage) -> bool {
+        Body::validated(message, None).is_ok()
     }
 
     #[test]
@@ -171,55 +128,26 @@ mod tests {
     }
 
     #[test]
-    fn sender_cannot_set_server_keys() {
-        let forged = [
-            (ATTACHMENT, "a"),
-            (ATTACHMENT_SIZE, "1"),
-            (CONTENT_WITHHELD, "1"),
-            (TRUNCATED, "1"),
-            (INCOMPLETE, "1"),
-            ("own", "1"),
-        ];
-        for (od_type, kept) in [
-            (NORMAL, &[(ATTACHMENT, "a"), ("own", "1")][..]),
-            (EDIT, &[("own", "1")]),
-        ] {
-            let result = sanitized(message(od_type, "text", &forged));
-            assert_eq!(result, Ok(message(od_type, "text", kept)));
-        }
-        assert_eq!(sanitized(message(REACTION, "+", &forged)).unwrap().extend, None);
-        for od_type in [REVOKE, BURN] {
-            assert_eq!(
-                sanitized(message(od_type, "text", &forged)),
-                Ok(TimMessage::direct("bob", od_type))
-            );
-        }
-        for od_type in [5, 31] {
-            assert!(sanitized(message(od_type, "text", &forged)).is_err());
-        }
-    }
-
-    #[test]
-    fn only_an_encrypted_reaction_keeps_its_binary_data() {
-        let reaction = |bytes, extend| TimMessage {
-            data_binary: Some(vec![0; bytes].into()),
-            ..message(REACTION, "+", extend)
-        };
-        let (epoch, extra) = ([(KEY_EPOCH, "7")], [(KEY_EPOCH, "7"), ("own", "1")]);
-        assert_eq!(sanitized(reaction(1_024, &extra)), Ok(reaction(1_024, &epoch)));
-        assert!(sanitized(reaction(1_025, &epoch)).is_err());
-        let plain = sanitized(reaction(1_025, &[(KEY_EPOCH, "text")])).unwrap();
-        assert_eq!((plain.data_binary, plain.extend), (None, None));
+    fn only_an_ordinary_message_has_an_attachment() {
+        let with_file = |od_type| is_valid(message(od_type, "text", &[(ATTACHMENT, "a")]));
+        assert_eq!([NORMAL, 5, 31].map(with_file), [true, false, false]);
     }
 
     #[test]
     fn reply_target_and_reaction_length_are_validated() {
-        let reply = |mid| sanitized(message(NORMAL, "text", &[(REPLY_TO, mid)]));
-        assert!(reply("9223372036854775807").is_ok());
+        let reply = |mid| is_valid(message(NORMAL, "text", &[(REPLY_TO, mid)]));
+        assert!(reply("9223372036854775807"));
         for mid in ["", "0", "-1", "+1", "1.0", "x", "9223372036854775808"] {
-            assert!(reply(mid).is_err(), "{mid}");
+            assert!(!reply(mid), "{mid}");
         }
-        let reaction = |bytes| sanitized(message(REACTION, &"x".repeat(bytes), &[]));
-        assert!(reaction(REACTION_BYTES_MAX).is_ok() && reaction(REACTION_BYTES_MAX + 1).is_err());
+        let reaction = |bytes| is_valid(message(REACTION, &"x".repeat(bytes), &[]));
+        assert!(reaction(REACTION_BYTES_MAX) && !reaction(REACTION_BYTES_MAX + 1));
+        let encrypted = |bytes| {
+            is_valid(TimMessage {
+                data_binary: Some(vec![0; bytes].into()),
+                ..message(REACTION, ENCRYPTED_PLACEHOLDER, &[(KEY_EPOCH, "7")])
+            })
+        };
+        assert!(encrypted(1_024) && !encrypted(1_025));
     }
 }

@@ -9,8 +9,6 @@ use tim_core::conversation::{Operation, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, RoomId};
 use tim_core::placement;
 use tim_node_runtime::random;
-use tim_node_runtime::session::Envelope;
-use tim_wire::Tid;
 
 /// A submission, and the room that it is for.
 #[derive(Debug)]
@@ -51,12 +49,7 @@ impl Draft {
     /// A message or notice between two accounts.
     pub(crate) fn direct(from: &Principal, to: AccountId, operation: Operation, body: Body) -> Self {
         let (client_id, key_epoch) = (body.client_id(), body.key_epoch());
-        let sealed = Envelope::seal(
-            *body.0,
-            &from.address_for(operation),
-            Some(address(from, &to)),
-            operation.target(),
-        );
+        let sealed = body.seal(from, Some(&to), operation.target());
         let conversation = placement::direct_conversation(&from.account, &to);
         Self::new(from, (conversation, to), operation, sealed)
             .with_client_id(client_id)
@@ -107,19 +100,19 @@ impl Draft {
         self
     }
 
+    /// Marks an administrator's change to a room, which the mute of the account that it acts for does not stop.
+    pub(crate) fn marked_for(self, from: &Principal) -> Self {
+        let key = from
+            .is_administered
+            .then(|| self.submission.key.by_administrator());
+        self.with_key(key)
+    }
+
     /// Rejects an oversized body before it can fail a group commit.
     pub fn check_size(&self) -> Result<(), Error> {
         match self.submission.body.len() {
             ..=tim_store::MAX_BODY_BYTES => Ok(()),
             bytes => Err(Error::TooLarge { bytes }),
         }
-    }
-}
-
-/// The recipient's address. It takes the sender's domain, as in upstream tim.
-pub(crate) fn address(from: &Principal, to: &AccountId) -> Tid {
-    Tid {
-        domain: from.address.domain.clone(),
-        ..Tid::of(to.as_str())
     }
 }

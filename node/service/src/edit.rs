@@ -8,7 +8,7 @@ use tim_wire::TimMessage;
 /// An edit cannot change the keys of `extend` with this prefix.
 pub(crate) const RESERVED_PREFIX: &str = "tim.";
 
-/// Returns a message with the content of its edit.
+/// Returns a message with the content of its edit. It names every field, so that a new one needs a decision.
 pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
     let kept = original.extend.into_iter().flatten();
     let kept = kept.filter(|(key, _)| key.starts_with(RESERVED_PREFIX));
@@ -16,10 +16,23 @@ pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
     let replaced = replaced.filter(|(key, _)| !key.starts_with(RESERVED_PREFIX));
     let extend: BTreeMap<_, _> = kept.chain(replaced).collect();
     TimMessage {
-        data_string: edit.data_string,
+        ms_type: original.ms_type,
+        od_type: original.od_type,
+        id: original.id,
+        mid: original.mid,
+        bn_type: original.bn_type,
+        from_tid: original.from_tid,
+        to_tid: original.to_tid,
+        room_tid: original.room_tid,
         data_binary: edit.data_binary,
+        data_string: edit.data_string,
+        is_offline: original.is_offline,
+        timestamp: original.timestamp,
+        udtype: original.udtype,
+        udshow: original.udshow,
         extend: (!extend.is_empty()).then_some(extend),
-        ..original
+        extra: original.extra,
+        to_list: None,
     }
 }
 

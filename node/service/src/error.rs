@@ -94,7 +94,7 @@ pub enum Error {
     RateLimited { limit: Limit, wait_ms: u64 },
     #[error("{} is {}, and the account has just logged in; try again in {wait_ms} ms", .limit.key, .limit.value)]
     TooManyDevices { limit: Limit, wait_ms: u64 },
-    #[error("the account has too many rooms ({} is {}); it must leave some, or join this one itself", .0.key, .0.value)]
+    #[error("the account has too many rooms ({} is {}); it must leave some, or decline their invitations", .0.key, .0.value)]
     TooManyRooms(Limit),
     #[error("the account has too many open friend requests ({} is {}); it must answer some, or send the request itself", .0.key, .0.value)]
     TooManyFriendRequests(Limit),

@@ -1,35 +1,39 @@
 //! The limit on an account's open friend requests.
+//!
+//! Counting reads all of an account's contacts. So a node estimates while the account is far from the limit, and otherwise
+//! counts once for all requests that are waiting. Only a fresh count refuses a request.
 
 use crate::error::{Error, Limit};
-use parking_lot::Mutex;
-use std::collections::HashSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::{Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
-use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::{Runtime, clock};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-/// The most accounts whose open requests are cached.
+/// The most accounts whose estimate is cached.
 const ACCOUNTS_MAX: u64 = 1_024;
-/// Counting reads all of an account's contacts, so a node repeats it at most this often.
-const COUNT_LIFETIME: Duration = Duration::from_mins(1);
+/// An estimate misses the requests through other nodes, so it is dropped after this time.
+const ESTIMATE_LIFETIME: Duration = Duration::from_mins(1);
 
-/// By addressee: hashes of the senders of its open requests, and of those that this node has admitted since it counted them.
-#[derive(Debug)]
-pub(crate) struct OpenRequests {
-    hasher: RandomState,
-    senders: ExpiringCache<AccountId, Arc<Mutex<HashSet<u64>>>>,
+#[derive(Debug, Default)]
+struct Estimate {
+    /// When the last count began.
+    counted: Option<Instant>,
+    /// That count, and the requests that this node has admitted since.
+    open: usize,
 }
+
+/// The estimates, by addressee.
+#[derive(Debug)]
+pub(crate) struct OpenRequests(ExpiringCache<AccountId, Arc<Mutex<Estimate>>>);
 
 impl Default for OpenRequests {
     fn default() -> Self {
-        Self {
-            hasher: RandomState::new(),
-            senders: ExpiringCache::new(ACCOUNTS_MAX, COUNT_LIFETIME),
-        }
+        Self(ExpiringCache::new(ACCOUNTS_MAX, ESTIMATE_LIFETIME))
     }
 }
 
@@ -41,33 +45,37 @@ impl OpenRequests {
         sender: &AccountId,
         addressee: &AccountId,
     ) -> Result<(), Error> {
-        let databases = &runtime.databases;
+        let (databases, arrived) = (&runtime.databases, clock::ordered_now());
         let conversation = placement::direct_conversation(sender, addressee);
         let relations = databases.conversation_state(&conversation).await?.relations;
-        let is_acceptance = relations.get(Side::of(addressee, sender)) == Relation::Added;
-        if is_acceptance {
+        let side = Side::of(sender, addressee);
+        // An acceptance or a repeat opens no further request.
+        if relations.get(side.other()) == Relation::Added || relations.waits(side) {
             return Ok(());
         }
         let (key, value) = (
             "limits.friend_requests_max",
             runtime.config.limits.friend_requests_max,
         );
-        let Self { hasher, senders } = self;
-        let open = if let Some(open) = senders.get(addressee) {
-            open
-        } else {
-            // Accounts far from the limit are not cached, so requests to them cannot evict the others.
-            if databases.listed(addressee).await?.len() < value as usize / 2 {
-                return Ok(());
-            }
+        let half = value as usize / 2;
+        // Accounts with few contacts are not cached, so requests to them cannot evict the others.
+        if !self.0.contains_key(addressee) && databases.listed(addressee).await?.len() < half {
+            return Ok(());
+        }
+        let shared = self.0.get_with(addressee.clone(), Arc::default);
+        let mut estimate = shared.lock().await;
+        let is_near = estimate.open >= half;
+        if estimate
+            .counted
+            .is_none_or(|counted| is_near && counted <= arrived)
+        {
+            let counted = Some(clock::ordered_now());
             let contacts = databases.acquaintances(addressee).await?;
-            let waiting = contacts.iter().filter(|contact| contact.awaits_answer());
-            let counted = waiting.map(|contact| hasher.hash_one(&contact.account)).collect();
-            senders.get_with(addressee.clone(), || Arc::new(Mutex::new(counted)))
-        };
-        let (mut open, sender) = (open.lock(), hasher.hash_one(sender));
-        if open.len() < value as usize || open.contains(&sender) {
-            open.insert(sender);
+            let open = contacts.iter().filter(|contact| contact.awaits_answer()).count();
+            *estimate = Estimate { counted, open };
+        }
+        if estimate.open < value as usize {
+            estimate.open += usize::from(relations.get(side.other()) != Relation::Blocked);
             return Ok(());
         }
         runtime.metrics.limit_reached(key);

@@ -2,6 +2,7 @@
 
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
+use crate::history_item::items;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::collections::HashSet;
@@ -11,10 +12,13 @@ use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
 use tim_node_runtime::databases::Waiting;
+use tim_store::PageShape;
 use tim_wire::extension::TimHistoryItem;
 
 /// Maximum undelivered messages read from one conversation.
 const WAITING_MAX: u32 = 1_000;
+/// No further conversation is read once the undelivered messages have this size.
+const WAITING_BYTES_MAX: usize = 4 << 20;
 
 /// The conversation whose history is read.
 #[derive(Debug)]
@@ -82,10 +86,10 @@ impl Service {
             HistoryScope::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
             HistoryScope::AnyRoom(_) => Visibility::all(),
         };
-        let page = self.history_page(&conversation, &visibility, wanted.range, wanted.limit);
-        let (entries, _) = page.await?;
-        self.annotate(&conversation, viewer, &entries, with_reactions)
-            .await
+        let (databases, shape) = (&self.runtime.databases, PageShape::overlapping(with_reactions));
+        let PageRange { range, limit } = wanted;
+        let page = databases.annotated_history(&conversation, &visibility, range, limit, usize::MAX, shape);
+        Ok(items(page.await?.messages, viewer))
     }
 
     /// Returns the stored messages of a page without their edits, and whether a limit has ended it.
@@ -102,13 +106,25 @@ impl Service {
     }
 
     /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and reactions are skipped.
+    /// If they are large, the other conversations follow once these are confirmed.
     #[crate::boxed]
     pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
-        let waiting = self.waiting(principal).await?.into_iter();
-        let entries = waiting.flat_map(|waiting| waiting.entries);
-        let mut entries: Vec<_> = entries
-            .filter(|entry| is_listed(entry, &principal.account))
-            .collect();
+        let Principal { account, class, .. } = principal;
+        let (databases, mut entries, mut bytes) = (&self.runtime.databases, Vec::new(), 0);
+        for waiting in self.waiting(principal).await? {
+            if bytes >= WAITING_BYTES_MAX {
+                break;
+            }
+            for entry in databases
+                .waiting_entries(account, *class, &waiting, WAITING_MAX)
+                .await?
+            {
+                if is_listed(&entry, account) {
+                    bytes += entry.body.len();
+                    entries.push(Arc::new(entry));
+                }
+            }
+        }
         // Timestamps follow the order of history, and the sort is stable.
         entries.sort_by_key(|entry| entry.timestamp_ns);
         Ok(entries)
@@ -118,13 +134,28 @@ impl Service {
     #[crate::boxed]
     pub async fn confirm(&self, principal: &Principal, ids: &HashSet<i64>) -> Result<(), Error> {
         let Principal { account, class, .. } = principal;
+        let (databases, mut unseen, mut bytes) = (&self.runtime.databases, ids.clone(), 0);
         for waiting in self.waiting(principal).await? {
-            let is_confirmed =
-                |entry: &&Arc<Entry>| !is_listed(entry, account) || ids.contains(&entry.wire_id());
-            if let Some(last) = waiting.entries.iter().take_while(is_confirmed).last() {
-                let moved = (waiting.cursor, last.seq);
-                self.runtime
-                    .databases
+            if bytes >= WAITING_BYTES_MAX && unseen.is_empty() {
+                break;
+            }
+            let (mut last, mut is_gapless) = (None, true);
+            for entry in databases
+                .waiting_entries(account, *class, &waiting, WAITING_MAX)
+                .await?
+            {
+                if is_listed(&entry, account) {
+                    bytes += entry.body.len();
+                    unseen.remove(&entry.wire_id());
+                    is_gapless &= ids.contains(&entry.wire_id());
+                }
+                if is_gapless {
+                    last = Some(entry.seq);
+                }
+            }
+            if let Some(last) = last {
+                let moved = (waiting.cursor, last);
+                databases
                     .confirm(account, *class, &waiting.conversation, moved)
                     .await?;
             }
@@ -137,7 +168,7 @@ impl Service {
         Ok(self
             .runtime
             .databases
-            .waiting(&principal.account, principal.class, WAITING_MAX)
+            .waiting(&principal.account, principal.class)
             .await?)
     }
 }

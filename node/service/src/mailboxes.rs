@@ -10,6 +10,7 @@ mod subscribers;
 mod subscriptions;
 mod tokens;
 
+use crate::ceiling::Ceiling;
 use crate::error::Error;
 use admission::Admission;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use tim_core::feature::Feature;
 use tim_core::mailbox::{Context, DAY_SECONDS, Limits};
 use tim_node_runtime::session::SessionTable;
 use tim_node_runtime::{Runtime, clock};
+use tim_store::Pool;
 use tokens::TokenKeys;
 
 pub use announce::peer_service;
@@ -31,6 +33,7 @@ pub struct Mailboxes {
     runtime: Arc<Runtime>,
     started_seconds: u64,
     admission: Admission,
+    pub(crate) ceiling: Arc<Ceiling>,
     subscribers: Subscribers,
     token_keys: TokenKeys,
 }
@@ -44,6 +47,7 @@ impl Mailboxes {
         Self {
             started_seconds: unix_seconds(),
             admission: Admission::new(&runtime.config),
+            ceiling: Ceiling::new(Pool::Mailboxes, runtime.config.mailboxes.total_bytes_max),
             subscribers: Subscribers::new(runtime.config.mailboxes.subscriptions_per_node_max),
             token_keys: TokenKeys::default(),
             runtime,

@@ -1,9 +1,13 @@
 //! The accounts that a message mentions, from `extend["tim.mentions"]`.
 
 use crate::error::Error;
+use std::collections::BTreeSet;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, MAX_NAME_BYTES};
+use tim_node_runtime::databases::Databases;
 use tim_node_runtime::session::Envelope;
+use tim_store::InboxDetails;
+use tim_wire::TimMessage;
 use tim_wire::extension::message::{EVERYONE, MENTIONS};
 
 /// The most accounts that one message names.
@@ -43,6 +47,26 @@ impl Mentioned {
 /// Returns whether a stored message mentions an account.
 pub(crate) fn is_mention(entry: &Entry, account: &AccountId) -> bool {
     Mentioned::by(entry).is_some_and(|mentioned| mentioned.includes(account))
+}
+
+/// Removes the mentions by accounts that the list's owner has blocked. An outage of a block's database does not fail the list.
+pub(crate) async fn drop_blocked(
+    databases: &Databases,
+    owner: &AccountId,
+    page: &mut [InboxDetails<TimMessage>],
+) {
+    let mut senders = BTreeSet::new();
+    for details in &*page {
+        senders.extend(details.mentioners.iter().cloned());
+    }
+    if senders.is_empty() {
+        return;
+    }
+    let senders = Vec::from_iter(senders);
+    let blocked = databases.blocked_by(owner, &senders).await.unwrap_or_default();
+    for details in page {
+        details.mentioners.retain(|sender| !blocked.contains(sender));
+    }
 }
 
 #[cfg(test)]

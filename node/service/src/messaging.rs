@@ -25,31 +25,57 @@ impl Service {
         if matches!(operation, Operation::Edit(_) | Operation::React(_)) {
             self.require_messenger()?;
         }
+        let chat = || Chat::Peer(to.clone());
+        let removal = match operation {
+            Operation::React(mid) => Box::pin(self.removal_key((&from.account, chat()), mid, &body)).await,
+            _ => None,
+        };
+        if let (Some(_), Some(mid)) = (&within, operation.erases()) {
+            body.0.room_tid = Box::pin(self.room_of_message(&from.account, &to, mid)).await;
+        }
+        let erases_own = removal.is_some() || matches!(operation, Operation::Revoke(_));
+        let authorised = self.authorise_direct(from, (&to, within.as_ref()), operation, erases_own);
+        let vouched = match authorised.await {
+            Err(refusal) if !refusal.is_temporary() => {
+                let draft = Draft::direct(from, to, operation, body);
+                // Refusing a retry would tell its sender that nothing was stored.
+                let stored = self.runtime.databases.repeated_entry(&draft.submission).await?;
+                return stored.map(|_| draft).ok_or(refusal);
+            }
+            vouched => vouched?,
+        };
+        let key = removal.or(self.attachment_key(from, chat, &mut body).await?);
+        let mut draft = Draft::direct(from, to, operation, body).with_key(key);
+        draft.submission.vouched = vouched;
+        self.if_available(draft)
+    }
+
+    async fn authorise_direct(
+        &self,
+        from: &Principal,
+        (to, within): (&AccountId, Option<&RoomId>),
+        operation: Operation,
+        erases_own: bool,
+    ) -> Result<bool, Error> {
         let burnt = match operation {
             Operation::Burn(mid) if !from.is_administered => Some(mid),
             _ => None,
         };
-        let vouched = if to == from.account {
+        let vouched = if *to == from.account {
             self.require_messenger()?;
-            Box::pin(list_own(&self.runtime.databases, &to)).await?;
+            Box::pin(list_own(&self.runtime.databases, to)).await?;
             true
         } else {
-            match self.authorise(from, &to, within.as_ref(), burnt).await {
-                // The home lets the author revoke without any basis.
-                Err(Error::Rule(_) | Error::DeniedByPolicy) if matches!(operation, Operation::Revoke(_)) => {
-                    false
-                }
+            match self.authorise(from, to, within, burnt).await {
+                // The home lets an author erase its own content without any basis.
+                Err(Error::Rule(_) | Error::DeniedByPolicy) if erases_own => false,
                 basis => basis?,
             }
         };
-        if let Some(room) = within.filter(|_| operation.erases().is_none()) {
-            Box::pin(self.writable_room(&room, &from.account)).await?;
+        if let Some(room) = within.filter(|_| !erases_own && operation.erases().is_none()) {
+            Box::pin(self.writable_room(room, &from.account)).await?;
         }
-        let chat = || Chat::Peer(to.clone());
-        let key = self.attachment_key(from, chat, &mut body).await?;
-        let mut draft = Draft::direct(from, to, operation, body).with_key(key);
-        draft.submission.vouched = vouched;
-        self.if_available(draft)
+        Ok(vouched)
     }
 
     /// Verifies the basis of a direct message. Returns `false` if it is friendship, which the caller must leave to the
@@ -94,6 +120,18 @@ impl Service {
         let conversation = placement::direct_conversation(from, to);
         let found = self.runtime.databases.entry_by_mid(&conversation, mid).await;
         found.is_ok_and(|entry| entry.as_ref().is_some_and(Envelope::is_within_room))
+    }
+
+    /// Returns the room of a private message within a room. An erasure needs no membership, so the room that it names is unverified.
+    async fn room_of_message(&self, from: &AccountId, to: &AccountId, mid: Mid) -> Option<Tid> {
+        let conversation = placement::direct_conversation(from, to);
+        let entry = self
+            .runtime
+            .databases
+            .entry_by_mid(&conversation, mid)
+            .await
+            .ok()??;
+        Envelope::open(&entry.body).ok()?.message().ok()?.room_tid
     }
 
     /// A message that has passed this check can still overtake a removal from the room.
@@ -143,18 +181,26 @@ impl Service {
         if !matches!(operation, RoomOperation::Message | RoomOperation::Revoke(_)) {
             self.require_messenger()?;
         }
-        if matches!(operation, RoomOperation::Edit(_)) {
+        let mut written_hash = None;
+        if let RoomOperation::Edit(mid) = operation {
             let found = Box::pin(self.room(&room)).await?;
             if found.is_some_and(|room| room.settings.history_hidden) {
+                // A retry must be recognised also if the setting has changed since.
+                written_hash = Some(body.clone().seal(from, None, Some(mid)).1);
                 body.withhold_content();
             }
         }
         let chat = || Chat::Room(room.clone());
-        let key = self.attachment_key(from, chat, &mut body).await?;
-        body.0.room_tid = Some(Tid::of(room.as_str()));
+        let key = match operation {
+            RoomOperation::React(mid) => {
+                Box::pin(self.removal_key((&from.account, chat()), mid, &body)).await
+            }
+            _ => self.attachment_key(from, chat, &mut body).await?,
+        };
         let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
         let key_epoch = body.key_epoch();
-        let sealed = Envelope::seal(*body.0, &from.address_for(in_room), None, in_room.target());
+        let (bytes, hash) = body.seal(from, None, in_room.target());
+        let sealed = (bytes, written_hash.unwrap_or(hash));
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
         let draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
         self.if_available(draft.with_key(key))

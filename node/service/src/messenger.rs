@@ -22,20 +22,21 @@ pub mod receipts;
 mod search;
 mod typing;
 
+pub use crate::allow_list::edit_for_others;
 pub use crate::chat::{Chat, Visibility};
-pub use crate::content::edit_for_others;
 pub use crate::edit::merge_edit;
 pub use dispatch::op_name;
 
 use crate::service::Service;
 use std::sync::Arc;
 
-/// Sends the queued events until the process ends.
+/// Sends the queued events, and withdraws ended invitations, until the process ends.
 #[crate::boxed]
 pub async fn send_events(service: Arc<Service>) {
     tokio::select! {
         () = events::send_events(&service) => {}
         () = pins::send_events(&service) => {}
         () = read_events::send_events(&service) => {}
+        () = crate::withdrawal::follow(&service.runtime) => {}
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
 
+use crate::allow_list;
 use crate::command::{Body, Command};
 use crate::draft::Draft;
-use crate::edit::merge_edit;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::send_hook::{Item, Kind, Verdict};
@@ -15,7 +15,7 @@ use tim_core::conversation::{Operation, RoomOperation};
 use tim_node_runtime::session::Envelope;
 use tim_telemetry::TraceContext;
 use tim_wire::structs::operation::BUSINESS;
-use tim_wire::{ErrorCode, TimMessage};
+use tim_wire::{ErrorCode, IdScheme, TimMessage};
 
 /// An authorised draft that must pass [`Service::call_send_hook`].
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Subject {
                 data_string: Some(text.clone()),
                 ..TimMessage::default()
             },
-            None => decode(&submission.body)?.1,
+            None => decode(&submission.body)?,
         };
         let names_peer = room.is_none() || submission.peer != submission.sender;
         Ok(Item {
@@ -109,15 +109,14 @@ fn kind(operation: Operation, Body(message): &Body) -> Option<Kind> {
     }
 }
 
-fn decode(body: &Bytes) -> Result<(Envelope, TimMessage), Error> {
-    let opened = Envelope::open(body).and_then(|envelope| Ok((envelope.clone(), envelope.message()?)));
+fn decode(body: &Bytes) -> Result<TimMessage, Error> {
+    let opened = Envelope::open(body).and_then(Envelope::message);
     opened.map_err(|_| Error::Invalid("message: too complex to be moderated; send fewer fields".to_owned()))
 }
 
-/// Returns a body with other content, as an edit would leave it.
-fn replace(body: &Bytes, content: TimMessage) -> Result<Bytes, Error> {
-    let (envelope, message) = decode(body)?;
-    Ok(envelope.with_content(merge_edit(message, content)))
+/// Returns a body with other content.
+fn replace(ids: &IdScheme, body: &Bytes, content: TimMessage) -> Result<Bytes, Error> {
+    Ok(allow_list::replaced(ids, decode(body)?, content))
 }
 
 fn refusal(reason: &str) -> Error {
@@ -151,7 +150,9 @@ impl Service {
             && submission.federated.is_none();
         let body = match verdict {
             Ok(Verdict::Allow) => return Ok(draft),
-            Ok(Verdict::Replace { content }) if is_replaceable => replace(&submission.body, *content.0),
+            Ok(Verdict::Replace { content }) if is_replaceable => {
+                replace(&self.runtime.ids, &submission.body, *content.0)
+            }
             Ok(Verdict::Refuse { reason: Some(reason) }) => Err(refusal(&reason.0)),
             Ok(Verdict::Refuse { reason: None } | Verdict::Replace { .. }) => {
                 Err(refusal("this content is not allowed"))
@@ -166,22 +167,17 @@ impl Service {
         Ok(draft)
     }
 
-    /// If a draft is the retry of a stored entry, returns that entry's body. The home echoes and delivers a retry's own body.
+    /// If a draft is the retry of a stored entry, returns that entry's body. A home of 0.3 delivers a retry's own body.
     async fn stored_body(&self, Draft { submission, .. }: &Draft) -> Result<Option<Bytes>, Error> {
-        let Some(client_id) = submission.client_id else {
-            return Ok(None);
-        };
-        let identity = (&submission.sender, client_id, submission.content_hash);
-        let databases = &self.runtime.databases;
-        Ok(
-            match databases.sent_entry(&submission.conversation, identity).await? {
-                // The commit signs the body.
-                Some(_) if submission.federated.is_some() => Some(submission.body.clone()),
-                Some(erased) if erased.body.is_empty() => {
-                    Some(replace(&submission.body, TimMessage::default())?)
-                }
-                stored => stored.map(|entry| entry.body),
-            },
-        )
+        Ok(match self.runtime.databases.repeated_entry(submission).await? {
+            // The commit signs the body.
+            Some(_) if submission.federated.is_some() => Some(submission.body.clone()),
+            Some(erased) if erased.body.is_empty() => Some(replace(
+                &self.runtime.ids,
+                &submission.body,
+                TimMessage::default(),
+            )?),
+            stored => stored.map(|entry| entry.body),
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! Presence updates, which go to open sessions and are not stored.
 
 use crate::accounts::named_devices;
+use crate::allow_list;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
@@ -30,12 +31,7 @@ impl Service {
         targets: Targets,
         presence: TimPresence,
     ) -> Result<(), Error> {
-        let presence = TimPresence {
-            id: matches!(targets, Targets::Named(_)).then(id),
-            offline: None,
-            from_tid: Some(Tid::clone(&from.address)),
-            ..presence
-        };
+        let presence = allow_list::presence(from, matches!(targets, Targets::Named(_)).then(id), presence);
         let Targets::Named(mut accounts) = targets else {
             return self.send_to_friends(&from.account, &presence, |_| true).await;
         };

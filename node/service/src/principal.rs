@@ -1,8 +1,7 @@
 //! The identity on whose behalf a command runs.
 
-use std::borrow::Cow;
+use crate::local_store::LocalStore;
 use std::sync::Arc;
-use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, DeviceClass, SessionId};
 use tim_node_runtime::session::Sender;
 use tim_wire::Tid;
@@ -11,12 +10,13 @@ use tim_wire::Tid;
 #[derive(Debug, Clone)]
 pub struct Principal {
     pub account: AccountId,
-    /// The sender's address as recipients see it.
+    /// The sender's address. Each operation's allow-list decides how much of it recipients see.
     pub(crate) address: Arc<Tid>,
     pub(crate) class: DeviceClass,
     pub(crate) session: Option<SessionId>,
     /// An administrator acts for the account, which may therefore not exist.
     pub(crate) is_administered: bool,
+    pub(crate) local_store: Option<LocalStore>,
 }
 
 impl Principal {
@@ -28,6 +28,7 @@ impl Principal {
             class,
             session: None,
             is_administered: false,
+            local_store: None,
         }
     }
 
@@ -36,6 +37,12 @@ impl Principal {
     pub fn in_session(self, session: SessionId) -> Self {
         let session = Some(session);
         Self { session, ..self }
+    }
+
+    /// Sets whether the user's device stores messages.
+    #[must_use]
+    pub fn with_local_store(self, local_store: Option<LocalStore>) -> Self {
+        Self { local_store, ..self }
     }
 
     /// An account that an administrator acts for.
@@ -47,22 +54,6 @@ impl Principal {
         Self {
             is_administered: true,
             ..Self::user(account, &sender, DeviceClass(0))
-        }
-    }
-
-    /// The sender's address in an entry. A reaction names only the account, because its body is copied into the message's
-    /// annotations. An erasure omits the device's free text, because an account that may not send can still erase.
-    pub(crate) fn address_for(&self, operation: Operation) -> Cow<'_, Tid> {
-        match operation {
-            Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
-                Cow::Owned(Tid::of(self.account.as_str()))
-            }
-            _ if operation.erases().is_some() => Cow::Owned(Tid {
-                resource: None,
-                extend: None,
-                ..Tid::clone(&self.address)
-            }),
-            _ => Cow::Borrowed(&self.address),
         }
     }
 

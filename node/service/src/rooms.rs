@@ -1,11 +1,13 @@
 //! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
 //! room: that accounts exist, and blocks between them.
 
+use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_room;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::withdrawal;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
@@ -16,11 +18,8 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::placement;
 use tim_federation::RoomName;
-use tim_node_runtime::random;
-use tim_node_runtime::session::Envelope;
+use tim_node_runtime::{clock, random};
 use tim_store::{Listed, ListedConversation, Listing};
-use tim_wire::structs::operation::BUSINESS;
-use tim_wire::{Tid, TimMessage};
 
 /// Rooms of one query that are synchronised with the external user database concurrently.
 const ALIGNED_AT_ONCE: usize = 4;
@@ -37,10 +36,7 @@ pub(crate) fn notice(
     (room, target): (&RoomId, &AccountId),
     text: String,
 ) -> (Bytes, ContentHash) {
-    let mut notice = TimMessage::direct(target.as_str(), BUSINESS);
-    notice.room_tid = Some(Tid::of(room.as_str()));
-    notice.data_string = (!text.is_empty()).then_some(text);
-    Envelope::seal(notice, &from.address, Some(Tid::of(target.as_str())), None)
+    Body::notice(text, Some(room)).seal(from, Some(target), None)
 }
 
 impl Service {
@@ -101,12 +97,8 @@ impl Service {
             )));
         }
         let sealed = (body, ContentHash::default());
-        Ok(Draft::in_room(
-            from,
-            (room, from.account.clone()),
-            RoomOperation::Modify,
-            sealed,
-        ))
+        let draft = Draft::in_room(from, (room, from.account.clone()), RoomOperation::Modify, sealed);
+        Ok(draft.marked_for(from))
     }
 
     pub(crate) async fn change_membership(
@@ -143,8 +135,12 @@ impl Service {
             if self
                 .is_blocked(&from.account, (&found, &target), operation)
                 .await?
+                || (!text.is_empty() && Box::pin(self.is_silenced(from, &found)).await?)
             {
                 text.clear();
+            }
+            if matches!(operation, Join | Pull) {
+                withdrawal::withdraw_if_ended(&self.runtime, &found, &target).await?;
             }
             Box::pin(self.list_outsider(&found, (&from.account, &target), operation)).await?;
         }
@@ -155,7 +151,20 @@ impl Service {
         }
         let sealed = notice(from, (&room, &target), text);
         let operation = if invites { RoomOperation::Invite } else { operation };
-        Ok(Draft::in_room(from, (room, target), operation, sealed))
+        Ok(Draft::in_room(from, (room, target), operation, sealed).marked_for(from))
+    }
+
+    /// Whether a mute, or an administrator's closing of the room, removes the text of the sender's notices.
+    async fn is_silenced(&self, from: &Principal, room: &Room) -> Result<bool, Error> {
+        if from.is_administered {
+            return Ok(false);
+        }
+        let row = self
+            .runtime
+            .databases
+            .room_member(&room.id, &from.account)
+            .await?;
+        Ok(row.is_some_and(|row| room.may_publish(&row, clock::wall_ms()).is_err()))
     }
 
     /// Lists a room for an account that an operation records in it without making it a member. An account's deletion visits

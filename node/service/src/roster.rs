@@ -6,13 +6,12 @@ use crate::error::Error;
 use crate::listing::{list_both, list_direct};
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::withdrawal;
 use tim_core::conversation::{Operation, Refusal};
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_node_runtime::databases::Acquaintance;
 use tim_store::Listed;
-use tim_wire::TimMessage;
-use tim_wire::structs::operation::BUSINESS;
 
 impl Service {
     pub(crate) async fn change_roster(
@@ -47,9 +46,19 @@ impl Service {
                 false => list_both(&self.runtime.databases, &from.account, &peer).await?,
             }
         }
-        let mut notice = TimMessage::direct(peer.as_str(), BUSINESS);
-        notice.data_string = (operation == Operation::AddFriend && !text.is_empty()).then_some(text);
-        let mut draft = Draft::direct(from, peer, operation, Body(Box::new(notice)));
+        if operation == Operation::BlockAccount
+            && let Err(report) = withdrawal::withdraw_between(&self.runtime, &peer, &from.account).await
+        {
+            // A block must not fail because of a room's database.
+            tracing::debug!(%report, "a blocked account's invitations stay listed until they are used");
+        }
+        let text = Some(text).filter(|_| operation == Operation::AddFriend);
+        let mut draft = Draft::direct(
+            from,
+            peer,
+            operation,
+            Body::notice(text.unwrap_or_default(), None),
+        );
         draft.submission.vouched = is_silent;
         Ok(draft)
     }

@@ -9,11 +9,9 @@ use crate::submit::Prepared;
 use crate::tim;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::ContentHash;
+
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Tid, TimMessage};
-
-/// Homes recognise a retry by its sender, ID and content hash. With one hash for all content, the ID alone decides.
-const ANY_CONTENT: ContentHash = ContentHash([0xff; 16]);
 
 /// The message that is stored under an ID.
 #[derive(Debug)]
@@ -22,7 +20,7 @@ pub struct Sent {
     pub message: TimMessage,
     /// An earlier request has stored it.
     pub is_repeat: bool,
-    /// It has been erased since, or the account can no longer read it, so it has no content.
+    /// It has been erased since, or the caller may not read it, so it has no content.
     pub is_erased: bool,
 }
 
@@ -45,7 +43,7 @@ impl Sent {
 }
 
 impl Service {
-    /// Stores a message, unless this function has already stored one with the same `id`, sender and conversation.
+    /// Stores a message, unless one is stored with the same `id`, sender and conversation.
     #[crate::boxed]
     pub async fn send_once(&self, principal: &Principal, message: TimMessage) -> Result<Sent, Error> {
         let sender = &principal.account;
@@ -68,32 +66,42 @@ impl Service {
             } => Chat::Room(room.clone()),
             _ => return Err(not_stored()),
         };
-        let conversation = chat.conversation(sender);
-        let (databases, identity) = (&self.runtime.databases, (sender, id, ANY_CONTENT));
-        // The home would detect a repeat too, but would deliver the new content to recipients that still lack the message.
-        if let Some(entry) = databases.sent_entry(&conversation, identity).await? {
-            let is_readable = match self.readable(sender, &chat).await {
-                Ok(visibility) => visibility.shows(&entry),
-                Err(Error::Rule(_)) => false,
-                Err(error) => return Err(error),
-            };
-            return Ok(Sent::of(&entry, true, is_readable));
+        if let Some(sent) = self.sent_earlier(principal, &chat, id).await? {
+            return Ok(sent);
         }
         let mut draft = match self.prepare(principal, command).await? {
             Prepared::Store(draft) => draft,
             Prepared::Moderate(mut unmoderated) => {
-                unmoderated.draft.submission.content_hash = ANY_CONTENT;
+                unmoderated.draft.submission.content_hash = ContentHash::ANY;
                 self.call_send_hook(unmoderated, None).await?
             }
             Prepared::Relay(_) => return Err(not_stored()),
         };
-        draft.submission.content_hash = ANY_CONTENT;
+        draft.submission.content_hash = ContentHash::ANY;
         let stored = Box::pin(self.store(draft)).await?;
         let (entry, is_repeat) = stored.ok_or_else(not_stored)?;
-        let first = match is_repeat {
-            true => databases.sent_entry(&conversation, identity).await?,
-            false => None,
+        if !is_repeat {
+            return Ok(Sent::of(&entry, false, true));
+        }
+        let first = self.sent_earlier(principal, &chat, id).await?;
+        Ok(first.unwrap_or_else(|| Sent::of(&entry, true, false)))
+    }
+
+    /// A bot reads only what it has sent itself, although its account may use the same ID through other credentials.
+    #[crate::boxed]
+    async fn sent_earlier(&self, principal: &Principal, chat: &Chat, id: i64) -> Result<Option<Sent>, Error> {
+        let (sender, databases) = (&principal.account, &self.runtime.databases);
+        let conversation = chat.conversation(sender);
+        let Some((entry, hash)) = databases.message_with_id(&conversation, (sender, id)).await? else {
+            return Ok(None);
         };
-        Ok(Sent::of(first.as_ref().unwrap_or(&*entry), is_repeat, true))
+        // A removed device's class may be reused, so the class alone does not show that a bot has sent it.
+        let is_own = (hash, entry.sender_class) == (ContentHash::ANY, principal.class);
+        let is_readable = match self.readable(sender, chat).await {
+            Ok(visibility) => visibility.shows(&entry) && (is_own || principal.is_administered),
+            Err(Error::Rule(_)) => false,
+            Err(error) => return Err(error),
+        };
+        Ok(Some(Sent::of(&entry, true, is_readable)))
     }
 }

@@ -3,6 +3,8 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
+use crate::budget::Budgets;
+use crate::ceiling;
 use crate::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
 use crate::mailboxes::Mailboxes;
@@ -26,6 +28,7 @@ pub struct Service {
     pub runtime: Arc<Runtime>,
     pub accounts: Arc<Accounts>,
     pub attachments: Arc<Attachments>,
+    pub budgets: Budgets,
     pub presence_feed: Arc<PresenceFeed>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
@@ -49,6 +52,7 @@ impl Service {
         Self {
             accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
+            budgets: Budgets::new(Arc::clone(&runtime)),
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
@@ -65,5 +69,15 @@ impl Service {
             open_requests: OpenRequests::default(),
             relationship_rates: RelationshipRates::default(),
         }
+    }
+
+    /// Measures the total size of attachments and of mailboxes, if they have a limit. Never returns.
+    #[crate::boxed]
+    pub async fn measure_ceilings(self: Arc<Self>) {
+        let ceilings = vec![
+            Arc::clone(&self.attachments.ceiling),
+            Arc::clone(&self.mailboxes.ceiling),
+        ];
+        ceiling::run(&self.runtime, ceilings).await;
     }
 }

@@ -5,6 +5,7 @@
 
 mod audience;
 pub mod input;
+mod repeat;
 mod shared;
 mod task;
 
@@ -13,6 +14,7 @@ pub use input::Start;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use repeat::Repeated;
 use shared::Shared;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -51,15 +53,16 @@ impl Service {
             let detail = "this node is starting or shutting down; start the message on another node";
             return Err(Error::Unavailable(&DRAINING, detail.to_owned()));
         }
-        let access = match from.session.is_none() && !from.is_administered {
-            true => Some(Box::pin(self.accounts.access_of(&from)).await?),
-            false => None,
+        let access = match from.is_administered {
+            true => None,
+            false => Some(Box::pin(self.accounts.access_of(&from)).await?),
         };
         let (audience, recipients) = Box::pin(audience::find(&self, &from, &start.chat, None)).await?;
+        let repeated = Repeated::find(&self, &from.account, &start).await?;
         let shared = Arc::new(Shared::new(
             Arc::clone(&self.runtime),
             &from.account,
-            &start,
+            (&start, repeated),
             config,
         ));
         shared.checked(audience.since, recipients);

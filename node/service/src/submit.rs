@@ -1,5 +1,6 @@
 //! The entry point for commands.
 
+use crate::budget::Prepaid;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -37,10 +38,10 @@ impl Service {
     #[crate::boxed]
     pub async fn submit(&self, principal: &Principal, command: Command) -> Result<Outcome, Error> {
         match Box::pin(self.prepare(principal, command)).await? {
-            Prepared::Store(draft) => Box::pin(self.commit(draft)).await,
+            Prepared::Store(draft) => Box::pin(self.commit_prepared(draft)).await,
             Prepared::Moderate(unmoderated) => {
                 let draft = self.call_send_hook(unmoderated, None).await?;
-                Box::pin(self.commit(draft)).await
+                Box::pin(self.commit_prepared(draft)).await
             }
             Prepared::Relay(relay) => {
                 let route = Box::pin(self.route(principal, &relay)).await?;
@@ -59,6 +60,7 @@ impl Service {
             Box::pin(self.accounts.require(&principal.account)).await?;
         }
         self.limit_unsolicited(principal, &command).await?;
+        let prepaid = self.budgets.admit_command(&principal.account, &command).await?;
         let subject = self
             .send_hook
             .as_ref()
@@ -99,6 +101,7 @@ impl Service {
             Command::UpdateRoom { room, change } => self.update_room(principal, room, &change)?,
         };
         let draft = self.finish(draft).await?;
+        self.budgets.admit(&draft.submission, prepaid).await?;
         Ok(match subject {
             Some(subject) => Prepared::Moderate(subject.with(draft)),
             None => Prepared::Store(draft),
@@ -107,6 +110,12 @@ impl Service {
 
     /// Stores a draft without calling the send hook, so users' text must come through [`Self::submit`].
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
+        self.budgets.admit(&draft.submission, Prepaid::default()).await?;
+        self.commit_prepared(draft).await
+    }
+
+    /// Stores a draft that has been charged to its sender's budget.
+    async fn commit_prepared(&self, draft: Draft) -> Result<Outcome, Error> {
         let room = draft.room.clone();
         Ok(match self.store(draft).await? {
             Some((entry, _)) => Outcome::Stored {

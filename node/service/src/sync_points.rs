@@ -12,7 +12,7 @@ use tim_node_runtime::{clock, random};
 const CACHE_BYTES_MAX: u64 = 64 << 20;
 /// The memory of a token without its marks, with its share of the cache's own.
 const POINT_BYTES: usize = 256;
-/// Tokens per account. Its devices mostly have the same one.
+/// Tokens per account and salt. Devices without a local store mostly have the same one.
 const TOKENS_MAX: usize = 4;
 
 /// The state of the databases that a token is known to match.
@@ -44,9 +44,12 @@ impl SyncPoint {
     }
 }
 
-/// By account: the hashes of its tokens with their points, oldest first.
+/// An account, and the salt of its tokens' fingerprints.
+pub(crate) type Owner = (AccountId, u32);
+
+/// By owner: the hashes of its tokens with their points, oldest first.
 #[derive(Debug)]
-pub(crate) struct SyncPoints(ExpiringCache<AccountId, Arc<[(u64, SyncPoint)]>>);
+pub(crate) struct SyncPoints(ExpiringCache<Owner, Arc<[(u64, SyncPoint)]>>);
 
 impl Default for SyncPoints {
     fn default() -> Self {
@@ -61,21 +64,21 @@ impl Default for SyncPoints {
 
 impl SyncPoints {
     /// Returns a token's point, unless the account may have gained or lost a conversation since.
-    pub(crate) fn get(&self, changes: Changes<'_>, account: &AccountId, token: &str) -> Option<SyncPoint> {
-        let (points, hash) = (self.0.get(account)?, placement::hash(token.as_bytes()));
+    pub(crate) fn get(&self, changes: Changes<'_>, owner: &Owner, token: &str) -> Option<SyncPoint> {
+        let (points, hash) = (self.0.get(owner)?, placement::hash(token.as_bytes()));
         let (_, point) = points.iter().find(|(known, _)| *known == hash)?;
-        let list = [Mark::membership_of(account.as_bytes())];
+        let list = [Mark::membership_of(owner.0.as_bytes())];
         (clock::now() < point.expires && changes.are_unchanged(&list, point.stamp)).then(|| point.clone())
     }
 
-    pub(crate) fn insert(&self, account: &AccountId, token: &str, point: SyncPoint) {
+    pub(crate) fn insert(&self, owner: Owner, token: &str, point: SyncPoint) {
         let (known, hash) = (
-            self.0.get(account).unwrap_or_default(),
+            self.0.get(&owner).unwrap_or_default(),
             placement::hash(token.as_bytes()),
         );
         let mut points = Vec::from_iter(known.iter().filter(|(known, _)| *known != hash).cloned());
         points.push((hash, point));
         points.drain(..points.len().saturating_sub(TOKENS_MAX));
-        self.0.insert(account.clone(), points.into());
+        self.0.insert(owner, points.into());
     }
 }

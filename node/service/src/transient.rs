@@ -4,14 +4,13 @@
 
 use crate::audience::{AUDIENCE_TTL, Audience};
 use crate::command::Transient;
-use crate::draft::address;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::sync::Arc;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::{conversation, placement};
-use tim_node_runtime::session::{Envelope, Receiver, Relayed, Route};
+use tim_node_runtime::session::{Receiver, Relayed, Route};
 use tim_node_runtime::{clock, random};
 use tim_wire::frame::BigData;
 
@@ -94,7 +93,7 @@ impl Service {
             }),
             Transient::Message(body) => {
                 let to = match &relay.to {
-                    Receiver::Account(to) => Some(address(from, to)),
+                    Receiver::Account(to) => Some(to),
                     Receiver::Room(_) => None,
                 };
                 Relayed::Message {
@@ -102,7 +101,7 @@ impl Service {
                         .client_id()
                         .unwrap_or_else(|| random::message_key().wire_id()),
                     timestamp_ns: clock::wall_ns(),
-                    body: Envelope::seal(*body.0, &from.address, to, None).0,
+                    body: body.seal(from, to, None).0,
                 }
             }
         };

@@ -5,6 +5,7 @@ use crate::error::{Error, Limit};
 use crate::principal::Principal;
 use crate::relationship_rates::RelationshipRates;
 use crate::service::Service;
+use std::collections::HashSet;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use tim_catalogue::protocol;
@@ -21,6 +22,10 @@ use tim_wire::ErrorCode;
 const NOTICE_BYTES_MAX: usize = 1 << 10;
 /// The largest encoded presence that a non-friend receives.
 pub(crate) const PRESENCE_BYTES_MAX: usize = 8 << 10;
+/// The most rooms of one non-friend that a long conversation list holds without its owner being in them.
+const UNJOINED_ROOMS_MAX: usize = 16;
+
+const FROM_NON_FRIENDS: &str = "limits.rooms_from_non_friends_max";
 
 impl Service {
     /// Applies the limits on size, rate and count to a command that needs no friendship or membership. Administrators are
@@ -112,9 +117,7 @@ impl Service {
         if open.len() < value as usize {
             return Ok(());
         }
-        // The invitee no longer sees an invitation to a cancelled room.
-        let open = self.runtime.databases.rooms(&open).await?;
-        if open.iter().flatten().filter(|room| !room.cancelled).count() < value as usize {
+        if self.count_uncancelled(&open).await? < value as usize {
             return Ok(());
         }
         self.runtime.metrics.limit_reached(key);
@@ -126,6 +129,12 @@ impl Service {
             &protocol::REFUSED_BY_A_RULE,
             detail,
         ))
+    }
+
+    /// The invitee no longer sees an invitation to a cancelled room.
+    async fn count_uncancelled(&self, rooms: &[RoomId]) -> Result<usize, Error> {
+        let rooms = self.runtime.databases.rooms(rooms).await?;
+        Ok(rooms.iter().flatten().filter(|room| !room.cancelled).count())
     }
 
     /// In an encrypted room, each sender encrypts its keys for the invitees too.
@@ -163,7 +172,8 @@ impl Service {
         })
     }
 
-    /// Checks that `sender` may put one more room into the conversation list of `owner`.
+    /// Checks that `sender` may put one more room into the conversation list of `owner`. The owner's limits count only the
+    /// rooms that it sees and can leave.
     async fn limit_rooms(
         &self,
         (sender, owner): (&AccountId, &AccountId),
@@ -171,32 +181,79 @@ impl Service {
         joins: bool,
     ) -> Result<(), Error> {
         let limits = &self.runtime.config.limits;
-        let listed = self.runtime.databases.listed(owner).await?;
-        // A list also holds the rooms that its owner has left, and every sync reads them.
-        let rooms = listed.iter().filter_map(|listed| match &listed.what {
+        let (by_non_friends, joined) = (limits.rooms_from_non_friends_max, limits.rooms_per_account_max);
+        let count = self.listed_rooms(owner).await?.len();
+        if let Some(room) = room
+            && sender != owner
+            && count >= by_non_friends as usize
+            && !self.are_friends(owner, sender).await?
+        {
+            Box::pin(self.limit_non_friend((sender, owner), room, joins)).await?;
+        }
+        if joins && count >= joined as usize {
+            let rooms = self.joined_rooms(owner).await?;
+            if rooms.len() >= joined as usize && room.is_none_or(|room| !rooms.contains(room)) {
+                return Err(self.too_many_rooms("limits.rooms_per_account_max", joined));
+            }
+        }
+        Ok(())
+    }
+
+    async fn limit_non_friend(
+        &self,
+        (sender, owner): (&AccountId, &AccountId),
+        room: &RoomId,
+        joins: bool,
+    ) -> Result<(), Error> {
+        let value = self.runtime.config.limits.rooms_from_non_friends_max;
+        let (mut own, mut members, mut invited, mut unjoined) = (None, 0, Vec::new(), Vec::new());
+        for (id, standing) in self.runtime.databases.rooms_of(owner).await? {
+            match standing {
+                _ if id == *room => own = Some(standing),
+                Standing::MEMBER => members += 1,
+                Standing::INVITED => invited.push(id),
+                _ => unjoined.push(id),
+            }
+        }
+        let is_wanted = matches!(
+            own,
+            Some(Standing::MEMBER | Standing::APPLIED | Standing::INVITED)
+        );
+        if joins && !is_wanted && members + self.count_uncancelled(&invited).await? >= value as usize {
+            return Err(self.too_many_rooms(FROM_NON_FRIENDS, value));
+        }
+        if own.is_some() || unjoined.len() < UNJOINED_ROOMS_MAX {
+            return Ok(());
+        }
+        // A list keeps every room, and every sync reads it. Each non-friend has its own allowance for lengthening it.
+        let shared = self.listed_rooms(sender).await?;
+        if unjoined.iter().filter(|id| shared.contains(*id)).count() < UNJOINED_ROOMS_MAX {
+            return Ok(());
+        }
+        self.runtime.metrics.limit_reached(FROM_NON_FRIENDS);
+        let detail = format!(
+            "the account has had many rooms ({FROM_NON_FRIENDS} is {value}), and is no member of {UNJOINED_ROOMS_MAX} of \
+             yours among them: become its friend, or let it join by itself"
+        );
+        Err(Error::refused(
+            ErrorCode::OverEntry,
+            &protocol::REFUSED_BY_A_RULE,
+            detail,
+        ))
+    }
+
+    /// Returns the rooms that an account has had any relation to.
+    async fn listed_rooms(&self, account: &AccountId) -> Result<HashSet<RoomId>, Error> {
+        let listed = self.runtime.databases.listed(account).await?.into_iter();
+        let rooms = listed.filter_map(|listed| match listed.what {
             Listed::Room(room) => Some(room),
             Listed::Direct(_) => None,
         });
-        let (count, is_new) = (
-            rooms.clone().count(),
-            rooms.clone().all(|listed| Some(listed) != room),
-        );
-        let (by_strangers, joined) = (limits.rooms_from_non_friends_max, limits.rooms_per_account_max);
-        let (key, value) = if is_new
-            && sender != owner
-            && count >= by_strangers as usize
-            && !self.are_friends(owner, sender).await?
-        {
-            ("limits.rooms_from_non_friends_max", by_strangers)
-        } else if joins
-            && count >= joined as usize
-            && self.joined_rooms(owner).await?.len() >= joined as usize
-        {
-            ("limits.rooms_per_account_max", joined)
-        } else {
-            return Ok(());
-        };
+        Ok(rooms.collect())
+    }
+
+    fn too_many_rooms(&self, key: &'static str, value: u32) -> Error {
         self.runtime.metrics.limit_reached(key);
-        Err(Error::TooManyRooms(Limit { key, value }))
+        Error::TooManyRooms(Limit { key, value })
     }
 }

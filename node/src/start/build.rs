@@ -171,7 +171,7 @@ fn runtime(
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let runtime = Arc::new(Runtime::from(Handles {
         addresses,
-        ids: id_scheme(&config),
+        ids: id_scheme(&config, databases.store().login_names_key()),
         session_cursors: cursor_sets(&config.sessions),
         metrics: Arc::default(),
         local_accounts: LocalAccounts::default(),
@@ -266,13 +266,14 @@ fn databases(
 
 fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     let cluster = config.node.cluster_id.clone();
+    let rule = id_scheme(config, keys.login_names()).rule();
     Store::with_accounts(
         StoreConfig { cluster, keys },
         Announce {
             push_room_members_max: config.push.is_enabled().then_some(config.push.room_members_max),
             ..webhooks::announce(&config.webhooks)
         },
-        &id_scheme(config).rule(),
+        &rule,
     )
 }
 

@@ -37,8 +37,8 @@ pub(crate) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMa
     Ok(Arc::new(map))
 }
 
-/// Returns the scheme for account IDs.
-pub(crate) fn id_scheme(config: &NodeConfig) -> IdScheme {
+/// Returns the scheme for account IDs. `key` is [`tim_store::StorageKeys::login_names`].
+pub(crate) fn id_scheme(config: &NodeConfig, key: [u8; 16]) -> IdScheme {
     let accounts = &config.accounts;
     let scheme = match (accounts.seed, accounts.mask_seed.as_str()) {
         (0, "") => IdScheme::default(),
@@ -51,6 +51,7 @@ pub(crate) fn id_scheme(config: &NodeConfig) -> IdScheme {
     }
     match accounts.ids {
         AccountIds::Derived => scheme,
+        AccountIds::Keyed => scheme.with_key(key),
         AccountIds::Names => scheme.with_names_as_ids(),
     }
 }

@@ -246,6 +246,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     let sweep = attachments::sweep::run(Arc::clone(&node.service.attachments));
     supervisor.run("attachments", Box::pin(sweep));
     supervisor.run("mailboxes", Arc::clone(&node.service.mailboxes).run());
+    supervisor.run("ceilings", Arc::clone(&node.service).measure_ceilings());
     let accounts = || Arc::clone(&node.service.accounts);
     supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
     supervisor.run("revocations", revocation::follow(accounts()));

@@ -21,7 +21,7 @@ use tim_core::conversation::{
     Operation, Replication, RoomMember, Submission, decide,
 };
 use tim_core::feature::Feature;
-use tim_core::id::{ConversationId, DataCenterNumber, Slot};
+use tim_core::id::{ContentHash, ConversationId, DataCenterNumber, Slot};
 use tim_core::placement;
 use tim_federation::Logged;
 use tracing::Instrument;
@@ -64,6 +64,8 @@ struct Prepared<'a> {
 #[derive(Clone)]
 struct PreparedMessage {
     client_key: Option<RowKey>,
+    /// The client key of a message that was sent by REST with the same ID.
+    id_key: Option<RowKey>,
     /// The encrypted part of its entry. For a room or an event, it is computed after the decision.
     sealed: Option<Vec<u8>>,
 }
@@ -250,7 +252,16 @@ impl Database {
                     operation if replicates || operation.on_keys().is_some() => None,
                     _ => Some(self.seal_entry(&conversation, submission)?),
                 };
-                Ok(PreparedMessage { client_key, sealed })
+                let id = submission.client_id.filter(|_| submission.repeats_any_content());
+                let id_key = id.map(|id| {
+                    self.keys()
+                        .client(&batch.conversation, &submission.sender, id, &ContentHash::ANY)
+                });
+                Ok(PreparedMessage {
+                    client_key,
+                    id_key,
+                    sealed,
+                })
             })
             .collect::<Result<_, StoreError>>()?;
         Ok(Prepared {
@@ -279,7 +290,7 @@ impl Transaction {
         let topology = self.database.topology();
         let mut loaded = self.load(prepared, topology.is_some()).await?;
         let mut targets = self.targets_of(prepared, &loaded).await?;
-        let members = self.members_of(prepared, &loaded.states).await?;
+        let members = self.members_of(prepared, &loaded).await?;
         let has_signed = prepared.iter().any(|one| one.is_signed);
         let mut logged = match has_signed {
             true => Box::pin(self.logged(prepared, &loaded)).await?,

@@ -3,6 +3,7 @@
 //! The cost of a page depends on its content, not on the length of the conversation. A timestamp is resolved to a
 //! position by a search, and long runs of entries that are not messages are skipped.
 
+mod annotated;
 mod events;
 mod forward;
 mod search;
@@ -25,6 +26,8 @@ use crate::transaction::{Transaction, summary};
 use search::MomentSearch;
 use walk::Walk;
 
+pub use annotated::{AnnotatedPage, PageShape};
+
 /// The minimum number of messages in a page, whatever their size. A client requests the page that starts with its
 /// oldest message, so with only one it would make no progress.
 const LEAST_MESSAGES: usize = 2;
@@ -41,18 +44,19 @@ pub struct HistoryQuery {
     pub not_after_ns: Option<i64>,
     /// The most messages to return. It is capped at 500.
     pub limit: u32,
-    /// The limit on the messages' total encrypted size. The first two are returned regardless.
+    /// The limit on the messages' total encrypted size. The first two are returned regardless, unless a [`PageShape`]
+    /// sets another number.
     pub max_bytes: usize,
 }
 
 impl HistoryQuery {
     /// Returns the allowance that remains after `entries`, whose total size is `bytes`.
-    fn remaining(&self, entries: &[Entry], bytes: usize) -> Allowance {
+    fn remaining(&self, entries: &[Entry], bytes: usize, least: usize) -> Allowance {
         let count = u32::try_from(entries.len()).unwrap_or(MAX_ENTRIES);
         Allowance {
             entries: self.limit.min(MAX_ENTRIES).saturating_sub(count),
             bytes: self.max_bytes.saturating_sub(bytes),
-            least: LEAST_MESSAGES.saturating_sub(entries.len()),
+            least: least.saturating_sub(entries.len()),
         }
     }
 }
@@ -100,23 +104,36 @@ impl Database {
     ) -> Result<(Vec<Entry>, bool), StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction
-                .admit_one(&query.conversation.0, query.epoch, Access::Read)
-                .await?;
-            let page = match after {
-                Some(after) => transaction.history_after(query, visibility, after).await?,
-                None => transaction.history(query, visibility).await?,
-            };
-            Ok(page)
+                .visible_history(query, visibility, after, LEAST_MESSAGES)
+                .await
         })
         .await
     }
 }
 
 impl Transaction {
+    /// Takes the fence and reads a page, which has the first `least` messages whatever their size.
+    #[tim_macros::boxed]
+    async fn visible_history(
+        &mut self,
+        query: HistoryQuery,
+        visibility: &Visibility,
+        after: Option<Mid>,
+        least: usize,
+    ) -> Result<(Vec<Entry>, bool), StoreError> {
+        self.admit_one(&query.conversation.0, query.epoch, Access::Read)
+            .await?;
+        match after {
+            Some(after) => self.history_after(query, visibility, after, least).await,
+            None => self.history(query, visibility, least).await,
+        }
+    }
+
     async fn history(
         &self,
         query: HistoryQuery,
         visibility: &Visibility,
+        least: usize,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
         let limit = query.limit.min(MAX_ENTRIES) as usize;
         let (head, replica) = self.head_and_replica(&query.conversation).await?;
@@ -131,7 +148,7 @@ impl Transaction {
             None => events::Filter::default(),
         };
         while base.is_some() && up_to >= Mid::FIRST_EVENT && entries.len() < limit {
-            let allowance = query.remaining(&entries, bytes);
+            let allowance = query.remaining(&entries, bytes, least);
             let page = self
                 .filtered_event_page(&query.conversation, up_to, allowance, &filter)
                 .await?;
@@ -156,7 +173,7 @@ impl Transaction {
                 after,
                 until,
             };
-            let allowance = query.remaining(&entries, bytes);
+            let allowance = query.remaining(&entries, bytes, least);
             let page = self.page(&query.conversation, piece, allowance).await?;
             if let Some(last) = page.entries.last()
                 && page.entries.iter().any(|entry| !entry.kind.is_message())

@@ -3,9 +3,10 @@
 mod details;
 mod events;
 mod list;
+mod markers;
 mod recent;
 
-pub use details::{InboxDetails, InboxQuery, Preview};
+pub use details::{InboxDetails, InboxMarkers, InboxQuery, Preview};
 pub use list::{InboxKey, InboxList};
 
 use sea_orm::{DbErr, Value};

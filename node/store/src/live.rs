@@ -13,8 +13,8 @@ use tim_core::placement;
 use crate::admit::Admitted;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::page::SIZED_COLUMNS;
 use crate::queries::Query;
-use crate::read::ENTRY_COLUMNS;
 use crate::replication::rows::{BY_SEQ, signed};
 use crate::schema::{LANE, MESSAGE};
 use crate::statement::{KeyRows, join, key_rows};
@@ -45,22 +45,52 @@ impl Database {
         .await
     }
 
-    /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others.
+    /// Returns the stored size of each entry, or 0 unless it is live.
+    pub async fn live_sizes(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<usize>>, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            transaction.live_sizes(wanted).await
+        })
+        .await
+    }
+
+    /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others. The caller
+    /// bounds their total with [`Self::live_sizes`].
     pub async fn live_entries(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
         self.transact(Access::Read, async |transaction| {
-            let rows = transaction.live_rows(wanted, ENTRY_COLUMNS).await?;
-            let mut found = Vec::with_capacity(rows.len());
-            for (row, ((id, _), _)) in rows.into_iter().zip(wanted) {
-                let key = self.keys().conversation(id);
-                found.push(row.map(|row| self.entry(&key, &row?, 2).ok()));
-            }
-            Ok(found)
+            transaction.live_entries(wanted).await
         })
         .await
     }
 }
 
 impl Transaction {
+    async fn live_sizes(&mut self, wanted: &[Wanted]) -> Result<Vec<Admitted<usize>>, StoreError> {
+        let mut sizes = Vec::with_capacity(wanted.len());
+        for row in self.live_rows(wanted, "LENGTH(m.sealed)").await? {
+            sizes.push(match row {
+                Ok(Some(row)) => Ok(self.size(&row, 2)?),
+                other => other.map(|_| 0),
+            });
+        }
+        Ok(sizes)
+    }
+
+    async fn live_entries(&mut self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
+        let rows = self.live_rows(wanted, SIZED_COLUMNS).await?;
+        let mut found = Vec::with_capacity(rows.len());
+        for (index, row) in rows.into_iter().enumerate() {
+            let ((id, _), _) = &wanted[index];
+            let stored = match &row {
+                Ok(Some(row)) => self.stored_entry(id, row, 2).await?,
+                Ok(None) | Err(_) => None,
+            };
+            let key = self.database.keys().conversation(id);
+            let entry = stored.and_then(|stored| self.database.decrypt_entry(&key, stored).ok());
+            found.push(row.map(|_| entry));
+        }
+        Ok(found)
+    }
+
     /// Returns a row for each live entry: its index, its kind, and `columns` of `tim_message m`.
     async fn live_rows(
         &mut self,

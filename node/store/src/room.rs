@@ -1,5 +1,6 @@
 //! Rooms and the rows of their members in their stored form.
 
+mod invitations;
 mod load;
 
 pub use load::StandingQuery;
@@ -8,7 +9,7 @@ use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::replica::Register;
 use tim_core::conversation::{
-    MemberRegisters, Pins, Room, RoomMember, RoomSettings, Standing, Window, Windows,
+    Mandates, MemberRegisters, Pins, Room, RoomMember, RoomSettings, Standing, Window, Windows,
 };
 use tim_core::id::{AccountId, Seq, Slot};
 
@@ -44,7 +45,10 @@ impl Database {
             settings.locks.announcement,
             settings.link_epoch,
         );
-        let sealed = if settings == RoomSettings::default() {
+        let sealed = if room.mandates != Mandates::default() {
+            let fields = (room, settings, settings.locks, newer, &room.mandates);
+            self.encrypt(room_place(&keys), &fields)?
+        } else if settings == RoomSettings::default() {
             self.encrypt(room_place(&keys), room)?
         } else if newer == (false, false, 0) {
             self.encrypt(room_place(&keys), &(room, settings, settings.locks))?
@@ -72,6 +76,7 @@ impl Database {
             settings.locks.announcement,
             settings.link_epoch,
         ) = fields.added().map_err(undecodable)?;
+        room.mandates = fields.added().map_err(undecodable)?;
         Ok(room)
     }
 

@@ -1,15 +1,20 @@
 //! Finds the stored message that a submission repeats.
 
-use tim_core::conversation::Entry;
+use sea_orm::QueryResult;
+use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch};
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read::ENTRY_COLUMNS;
+use crate::keys::RowKey;
+use crate::page::SIZED_COLUMNS;
 use crate::schema::MESSAGE;
 use crate::store::Database;
-use crate::transaction::summary;
+use crate::transaction::{Transaction, summary};
+
+/// The most entries with one client ID that are read to find a sender's. The members of a room may all count from 1.
+const SAME_ID_MAX: usize = 32;
 
 impl Database {
     /// Returns the entry with this sender, client ID and content hash, which may be a tombstone.
@@ -19,29 +24,101 @@ impl Database {
         conversation: &ConversationId,
         (sender, client_id, content): (&AccountId, i64, ContentHash),
     ) -> Result<Option<Entry>, StoreError> {
-        let key = self.keys().conversation(conversation);
         let client_key = self.keys().client(conversation, sender, client_id, &content);
         self.transact(Access::Read, async |transaction| {
-                transaction
-                    .admit_one(&conversation.0, epoch, Access::Read)
-                    .await?;
-                let mut values = vec![key.to_vec().into(), client_key.to_vec().into()];
-                let matches = match self.engine() {
-                    // The order rules out the primary key, also in a plan that was made for an empty table.
-                    Engine::Postgres => {
-                        values.push(client_key.to_vec().into());
-                        "BETWEEN ? AND ? ORDER BY m.client_key LIMIT 1"
-                    }
-                    Engine::Sqlite | Engine::MySql => "= ?",
-                };
-                let text = format!(
-                    "SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE m.conversation = ? AND m.client_key {matches}"
-                );
-                let rows = transaction
-                    .rows(summary("SELECT", MESSAGE.name), &text, values)
-                    .await?;
-                rows.first().map(|row| self.entry(&key, row, 0)).transpose()
-})
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            let found = transaction.entry_by_client_key(conversation, &client_key).await?;
+            Ok(found.map(|(entry, _)| entry))
+        })
         .await
+    }
+
+    /// Returns a message or tombstone with this sender and client ID, whatever its content, and its content hash. Prefers the one
+    /// with [`ContentHash::ANY`].
+    pub async fn message_with_id(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+        (sender, client_id): (&AccountId, i64),
+    ) -> Result<Option<(Entry, ContentHash)>, StoreError> {
+        let key = self.keys().conversation(conversation);
+        let preferred = self
+            .keys()
+            .client(conversation, sender, client_id, &ContentHash::ANY);
+        self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            let mut client_keys = transaction.client_keys(&key, client_id).await?;
+            if !client_keys.is_empty() {
+                client_keys.retain(|other| *other != preferred);
+                client_keys.insert(0, preferred);
+            }
+            // One at a time, because each row can be as large as a message.
+            for client_key in client_keys {
+                let found = transaction.entry_by_client_key(conversation, &client_key).await?;
+                if let Some(found) =
+                    found.filter(|(entry, _)| entry.sender == *sender && is_or_was_message(entry.kind))
+                {
+                    return Ok(Some(found));
+                }
+            }
+            Ok(None)
+        })
+        .await
+    }
+}
+
+fn is_or_was_message(kind: EntryKind) -> bool {
+    use EntryKind::{Application, RoomApplication, Tombstone};
+    kind.is_message() || matches!(kind, Application | RoomApplication | Tombstone)
+}
+
+impl Transaction {
+    #[tim_macros::boxed]
+    async fn entry_by_client_key(
+        &self,
+        conversation: &ConversationId,
+        client_key: &RowKey,
+    ) -> Result<Option<(Entry, ContentHash)>, StoreError> {
+        let key = self.database.keys().conversation(conversation);
+        let mut values = vec![key.to_vec().into(), client_key.to_vec().into()];
+        let matches = match self.engine() {
+            // The order rules out the primary key, also in a plan that was made for an empty table.
+            Engine::Postgres => {
+                values.push(client_key.to_vec().into());
+                "BETWEEN ? AND ? ORDER BY m.client_key LIMIT 1"
+            }
+            Engine::Sqlite | Engine::MySql => "= ?",
+        };
+        let text = format!(
+            "SELECT {SIZED_COLUMNS} FROM tim_message m WHERE m.conversation = ? AND m.client_key {matches}"
+        );
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let Some(stored) = self.stored_entry(conversation, row, 0).await? else {
+            return Ok(None);
+        };
+        let (known, entry) = self.database.known_entry(&key, stored)?;
+        Ok(Some((entry, known.content_hash)))
+    }
+
+    /// A client key begins with the client's ID.
+    async fn client_keys(&self, conversation: &RowKey, client_id: i64) -> Result<Vec<RowKey>, StoreError> {
+        let mut values = vec![conversation.to_vec().into()];
+        values.extend([[0; 8], [0xff; 8]].map(|rest| [client_id.to_be_bytes(), rest].concat().into()));
+        let text = format!(
+            "SELECT client_key FROM tim_message WHERE conversation = ? AND client_key BETWEEN ? AND ? \
+             ORDER BY client_key LIMIT {SAME_ID_MAX}"
+        );
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let decode = |row: &QueryResult| {
+            let key = row.try_get_by_index::<Vec<u8>>(0);
+            let key = key.map_err(|error| self.database.error(error))?;
+            RowKey::try_from(key).map_err(|_| self.database.damaged(MESSAGE.name))
+        };
+        rows.iter().map(decode).collect()
     }
 }

@@ -17,6 +17,7 @@ pub mod explain;
 pub mod fence;
 pub(crate) mod key_state;
 pub mod keys;
+pub(crate) mod large_reads;
 pub(crate) mod marks;
 pub(crate) mod packed;
 pub(crate) mod page;

@@ -7,6 +7,7 @@ use crate::support::raw::{self, Raw};
 use crate::support::socket::Socket;
 use crate::support::{eventually, http};
 use bytes::Bytes;
+use tim_wire::extension::{COMMAND, TimRequest, op};
 use tim_wire::frame::{client_frame, confirmation_frame, empty_client_frame};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct};
@@ -31,6 +32,7 @@ statements!(
     "6" "names in JSON match in any case, and null is unset" => json_names,
     "6" "a lone UTF-16 surrogate is read as U+FFFD" => half_characters,
     "7" "a message with malformed JSON gets 4113" => broken_json,
+    "7" "the refusal of a text that is not UTF-8 names its message or request" => broken_text,
     "1" "the upgrade accepts any origin, and /tim2 any method" => any_origin,
 );
 
@@ -293,4 +295,35 @@ async fn broken_json(stage: &Stage) {
         .await;
     assert_eq!(refusal(&alice.ack(Command::Message).await), 4113);
     alice.ping().await;
+}
+
+async fn broken_text(stage: &Stage) {
+    let mut alice = stage.person(stage.near(), "alice").await;
+    // Ends the text with the first byte of a character.
+    let broken = |payload: Bytes| -> Vec<u8> {
+        let cut = |byte: &u8| if *byte == b'~' { 0xE5 } else { *byte };
+        payload.iter().map(cut).collect()
+    };
+    let message = TimMessage {
+        id: Some(8),
+        ..direct("bob", operation::NORMAL, None, "cut ~")
+    };
+    let payload = broken(message.encode_payload(stage.encoding));
+    let mut frame = client_frame(Command::Message, stage.encoding, &payload).to_vec();
+    alice.send(frame.clone().into()).await;
+    let ack = alice.ack(Command::Message).await;
+    assert_eq!((ack.ok, ack.t2), (false, Some(8)));
+
+    let request = TimRequest {
+        id: 9,
+        op: op::SEARCH.to_owned(),
+        text: Some("cut ~".to_owned()),
+        ..TimRequest::default()
+    };
+    // The header keeps its encoding bit.
+    frame = vec![frame[0] ^ Command::Message.number() ^ COMMAND];
+    frame.extend(broken(request.encode_payload(stage.encoding)));
+    alice.send(frame.into()).await;
+    let response = alice.response_where(|response| response.error.is_some()).await;
+    assert_eq!(response.id, Some(9));
 }

@@ -236,11 +236,16 @@ pub fn program_identity(program: &Path) -> String {
 }
 
 /// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless the
-/// cluster is public, all clients share one address, including load tests that register thousands of accounts.
+/// cluster or its profile is public, all clients share one address, including load tests that register thousands of accounts.
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
     let inline = &mut cluster.spec.config.inline;
+    let nested = inline
+        .get("security")
+        .and_then(|security| security.get("profile"));
+    let profile = inline.get("security.profile").or(nested);
+    let is_public = is_public || profile.and_then(|profile| profile.as_str()) == Some("public");
     let plain_logs = ("telemetry", "log_json", json!(false));
     let no_limit = (!is_public).then(|| ("limits", "registrations_per_address_per_minute", json!(0)));
     for (section, key, value) in [plain_logs].into_iter().chain(no_limit) {

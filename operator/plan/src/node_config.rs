@@ -151,7 +151,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     let config = read(&text)?;
     // If Secrets or environment variables add keys, only the node can validate the complete configuration.
     if cluster.spec.config.secret_refs.is_empty() && !environment_sets_keys(cluster) {
-        check(config).map_err(|report| {
+        check(with_profile(config, table)).map_err(|report| {
             let is_of_spec =
                 cluster.spec.attachments.s3.is_some() && report.observed().starts_with("attachments.s3");
             let prefix = if is_of_spec {
@@ -225,10 +225,10 @@ pub fn check_secrets(
         return Ok(());
     }
     // This fails if two files use different names of one key, which the node resolves.
-    let Ok(config) = whole.try_into::<NodeConfig>() else {
+    let Ok(config) = whole.clone().try_into::<NodeConfig>() else {
         return Ok(());
     };
-    match check(config) {
+    match check(with_profile(config, whole)) {
         Err(report) if report.cause() == &configuration::INVALID_VALUE => {
             let key = report.observed().split([':', ' ']).next().unwrap_or_default();
             let observed =
@@ -249,6 +249,13 @@ fn read(text: &str) -> Result<NodeConfig, Report> {
         }
         invalid(reason)
     })
+}
+
+/// Applies the profile as the node will. `config` was read from `explicit`.
+fn with_profile(config: NodeConfig, explicit: Table) -> NodeConfig {
+    let mut whole = config.security.profile.defaults();
+    merge(&mut whole, explicit);
+    whole.try_into::<NodeConfig>().unwrap_or(config)
 }
 
 /// Validates the values as the node will.
@@ -669,6 +676,11 @@ mod tests {
                 json!({"webhooks": {"url": "https://hooks.example.org/"}}),
                 "TIM-C105",
                 "webhooks.secret_file",
+            ),
+            (
+                json!({"security.profile": "public", "accounts": {"users": "anyone", "ids": "names"}}),
+                "TIM-C102",
+                "accounts.registration",
             ),
             (
                 json!({"partitioning": {"layout": []}}),

@@ -28,6 +28,8 @@ mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod invitation_codes;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod invitations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod messages;
@@ -44,6 +46,8 @@ mod rosters;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod send;
 mod sessions;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod storage;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
@@ -77,6 +81,9 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         accounts::register,
         accounts::find,
         import::import,
+        invitation_codes::create,
+        invitation_codes::list,
+        invitation_codes::revoke,
         accounts::bind_name,
         accounts::set_password,
         accounts::profile,
@@ -151,6 +158,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         pins::pin_in_room,
         pins::unpin_in_room,
         attachments::usage,
+        storage::usage,
         attachments::begin_upload,
         attachments::send,
         attachments::of_accounts,
@@ -238,6 +246,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route("/connections/{connection}/messages", post(messages::send_as))
         .route("/virtual-rooms", post(virtual_rooms::create))
         .route("/virtual-rooms/{room}", delete(virtual_rooms::remove))
+        .merge(invitation_codes::routes())
         .merge(people())
         .merge(files())
         .merge(conversations::routes())
@@ -327,6 +336,7 @@ fn content() -> Router<AdminState> {
 
 fn files() -> Router<AdminState> {
     Router::new()
+        .route("/accounts/{account}/storage", get(storage::usage))
         .route("/accounts/{account}/attachment-copies", post(attachments::copy))
         .route(
             "/accounts/{account}/attachments",

@@ -69,7 +69,7 @@ impl Envelope {
         let addresses = stamp.encode_payload(Encoding::Thrift);
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + addresses.len() + body.as_bytes().len());
         bytes.put_u8(VERSION);
-        // The addresses fit: IDs have at most 64 bytes, and the other fields are limited when the frame is accepted.
+        // The addresses fit: they consist of validated IDs of at most 64 bytes, and a login's bounded description.
         bytes.put_u16(u16::try_from(addresses.len()).unwrap_or(u16::MAX));
         bytes.put_slice(&addresses);
         bytes.put_slice(body.as_bytes());

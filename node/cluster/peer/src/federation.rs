@@ -66,41 +66,57 @@ pub fn is_ciphertext(header: &Header, body: &Bytes) -> bool {
 /// Encodes content again with only the addresses of `scope`. Returns `None` unless it has the form of an encrypted message.
 fn canonical(sender: Address, scope: Scope, operation: Operation, body: &Bytes) -> Option<Bytes> {
     let message = Envelope::open(body).and_then(Envelope::message).ok()?;
-    let data_bytes = message.data_binary.as_ref().map_or(0, Bytes::len);
-    let fits_operation = match operation {
-        Operation::Message | Operation::Room(RoomOperation::Message) => message.od_type == NORMAL,
-        Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => message.od_type == EDIT,
-        Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
-            message.od_type == REACTION && data_bytes <= REACTION_DATA_BYTES_MAX
-        }
-        _ => message.od_type >= APPLICATION_FIRST,
+    // Names every field, so that a new one needs a decision. The addresses and numbers come from the header.
+    let TimMessage {
+        ms_type: _,
+        od_type,
+        id: _,
+        mid: _,
+        bn_type: None,
+        from_tid: _,
+        to_tid: _,
+        room_tid: _,
+        data_binary: Some(data),
+        data_string: Some(text),
+        is_offline: _,
+        timestamp: _,
+        udtype: None,
+        udshow: None,
+        extend: Some(extend),
+        extra: None,
+        to_list: _,
+    } = message
+    else {
+        return None;
     };
-    let extend = message.extend.as_ref()?;
-    let is_encrypted = message.data_string.as_deref() == Some(ENCRYPTED_PLACEHOLDER)
-        && data_bytes > 0
+    let fits_operation = match operation {
+        Operation::Message | Operation::Room(RoomOperation::Message) => od_type == NORMAL,
+        Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => od_type == EDIT,
+        Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
+            od_type == REACTION && data.len() <= REACTION_DATA_BYTES_MAX
+        }
+        _ => od_type >= APPLICATION_FIRST,
+    };
+    let is_encrypted = text == ENCRYPTED_PLACEHOLDER
+        && !data.is_empty()
         && extend.contains_key(KEY_EPOCH)
-        && extend.iter().all(|(key, value)| is_known(key, value));
-    let has_other_fields = message.extra.is_some()
-        || message.bn_type.is_some()
-        || message.udtype.is_some()
-        || message.udshow.is_some();
-    (fits_operation && is_encrypted && !has_other_fields).then(|| {
-        let addressed = addressed(scope, message.od_type);
+        && extend.iter().all(|(key, value)| is_allowed(od_type, key, value));
+    (fits_operation && is_encrypted).then(|| {
         let content = TimMessage {
-            data_string: message.data_string,
-            data_binary: message.data_binary,
-            extend: message.extend,
-            ..addressed
+            data_string: Some(text),
+            data_binary: Some(data),
+            extend: Some(extend),
+            ..addressed(scope, od_type)
         };
         encode(content, sender, operation)
     })
 }
 
-fn is_known(key: &str, value: &str) -> bool {
+fn is_allowed(od_type: i8, key: &str, value: &str) -> bool {
     value.len() <= EXTEND_VALUE_BYTES_MAX
         && match key {
             KEY_EPOCH | REPLY_TO | CONTENT_WITHHELD | ATTACHMENT_SIZE => value.parse::<u64>().is_ok(),
-            ATTACHMENT | ATTACHMENT_NAME | ATTACHMENT_TYPE => true,
+            ATTACHMENT | ATTACHMENT_NAME | ATTACHMENT_TYPE => od_type == NORMAL,
             _ => false,
         }
 }

@@ -265,6 +265,7 @@ fn to_answer(answer: Answer) -> AnswerKind {
             kind: to_kind(known.kind).into(),
             timestamp_ns: known.timestamp_ns,
             audience: to_audience(&known.audience),
+            body: known.body,
             cursor: cursor.map(|cursor| cursor.0),
         }),
         Answer::Refused(refusal) => AnswerKind::Refused(to_refusal(Some(refusal)).into()),
@@ -305,7 +306,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
         },
         AnswerKind::Known(known) => Answer::Known {
             cursor: known.cursor.map(Seq),
-            known: KnownEntry {
+            known: Box::new(KnownEntry {
                 key: MessageKey(bytes16(&known.message_key)?),
                 sender: AccountId::new(&known.sender).ok()?,
                 client_id: known.client_id,
@@ -315,7 +316,8 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
                 kind: kind(known.kind)?,
                 timestamp_ns: known.timestamp_ns,
                 audience: audience(&known.audience)?,
-            },
+                body: known.body,
+            }),
         },
         AnswerKind::Refused(code) => Answer::Refused(refusal(peer::Refusal::try_from(code).ok()?)?),
         AnswerKind::Conflict(_) => Answer::Conflict,

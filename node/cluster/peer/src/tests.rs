@@ -159,6 +159,7 @@ fn home_responses_round_trip() {
         kind: EntryKind::FriendAccepted,
         timestamp_ns: 99,
         audience: vec![account("bob")],
+        body: Some("edited".into()),
     };
     let refused = [
         Refusal::NotFriends,
@@ -193,7 +194,7 @@ fn home_responses_round_trip() {
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);
     all.extend([None, Some(Seq(3))].map(|cursor| Answer::Known {
-        known: known.clone(),
+        known: Box::new(known.clone()),
         cursor,
     }));
     let openings = [

@@ -310,6 +310,9 @@ pub struct KnownEntry {
     pub timestamp_ns: i64,
     /// See [`Entry::audience`].
     pub audience: Vec<AccountId>,
+    /// The stored content, which an edit may have replaced. The store leaves out one that is much larger than the retry, and
+    /// a home's response one that equals the retry's.
+    pub body: Option<Bytes>,
 }
 
 impl KnownEntry {
@@ -326,6 +329,7 @@ impl KnownEntry {
             kind: entry.kind,
             timestamp_ns: entry.timestamp_ns,
             audience: entry.audience.clone(),
+            body: Some(entry.body.clone()),
         }
     }
 

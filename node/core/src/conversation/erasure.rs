@@ -119,6 +119,7 @@ impl Room {
     ) -> Self {
         let mut left = self.clone();
         left.managers.retain(|manager| manager != account);
+        left.end_mandate(account);
         if was_member {
             left.members = left.members.saturating_sub(1);
             left.members_since = head;
@@ -155,7 +156,7 @@ impl RoomMember {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conversation::{QuietRuns, RoomProfile, RoomSettings};
+    use crate::conversation::{Mandates, QuietRuns, RoomProfile, RoomSettings};
     use crate::fixture::account;
     use crate::id::{DeviceClass, MessageKey, RoomId};
 
@@ -235,6 +236,7 @@ mod tests {
             created_ns: 0,
             profile: RoomProfile::default(),
             settings: RoomSettings::default(),
+            mandates: Mandates::default(),
         }
     }
 

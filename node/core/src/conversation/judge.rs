@@ -1,6 +1,7 @@
 //! Decides a batch: detects duplicates, checks permissions, and then assigns sequence numbers.
 
 mod keys;
+mod mandates;
 mod merge;
 mod signed;
 mod target;
@@ -16,7 +17,7 @@ use crate::conversation::{
     PinChange, Refusal, Relation, Relations, Replication, RoomBody, RoomMember, RoomOperation, Side,
     Submission, Verdict,
 };
-use crate::id::{AccountId, Mid, Seq};
+use crate::id::{AccountId, ContentHash, Mid, Seq};
 pub use signed::Proposal;
 use target::Target;
 
@@ -262,7 +263,8 @@ impl Decider<'_> {
         if let Some(replicated) = &submission.replicated {
             return self.merge(known, submission, replicated);
         }
-        if let Some(entry) = find(known, submission).or_else(|| find(&self.fresh, submission)) {
+        let earlier = find(known, submission).or_else(|| find(&self.fresh, submission));
+        if let Some(entry) = earlier.or_else(|| self.find_by_id(submission)) {
             return Verdict::Known(entry.clone());
         }
         let allowed = self.rights(submission);
@@ -285,6 +287,17 @@ impl Decider<'_> {
         self.store(submission, allowed, entry)
     }
 
+    /// Returns the message that was sent by REST with a submission's client ID. The echo holds its content, so one by an earlier
+    /// account with the sender's ID does not count.
+    fn find_by_id(&self, submission: &Submission) -> Option<&KnownEntry> {
+        self.known.iter().chain(&self.fresh).find(|entry| {
+            entry.content_hash == ContentHash::ANY
+                && (entry.client_id, &entry.sender) == (submission.client_id, &submission.sender)
+                && submission.repeats_any_content()
+                && !self.predates(&entry.sender, entry.seq)
+        })
+    }
+
     /// Whether an allowed operation sets a state that already holds.
     fn changes_nothing(&self, operation: Operation, allowed: &Allowed) -> bool {
         use RoomOperation::{Ban, Block, Configure, Modify, Mute};
@@ -304,6 +317,9 @@ impl Decider<'_> {
     }
 
     fn rights(&self, submission: &Submission) -> Result<Allowed, Refusal> {
+        if let Some(allowed) = self.own_removal(submission) {
+            return Ok(allowed);
+        }
         let (sender, peer) = (&submission.sender, &submission.peer);
         let relations = self.state.relations;
         let on_target = |kind| {
@@ -335,7 +351,11 @@ impl Decider<'_> {
             Operation::Delete(_) => on_target(EntryKind::Revoke),
             Operation::Encrypt | Operation::Grants => as_sender(EntryKind::Unannounced),
             Operation::Rekey => Ok(Allowed::of(EntryKind::Unannounced, relations)),
-            Operation::Pin => self.may_send(submission).and_then(|()| self.pin(submission)),
+            // Either account can always unpin, so that the other cannot keep its messages on display.
+            Operation::Pin => match PinChange::from_body(&submission.body) {
+                Some(change) if !change.pinned => self.pin(submission),
+                _ => self.may_send(submission).and_then(|()| self.pin(submission)),
+            },
             Operation::Room(operation @ RoomOperation::Pin) => self
                 .in_room(operation, submission)
                 .and_then(|_| self.pin(submission)),
@@ -420,7 +440,8 @@ impl Decider<'_> {
         let becomes_friends = allowed.relations.are_friends() && !self.state.relations.are_friends();
         self.update_key_epoch(submission, &allowed);
         let mut moves = None;
-        if let Some(step) = allowed.step {
+        if let Some(mut step) = allowed.step {
+            self.update_mandates(&mut step, submission, &entry);
             moves = step.moves;
             if let Some(room) = step.room {
                 self.state.room = Some(Arc::new(room));

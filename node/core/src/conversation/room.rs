@@ -4,6 +4,7 @@
 //! the entries in its [`Windows`]: those stored while it was a member, and notices addressed to it.
 
 mod judge;
+mod mandates;
 mod moderation;
 mod quiet;
 mod shown;
@@ -20,6 +21,7 @@ use crate::conversation::{MemberRegisters, Operation, Pins, Relation, Submission
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
 pub(crate) use judge::{Found, Step, judge};
+pub use mandates::{Invitation, Mandates};
 pub use moderation::{RoomConfiguration, RoomMute, RoomSettings};
 pub use quiet::{MAX_QUIET_RUNS, QuietRun, QuietRuns};
 pub use shown::Shown;
@@ -155,6 +157,9 @@ pub struct Room {
     /// Its moderation settings. Older rows lack them, so the store appends them to the encoded room.
     #[serde(skip)]
     pub settings: RoomSettings,
+    /// Older rows lack them, so the store appends them to the encoded room.
+    #[serde(skip)]
+    pub mandates: Mandates,
 }
 
 /// An account's permission level in a room.

@@ -44,7 +44,7 @@ pub enum Operation {
     Rekey,
     /// Stores a session key for its recipients; the body is a [`Grants`](super::Grants). Needs friendship.
     Grants,
-    /// Pins or unpins a message; the body is a [`PinChange`](super::PinChange). Needs friendship.
+    /// Pins or unpins a message; the body is a [`PinChange`](super::PinChange). Pinning needs friendship.
     Pin,
 }
 
@@ -123,6 +123,19 @@ pub struct Submission {
 }
 
 impl Submission {
+    /// Returns whether it also repeats a message that has its client ID and [`ContentHash::ANY`].
+    #[must_use]
+    pub fn repeats_any_content(&self) -> bool {
+        use Operation::{Application, Message, Room};
+        matches!(
+            self.operation,
+            Message | Application | Room(RoomOperation::Message | RoomOperation::Application)
+        ) && self.client_id.is_some()
+            && self.content_hash != ContentHash::ANY
+            && self.replicated.is_none()
+            && self.federated.is_none()
+    }
+
     /// Returns the accounts whose sessions receive the entry. The system account has no sessions.
     #[must_use]
     pub fn recipients(&self) -> Vec<AccountId> {

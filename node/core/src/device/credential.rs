@@ -159,6 +159,14 @@ impl DeviceList {
         (register.credential.as_ref()).filter(|credential| credential.device == device.identity.id)
     }
 
+    /// Returns a value that changes whenever a class's device is removed, after which its cursors may skip entries. Logins keep
+    /// the value, but a new credential changes it too.
+    #[must_use]
+    pub fn cursor_stamp(&self, class: DeviceClass) -> i64 {
+        let register = self.credentials.0.get(&class);
+        register.map_or(0, |register| register.changed_ms)
+    }
+
     /// Looks for a token's credential in an account whose version is `current`.
     #[must_use]
     pub fn find_credential(&self, digest: &TokenDigest, current: &AccessVersion) -> Lookup<'_> {

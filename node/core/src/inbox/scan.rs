@@ -31,8 +31,8 @@ pub struct Scan {
     joined: Mid,
     visible: Vec<Window>,
     quiet: QuietRuns,
-    /// The newest unread messages, and whether each mentions the viewer.
-    unread: BTreeMap<EventRef, bool>,
+    /// The newest unread messages, with the sender of each that mentions the viewer.
+    unread: BTreeMap<EventRef, Option<AccountId>>,
     is_mention: Mentions,
     /// Whether a visible message is not among the hidden ones.
     has_unhidden_message: bool,
@@ -157,8 +157,8 @@ impl Scan {
 
     fn count(&mut self, entry: &Entry) {
         let (mid, id) = (entry.mid(), entry.key);
-        let is_mention = (self.is_mention)(entry, &self.viewer);
-        self.unread.insert(EventRef { mid, id }, is_mention);
+        let mentioner = (self.is_mention)(entry, &self.viewer).then(|| entry.sender.clone());
+        self.unread.insert(EventRef { mid, id }, mentioner);
         if self.unread() > MAX_UNREAD {
             self.unread.pop_first();
         }
@@ -279,7 +279,12 @@ impl Scan {
     /// Returns how many of the counted unread messages mention the viewer.
     #[must_use]
     pub fn mentions(&self) -> u32 {
-        self.unread.values().filter(|is_mention| **is_mention).count() as u32
+        self.mentioners().count() as u32
+    }
+
+    /// Returns the sender of each of the [`Self::mentions`].
+    pub fn mentioners(&self) -> impl Iterator<Item = &AccountId> {
+        self.unread.values().flatten()
     }
 
     /// Returns whether the viewer has hidden the conversation, and has had no message since.

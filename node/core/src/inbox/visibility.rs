@@ -75,7 +75,13 @@ impl Visibility {
     /// Returns whether the account may read an entry.
     #[must_use]
     pub fn shows(&self, entry: &Entry) -> bool {
-        let is_inside = self.windows.as_ref().is_none_or(|all| all.contains(entry.seq));
-        is_inside && !self.cleared.contains(entry.mid())
+        self.shows_at(entry.seq, entry.mid())
+    }
+
+    /// [`Self::shows`] for an entry that has not been read.
+    #[must_use]
+    pub fn shows_at(&self, seq: Seq, mid: Mid) -> bool {
+        let is_inside = self.windows.as_ref().is_none_or(|all| all.contains(seq));
+        is_inside && !self.cleared.contains(mid)
     }
 }

@@ -45,6 +45,8 @@ pub struct Session {
     blocked: bool,
     /// Whether some conversations' fetches wait for others to complete.
     has_deferred_fetches: bool,
+    /// The expected body bytes of a fetch. It rises at once and falls slowly.
+    fetched_bytes: usize,
     /// The number of entries that may be unacknowledged. It starts small and grows with each acknowledgement, so that
     /// many clients with large backlogs use memory only as fast as they read. It restarts at 1 after the client was
     /// silent.
@@ -78,6 +80,7 @@ impl Session {
             confirmed: None,
             blocked: false,
             has_deferred_fetches: false,
+            fetched_bytes: 0,
             window,
             stopped: false,
             scan_at,
@@ -124,6 +127,8 @@ impl Session {
                 entries,
                 skip,
             } => {
+                let bytes: usize = entries.iter().map(|entry| entry.body.len()).sum();
+                self.fetched_bytes = bytes.max(self.fetched_bytes - self.fetched_bytes / 8);
                 self.begin_at(&position);
                 let entries = self.apply_skip(position.conversation, skip, entries);
                 self.fetched(now, position.conversation, entries, effects);
@@ -200,6 +205,12 @@ impl Session {
     #[must_use]
     pub fn entries_in_memory(&self) -> usize {
         self.unconfirmed.entries() + self.held
+    }
+
+    /// Returns the body bytes of the unacknowledged entries and the waiting echoes. The client decides how long they are kept.
+    #[must_use]
+    pub fn retained_bytes(&self) -> usize {
+        self.unconfirmed.bytes() + self.owed.bytes()
     }
 
     /// Returns a conversation's position, or `None` if delivery has not started.

@@ -1,5 +1,6 @@
 mod backlog;
 mod checks;
+mod cost;
 mod echoes;
 mod extensions;
 mod lost_commits;

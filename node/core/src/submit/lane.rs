@@ -180,7 +180,10 @@ fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
         Answer::Stored { entry, cursor, .. }
             if entry.kind == EntryKind::Tombstone && submission.replicated.is_none() =>
         {
-            let known = KnownEntry::of(&own_entry(submission, entry), submission.content_hash);
+            let known = Box::new(KnownEntry::of(
+                &own_entry(submission, entry),
+                submission.content_hash,
+            ));
             let cursor = *cursor;
             outcome(submission, &Answer::Known { known, cursor })
         }
@@ -233,7 +236,7 @@ pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     let body = match known.kind {
         EntryKind::Tombstone => Bytes::new(),
         _ if submission.operation.on_keys().is_some() => Bytes::new(),
-        _ => submission.body.clone(),
+        _ => known.body.as_ref().unwrap_or(&submission.body).clone(),
     };
     Entry {
         seq: known.seq.max(Seq(1)),

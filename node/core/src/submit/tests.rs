@@ -250,8 +250,17 @@ fn client_resend_is_distinguished_from_a_lane_retry() {
         kind: EntryKind::Message,
         timestamp_ns: 8,
         audience: Vec::new(),
+        body: Some(Bytes::from_static(b"edited")),
     };
-    match &rig.answer(attempt, 0, Answer::Known { known, cursor: None })[..] {
+    match &rig.answer(
+        attempt,
+        0,
+        Answer::Known {
+            known: Box::new(known),
+            cursor: None,
+        },
+    )[..]
+    {
         [
             Effect::Outcome {
                 outcome: Outcome::Stored { entry, repeated, .. },
@@ -262,6 +271,7 @@ fn client_resend_is_distinguished_from_a_lane_retry() {
                 (entry.seq, entry.key, *repeated),
                 (Seq(4), MessageKey([9; 16]), true)
             );
+            assert_eq!(entry.body, "edited");
         }
         other => panic!("{other:?}"),
     }

@@ -53,6 +53,9 @@ impl Connection {
             self.unread = Unread::default();
             return Poll::Pending;
         }
+        let retained = self.live.as_ref().map_or(0, |live| live.retained_bytes());
+        let own_bytes = self.edge.runtime.config.limits.outbound_bytes_max as usize;
+        self.unread.retained_bytes = retained.saturating_sub(own_bytes);
         while let Poll::Ready(loss) = self.unread.poll_count(&self.out, &self.edge.outbound, context) {
             match loss {
                 Loss::Connection => return Poll::Ready(()),

@@ -18,7 +18,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::{
     CloseReason, Envelope, Hint, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
 };
-use tim_node_service::Principal;
+use tim_node_service::{LocalStore, Principal};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
 use tokio::sync::oneshot;
@@ -38,6 +38,8 @@ pub(crate) struct Live {
     pub(crate) encoding: Encoding,
     /// Whether the login opted in to edits, reactions and events.
     pub(crate) extensions: bool,
+    /// Set if its device stores messages.
+    local_store: Option<LocalStore>,
     /// Largest frame that its client accepts, as inferred from its requests.
     pub(crate) frame_bytes_max: usize,
     /// Largest text or binary field that its client decodes.
@@ -84,6 +86,7 @@ impl Live {
             sender,
             encoding,
             extensions: false,
+            local_store: None,
             frame_bytes_max,
             field_bytes_max: usize::MAX,
             may_be_atim,
@@ -98,8 +101,13 @@ impl Live {
         }
     }
 
-    /// Applies the login's opt-in, before anything is delivered.
-    pub(crate) fn with_extensions(mut self, login: Option<&BTreeMap<String, String>>) -> Self {
+    /// Applies the login's opt-ins, before anything is delivered.
+    pub(crate) fn with_extensions(
+        mut self,
+        login: Option<&BTreeMap<String, String>>,
+        local_store: Option<LocalStore>,
+    ) -> Self {
+        self.local_store = local_store;
         let value = login.and_then(|extend| extend.get(EXTENSIONS));
         self.extensions = value.is_some_and(|value| value == "1");
         self.core = self.core.with_extensions(self.extensions);
@@ -107,7 +115,9 @@ impl Live {
     }
 
     pub(crate) fn principal(&self) -> Principal {
-        Principal::user(self.account.clone(), &self.sender, self.class).in_session(self.id)
+        Principal::user(self.account.clone(), &self.sender, self.class)
+            .in_session(self.id)
+            .with_local_store(self.local_store)
     }
 
     /// Returns the next deadline of the delivery state machine or of the ping timeout.
@@ -341,6 +351,14 @@ impl Live {
                 conversation,
                 entry,
             } => self.send_entry(edge, sync_id, (conversation, &entry), following, out),
+            // A pong would confirm the copy before the device has stored it.
+            Effect::SendCopy {
+                sync_id,
+                conversation,
+                entry,
+            } if self.local_store.is_some() => {
+                self.send_entry(edge, Some(sync_id), (conversation, &entry), following, out);
+            }
             Effect::SendCopy {
                 sync_id,
                 conversation,
@@ -421,6 +439,11 @@ impl Live {
         if let Some(mid) = Envelope::erased_by(entry) {
             following.push(Event::Erased { conversation, mid });
         }
+    }
+
+    /// See [`Session::retained_bytes`].
+    pub(crate) fn retained_bytes(&self) -> usize {
+        self.core.retained_bytes()
     }
 
     /// Removes the session from this node's tables.

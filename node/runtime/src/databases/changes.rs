@@ -4,7 +4,8 @@ use super::Databases;
 use std::sync::atomic::Ordering;
 use tim_core::change::{Change, Outcome};
 use tim_core::conversation::{
-    ConversationBatch, ConversationOutcome, KnownEntry, Operation, RoomOperation, Submission, Verdict,
+    ConversationBatch, ConversationOutcome, KnownEntry, Operation, RoomBody as _, RoomMute, RoomOperation,
+    Submission, Verdict,
 };
 use tim_core::feature::Feature;
 use tim_core::id::ConversationId;
@@ -93,10 +94,31 @@ impl Databases {
                     is_retry: false,
                 };
                 self.queue_stored(submission, outcome);
+                self.queue_loss(submission, entry.timestamp_ns, moves.is_some());
             }
             Verdict::Known(known) => self.queue_stored(submission, retried(known)),
             Verdict::Refuse(_) => {}
         }
+    }
+
+    /// Only a change's own data centre withdraws invitations, because a second withdrawal could undo a later invitation.
+    fn queue_loss(&self, submission: &Submission, timestamp_ns: i64, has_moved: bool) {
+        use RoomOperation::{Ban, Block, Kick, Leave, Modify, Mute};
+        let is_barred = match submission.operation {
+            _ if submission.replicated.is_some() || submission.federated.is_some() => return,
+            Operation::Room(Ban) => true,
+            Operation::Room(Mute) => {
+                RoomMute::from_body(&submission.body).is_some_and(|mute| mute.until_ms > 0)
+            }
+            Operation::Room(Modify) => false,
+            Operation::Room(Kick | Leave | Block) if has_moved => false,
+            _ => return,
+        };
+        self.permission_losses.push(submission.conversation, |barred| {
+            if is_barred && barred.len() < AFFECTED_MAX {
+                barred.insert(submission.peer.clone(), timestamp_ns);
+            }
+        });
     }
 
     fn queue_stored(&self, submission: &Submission, outcome: Outcome<'_>) {

@@ -8,6 +8,8 @@ forward! {
     pub fn is_cancelled_room(conversation: &ConversationId) -> bool => read(&conversation.0);
     pub fn are_live(entries: &[(ConversationId, Seq)]) -> Vec<bool>
         => each(|(conversation, _)| &conversation.0[..]);
+    pub fn live_sizes(entries: &[(ConversationId, Seq)]) -> Vec<usize>
+        => each(|(conversation, _)| &conversation.0[..]);
     pub fn live_entries(entries: &[(ConversationId, Seq)]) -> Vec<Option<Entry>>
         => each(|(conversation, _)| &conversation.0[..]);
 }

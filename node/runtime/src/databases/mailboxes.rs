@@ -97,6 +97,10 @@ impl Databases {
     ) -> impl Future<Output = Outcome<Position>> + use<> {
         let bytes = match &operation {
             Operation::Put { data, .. } => data.len(),
+            Operation::WithoutGrowth(inner) => match &**inner {
+                Operation::Put { data, .. } => data.len(),
+                _ => 0,
+            },
             Operation::Trim(position) => position.stamps().count() * 16,
             _ => 0,
         };

@@ -12,6 +12,7 @@ mod append;
 mod attachments;
 
 mod blocks;
+mod budget;
 mod changes;
 mod cursor_load;
 mod cursors;
@@ -24,6 +25,7 @@ mod founding;
 mod health;
 mod hosting_tasks;
 mod inbox;
+mod invitation_codes;
 mod live;
 mod mailboxes;
 mod manager;
@@ -68,12 +70,12 @@ use health::{DatabaseHealth, Evidence};
 use member_states::MemberStateJob;
 use reads::FetchJob;
 use stats::StatsCache;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tim_catalogue::Report;
 use tim_core::change::Change;
-use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Slot};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq, Slot};
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
 use tokio::sync::{Notify, Semaphore};
@@ -98,6 +100,9 @@ pub struct Databases {
     changes_dropped: AtomicU64,
     /// Changes to pinned messages that sessions have not been notified of.
     pub pin_changes: CoalescingQueue<ConversationId, Change>,
+    /// Rooms in which this node's commits may have ended an account's permission to invite, with the timestamp of each ban
+    /// and mute.
+    pub permission_losses: CoalescingQueue<ConversationId, BTreeMap<AccountId, i64>>,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
     /// Replicated or federated messages that this node has stored, and that may have an attachment.
@@ -171,6 +176,7 @@ impl Databases {
             changes: CoalescingQueue::default(),
             changes_dropped: AtomicU64::new(0),
             pin_changes: CoalescingQueue::default(),
+            permission_losses: CoalescingQueue::default(),
             erasures: CoalescingQueue::default(),
             attachment_arrivals: CoalescingQueue::default(),
             cancellations: CoalescingQueue::default(),

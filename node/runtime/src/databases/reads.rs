@@ -12,7 +12,9 @@ use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::session::{self, Event};
-use tim_store::{Admitted, Annotated, HistoryQuery, Position, PositionQuery, StoreError};
+use tim_store::{
+    Admitted, Annotated, AnnotatedPage, HistoryQuery, PageShape, Position, PositionQuery, StoreError,
+};
 
 /// Fetches that run at once per database.
 pub(super) const FETCH_WORKERS: usize = 4;
@@ -62,8 +64,32 @@ pub(super) fn commits_lost(database: &DatabaseName, conversation: ConversationId
     Event::CommitsLost(conversation)
 }
 
+/// Returns the store's query for a range, and the `mid` that a page in ascending order follows.
+fn history_query(
+    (conversation, epoch): (ConversationId, Epoch),
+    range: HistoryRange,
+    limit: u32,
+    max_bytes: usize,
+) -> (HistoryQuery, Option<Mid>) {
+    let (up_to, not_after_ns, after) = match range {
+        HistoryRange::Back { up_to, not_after_ns } => (up_to, not_after_ns, None),
+        HistoryRange::After(after) => (None, None, Some(after)),
+    };
+    let query = HistoryQuery {
+        conversation,
+        epoch,
+        up_to,
+        not_after_ns,
+        limit,
+        max_bytes: max_bytes.min(HISTORY_BYTES_MAX),
+    };
+    (query, after)
+}
+
 forward! {
     pub fn entry_by_mid(conversation: &ConversationId, mid: Mid) -> Option<Entry> => read(&conversation.0);
+    pub fn existing_messages(conversation: &ConversationId, visibility: &Visibility, mids: &[Mid])
+        -> Vec<Mid> => read(&conversation.0);
 }
 
 impl Databases {
@@ -228,20 +254,48 @@ impl Databases {
         limit: u32,
         max_bytes: usize,
     ) -> Result<(Vec<Entry>, bool), Report> {
-        let (up_to, not_after_ns, after) = match range {
-            HistoryRange::Back { up_to, not_after_ns } => (up_to, not_after_ns, None),
-            HistoryRange::After(after) => (None, None, Some(after)),
-        };
         self.at(&conversation.0, false, |database, epoch| async move {
-            let query = HistoryQuery {
-                conversation: *conversation,
-                epoch,
-                up_to,
-                not_after_ns,
-                limit,
-                max_bytes: max_bytes.min(HISTORY_BYTES_MAX),
-            };
+            let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
             as_query(&database, database.visible_history(query, visibility, after)).await
+        })
+        .await
+    }
+
+    /// [`Self::visible_history`] with edits and reactions.
+    #[crate::boxed]
+    pub async fn annotated_history(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        range: HistoryRange,
+        limit: u32,
+        max_bytes: usize,
+        shape: PageShape,
+    ) -> Result<AnnotatedPage, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
+            as_query(
+                &database,
+                database.annotated_history(query, visibility, after, shape),
+            )
+            .await
+        })
+        .await
+    }
+
+    /// See [`tim_store::Database::messages_by_mid`].
+    #[crate::boxed]
+    pub async fn messages_by_mid(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        mids: &[Mid],
+        max_bytes: usize,
+    ) -> Result<AnnotatedPage, Report> {
+        let max_bytes = max_bytes.min(HISTORY_BYTES_MAX);
+        self.at(&conversation.0, false, |database, epoch| async move {
+            let read = database.messages_by_mid(epoch, conversation, visibility, mids, max_bytes);
+            as_query(&database, read).await
         })
         .await
     }

@@ -1,10 +1,11 @@
 //! Reads of rooms, their members, and the rooms of an account.
 
 use super::Databases;
+use super::forward::forward;
 use crate::change_feed::Changes;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::{Room, RoomMember, Standing};
+use tim_core::conversation::{Invitation, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, RoomId, Seq};
 use tim_core::placement;
 use tim_store::{Database, Listed};
@@ -14,6 +15,11 @@ use tokio::sync::SemaphorePermit;
 pub(super) const LONG_LISTS_AT_ONCE: usize = 8;
 /// Member lists of up to this many accounts do not count towards [`LONG_LISTS_AT_ONCE`].
 const SHORT_LIST_MEMBERS: u32 = 5_000;
+
+forward! {
+    pub fn invitations(conversation: &ConversationId, after: Option<&AccountId>, limit: usize) -> Vec<Invitation>
+        => read(&conversation.0);
+}
 
 impl Databases {
     /// Waits for a permit to list the members of a large room. A small room needs none.

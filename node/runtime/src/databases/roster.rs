@@ -3,7 +3,7 @@
 use super::Databases;
 use std::collections::HashSet;
 use tim_catalogue::Report;
-use tim_core::conversation::{Relation, Relations, Side, may_send_preauthorised};
+use tim_core::conversation::{Relation, Relations, Side};
 use tim_core::id::{AccountId, ConversationId};
 use tim_core::placement;
 use tim_store::{AccountList, Listed, ListedConversation};
@@ -72,9 +72,34 @@ impl Databases {
         sender: &AccountId,
         accounts: &[AccountId],
     ) -> Result<HashSet<AccountId>, Report> {
-        let conversations: Vec<ConversationId> = accounts
+        let relations = self.relations_with(sender, accounts).await?;
+        let blockers = accounts
             .iter()
-            .map(|account| placement::direct_conversation(sender, account))
+            .zip(relations)
+            .filter(|(account, relations)| relations.get(Side::of(account, sender)) == Relation::Blocked);
+        Ok(blockers.map(|(account, _)| account.clone()).collect())
+    }
+
+    /// Returns those of `accounts` that `blocker` has blocked.
+    #[crate::boxed]
+    pub async fn blocked_by(
+        &self,
+        blocker: &AccountId,
+        accounts: &[AccountId],
+    ) -> Result<HashSet<AccountId>, Report> {
+        let relations = self.relations_with(blocker, accounts).await?;
+        let blocked = accounts
+            .iter()
+            .zip(relations)
+            .filter(|(account, relations)| relations.get(Side::of(blocker, account)) == Relation::Blocked);
+        Ok(blocked.map(|(account, _)| account.clone()).collect())
+    }
+
+    #[crate::boxed]
+    async fn relations_with(&self, one: &AccountId, others: &[AccountId]) -> Result<Vec<Relations>, Report> {
+        let conversations: Vec<ConversationId> = others
+            .iter()
+            .map(|other| placement::direct_conversation(one, other))
             .collect();
         let states = self
             .of_each(
@@ -83,11 +108,7 @@ impl Databases {
                 |database, asked| async move { database.open_conversations(&asked).await },
             )
             .await?;
-        let blockers = accounts
-            .iter()
-            .zip(states)
-            .filter(|(account, state)| may_send_preauthorised(state, sender, account).is_err());
-        Ok(blockers.map(|(account, _)| account.clone()).collect())
+        Ok(states.into_iter().map(|state| state.relations).collect())
     }
 
     /// Returns the conversations in an account's list.

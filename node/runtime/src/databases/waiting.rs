@@ -2,31 +2,25 @@
 
 use super::Databases;
 use super::shown::Reader;
-use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
 use tim_store::{CursorAdvance, Position, PositionQuery};
 
-/// The undelivered entries of one conversation, oldest first. They may include some that are invisible to the account.
+/// A conversation with undelivered entries.
 #[derive(Debug)]
 pub struct Waiting {
     pub conversation: ConversationId,
     /// The last entry that was confirmed.
     pub cursor: Seq,
-    pub entries: Vec<Arc<Entry>>,
+    position: Position,
 }
 
 impl Databases {
-    /// Returns the undelivered entries, with at most `limit` visible ones per conversation.
+    /// Returns the conversations with undelivered entries.
     #[crate::boxed]
-    pub async fn waiting(
-        &self,
-        account: &AccountId,
-        class: DeviceClass,
-        limit: u32,
-    ) -> Result<Vec<Waiting>, Report> {
+    pub async fn waiting(&self, account: &AccountId, class: DeviceClass) -> Result<Vec<Waiting>, Report> {
         let list = self.list_of(account).await?;
         let is_new = !list.classes.contains(&class);
         let listed = list.conversations.into_iter();
@@ -57,31 +51,27 @@ impl Databases {
                 false => position.cursor(account, class),
             };
             if cursor < position.head {
-                let settled = position.settled(account, class);
-                let mut entries = self
-                    .behind(&conversation, account, &position, (cursor, limit))
-                    .await?;
-                for entry in entries.iter_mut().filter(|entry| settled.covers(account, entry)) {
-                    *entry = entry.erased();
-                }
                 waiting.push(Waiting {
                     conversation,
                     cursor,
-                    entries: entries.into_iter().map(Arc::new).collect(),
+                    position,
                 });
             }
         }
         Ok(waiting)
     }
 
-    async fn behind(
+    /// Returns the first page of a conversation's undelivered entries, oldest first. At most `limit` are visible to the account.
+    #[crate::boxed]
+    pub async fn waiting_entries(
         &self,
-        conversation: &ConversationId,
         account: &AccountId,
-        position: &Position,
-        (cursor, limit): (Seq, u32),
+        class: DeviceClass,
+        waiting: &Waiting,
+        limit: u32,
     ) -> Result<Vec<Entry>, Report> {
-        let next = self
+        let (conversation, cursor, position) = (&waiting.conversation, waiting.cursor, &waiting.position);
+        let mut next = self
             .at(&conversation.0, false, |database, epoch| async move {
                 let reader = Reader {
                     conversation,
@@ -92,6 +82,14 @@ impl Databases {
                 reader.read(&database, cursor, limit, Vec::new()).await
             })
             .await?;
+        let settled = position.settled(account, class);
+        for entry in next
+            .entries
+            .iter_mut()
+            .filter(|entry| settled.covers(account, entry))
+        {
+            *entry = entry.erased();
+        }
         Ok(next.entries)
     }
 

@@ -20,9 +20,9 @@ pub(crate) struct Access {
 }
 
 impl Accounts {
-    /// Returns the access that a principal has.
-    pub(crate) async fn access_of(&self, principal: &Principal) -> Result<Access, Error> {
-        let Principal { account, class, .. } = principal;
+    /// Returns the security stamp under which a principal acts.
+    pub(crate) async fn stamp_of(&self, principal: &Principal) -> Result<SecurityStamp, Error> {
+        let account = &principal.account;
         // A session that has missed its revocation must not get the new stamp.
         let mut stamp = principal.session.and_then(|session| self.grants.stamp(session));
         if stamp.is_none() {
@@ -30,6 +30,19 @@ impl Accounts {
             self.introduce(account).await?;
             stamp = revocation::current_stamp(&self.runtime, account).await?;
         }
+        stamp.ok_or(Error::NoSuchAccount)
+    }
+
+    /// Returns whether an account has been deleted, or has had its access revoked, since it had this stamp.
+    pub(crate) async fn is_outdated(&self, account: &AccountId, stamp: SecurityStamp) -> Result<bool, Error> {
+        let current = revocation::current_stamp(&self.runtime, account).await?;
+        Ok(current.is_none_or(|current| stamp < current))
+    }
+
+    /// Returns the access that a principal has.
+    pub(crate) async fn access_of(&self, principal: &Principal) -> Result<Access, Error> {
+        let Principal { account, class, .. } = principal;
+        let stamp = self.stamp_of(principal).await?;
         let login_ms = match device::may_be_named(*class) {
             true => self
                 .runtime
@@ -40,16 +53,27 @@ impl Accounts {
             false => None,
         };
         Ok(Access {
-            stamp: stamp.ok_or(Error::NoSuchAccount)?,
+            stamp,
             class: *class,
             login_ms: login_ms.unwrap_or(0),
         })
     }
 
+    /// [`Self::is_revoked`] for the access of a session, which a later login of its device does not end.
+    pub(crate) async fn is_logged_out(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
+        if self.is_outdated(account, access.stamp).await? {
+            return Ok(true);
+        }
+        if access.login_ms == 0 {
+            return Ok(false);
+        }
+        let devices = self.runtime.databases.device_list(account).await?;
+        Ok(devices.login_ms(access.class).is_none())
+    }
+
     /// Returns whether an earlier access of an account has been revoked.
     pub(crate) async fn is_revoked(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
-        let current = revocation::current_stamp(&self.runtime, account).await?;
-        if current.is_none_or(|current| access.stamp < current)
+        if self.is_outdated(account, access.stamp).await?
             || (self.is_address(account) && !Box::pin(self.has_valid_owner(account)).await?)
         {
             return Ok(true);

@@ -10,6 +10,7 @@
 use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::withdrawal;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -99,12 +100,18 @@ pub async fn block(
     let written = accounts.runtime.databases.block_account(&block).await;
     written.map_err(BlockError::Database)?;
     // Login tokens must not become valid again when the block ends.
-    let revoked = match until_ms > clock::wall_ms() {
+    let is_blocked = until_ms > clock::wall_ms();
+    let revoked = match is_blocked {
         true => revocation::raise_stamp(&accounts.runtime, account).await,
         false => Ok(()),
     };
     let unreached = notify_all(accounts, account, until_ms).await;
-    revoked.map(|()| unreached).map_err(BlockError::Database)
+    revoked.map_err(BlockError::Database)?;
+    if is_blocked {
+        let withdrawn = withdrawal::withdraw_all_by(&accounts.runtime, account).await;
+        withdrawn.map_err(BlockError::Database)?;
+    }
+    Ok(unreached)
 }
 
 /// Returns whether the account exists. An external user has no row before its first login.

@@ -62,7 +62,8 @@ fn prefix(purpose: Purpose) -> &'static str {
     }
 }
 
-fn new_token(purpose: Purpose, account: &AccountId, domain: Option<&str>) -> String {
+/// Returns a token with a new secret. It is valid once its hash is stored.
+pub fn new_token(purpose: Purpose, account: &AccountId, domain: Option<&str>) -> String {
     let secret = random::bytes::<32>();
     let parts = [
         &secret[..],
@@ -73,7 +74,7 @@ fn new_token(purpose: Purpose, account: &AccountId, domain: Option<&str>) -> Str
 }
 
 /// Returns the account and domain that a token claims.
-fn claims(purpose: Purpose, token: &str) -> Option<(AccountId, Option<String>)> {
+pub fn claims(purpose: Purpose, token: &str) -> Option<(AccountId, Option<String>)> {
     let parts = token.strip_prefix(prefix(purpose));
     let mut parts = parts
         .filter(|_| token.len() <= TOKEN_BYTES_MAX)?

@@ -6,13 +6,14 @@ use super::token_sessions::Presented;
 use super::{Requester, Verified, devices, revocation};
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::local_store::LocalStore;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::clock;
 use tim_store::SecurityStamp;
-use tim_wire::TimAuth;
 use tim_wire::extension::login;
+use tim_wire::{TimAuth, Token};
 use tokio::time::Instant;
 
 /// An authenticated account, with the details that other users see.
@@ -62,6 +63,8 @@ pub struct LoggedIn {
     pub extend: Option<BTreeMap<String, String>>,
     /// The `termtyp`, or the class of a named device.
     pub class: DeviceClass,
+    /// Set if the device stores messages.
+    pub local_store: Option<LocalStore>,
     /// The login time in Unix milliseconds, which orders the account's sessions.
     pub logged_in_ms: u64,
     pub grant: Grant,
@@ -76,11 +79,7 @@ pub struct LoggedIn {
 #[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let requester = Requester::client(from);
-    if let Some(credential) = auth
-        .extend
-        .as_ref()
-        .and_then(|extend| extend.get(login::CREDENTIAL))
-    {
+    if let Some(credential) = credential_of(auth) {
         let principal = Box::pin(accounts.by_credential((auth, credential), requester)).await?;
         return Box::pin(admit(accounts, auth, principal)).await;
     }
@@ -113,10 +112,47 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await
 }
 
+/// Authenticates like [`log_in`], but registers no device and opens no session. It refuses a login token, which only a
+/// session can claim.
+#[crate::boxed]
+pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
+    let requester = Requester::client(from);
+    let token = auth.token.as_ref().filter(|token| !token.is_empty());
+    let principal = match (credential_of(auth), token) {
+        (Some(credential), _) => Box::pin(accounts.by_credential((auth, credential), requester)).await?,
+        (None, Some(token)) if matches!(token, Token::Text(text) if text.contains('.')) => {
+            let found = Box::pin(accounts.by_token((auth, token), requester)).await?;
+            found
+                .filter(|principal| principal.token.is_none())
+                .ok_or(Error::WrongToken)?
+        }
+        (None, Some(_)) => {
+            let detail = "auth.token: a login token opens only a session; use a device credential, a password or a JSON Web Token";
+            return Err(Error::Invalid(detail.to_owned()));
+        }
+        (None, None) => {
+            let verified = by_password(accounts, auth, requester).await?;
+            Authenticated::verified(verified.ok_or(Error::WrongPassword)?, auth)
+        }
+    };
+    Box::pin(check_access(accounts, &principal.account)).await?;
+    if principal.stamp.is_none() {
+        revocation::current_stamp(&accounts.runtime, &principal.account)
+            .await?
+            .ok_or(Error::WrongPassword)?;
+    }
+    Ok(principal.account)
+}
+
+fn credential_of(auth: &TimAuth) -> Option<&str> {
+    auth.extend.as_ref()?.get(login::CREDENTIAL).map(String::as_str)
+}
+
 /// The rest of a login's `extend` is shown to other accounts.
 fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
     let count = extend.len();
-    extend.retain(|key, _| ![login::CREDENTIAL, login::DEVICE, login::EXTENSIONS].contains(&key.as_str()));
+    let options = [login::CREDENTIAL, login::DEVICE, login::EXTENSIONS, login::STORE];
+    extend.retain(|key, _| !options.contains(&key.as_str()));
     (count == 0 || !extend.is_empty()).then_some(extend)
 }
 
@@ -132,6 +168,23 @@ async fn by_password(
     }
 }
 
+/// Fails if the account is blocked, or is an address without a valid owner.
+async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
+    let mut blocked = accounts.runtime.databases.blocked_until(account).await?;
+    if blocked.is_some() && accounts.replicates() {
+        // Another data centre may have lifted the block. If it does not respond, the block stands.
+        _ = Box::pin(accounts.refresh(account)).await;
+        blocked = accounts.runtime.databases.blocked_until(account).await?;
+    }
+    if let Some(until_ms) = blocked {
+        return Err(Error::Banned { until_ms });
+    }
+    if accounts.is_address(account) && !Box::pin(accounts.has_valid_owner(account)).await? {
+        return Err(Error::WrongToken);
+    }
+    Ok(())
+}
+
 /// Checks blocks and session limits, registers the device and claims the token.
 async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) -> Result<LoggedIn, Error> {
     let Authenticated {
@@ -143,18 +196,8 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         token,
         proof,
     } = principal;
-    let mut blocked = accounts.runtime.databases.blocked_until(&account).await?;
-    if blocked.is_some() && accounts.replicates() {
-        // Another data centre may have lifted the block. If it does not respond, the block stands.
-        _ = Box::pin(accounts.refresh(&account)).await;
-        blocked = accounts.runtime.databases.blocked_until(&account).await?;
-    }
-    if let Some(until_ms) = blocked {
-        return Err(Error::Banned { until_ms });
-    }
-    if accounts.is_address(&account) && !Box::pin(accounts.has_valid_owner(&account)).await? {
-        return Err(Error::WrongToken);
-    }
+    let has_store = LocalStore::is_requested(auth)?;
+    check_access(accounts, &account).await?;
     let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
     let stamp = match stamp {
         Some(stamp) => stamp,
@@ -185,6 +228,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         domain,
         extend: extend.and_then(without_login_options),
         class,
+        local_store: device.local_store(&accounts.runtime, class).filter(|_| has_store),
         logged_in_ms,
         grant,
         stamp_read,

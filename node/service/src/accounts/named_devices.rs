@@ -3,6 +3,7 @@
 use super::grants::Proof;
 use super::{Accounts, devices};
 use crate::error::Error;
+use crate::local_store::LocalStore;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_config::Cursors;
@@ -81,6 +82,17 @@ impl LoginDevice {
             Self::Unnamed(class) => Some(*class),
             Self::Named { identity, list, .. } => list.class_of(&identity.id),
         }
+    }
+
+    /// Returns the local store of a named device that has been registered under `class`.
+    pub(super) fn local_store(&self, runtime: &Runtime, class: DeviceClass) -> Option<LocalStore> {
+        let Self::Named { list, .. } = self else {
+            return None;
+        };
+        // Below that level, a removal leaves no stamp.
+        let has_stamps = runtime.databases.store().features().enables(Feature::Credentials);
+        let is_tracked = has_stamps && runtime.session_cursors.of(class) == class;
+        Some(LocalStore::new(class, list.cursor_stamp(class), is_tracked))
     }
 
     /// Records the login and returns the device's class. A credential does not bring back a device that was removed meanwhile.

@@ -4,6 +4,7 @@
 use super::passwords::{Stored, marks};
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
 use crate::error::Error;
+use crate::withdrawal;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
@@ -31,7 +32,7 @@ pub enum PasswordChange {
 }
 
 impl Accounts {
-    /// Resets an account's password. Returns whether the account exists.
+    /// Resets an account's password, and withdraws its invitations. Returns whether the account exists.
     #[crate::boxed]
     pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
         self.refuse_address(account, "a password")?;
@@ -49,7 +50,9 @@ impl Accounts {
         _ = Box::pin(self.refresh(account)).await;
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
         let fresh = self.approved_by_administrator(fresh);
-        Box::pin(replace_hash(self, account, (None, &fresh), None)).await
+        let exists = Box::pin(replace_hash(self, account, (None, &fresh), None)).await?;
+        withdrawal::withdraw_all_by(&self.runtime, account).await?;
+        Ok(exists)
     }
 
     /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached verifications of

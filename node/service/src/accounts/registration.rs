@@ -4,14 +4,33 @@ use super::verification::credentials;
 use super::{Accounts, Requester, password_cache};
 use crate::error::Error;
 use std::net::IpAddr;
+use tim_catalogue::protocol::{INVITATION_CODE_REQUIRED, REGISTRATION_CLOSED};
+use tim_config::Registration;
 use tim_core::id::AccountId;
+use tim_core::invitation_code::CodeHash;
 use tim_node_runtime::clock;
 use tim_store::{Account, Created};
-use tim_wire::TimAuth;
+use tim_wire::extension::login::INVITATION_CODE;
+use tim_wire::{ErrorCode, TimAuth};
+
+fn presented_code(auth: &TimAuth) -> Result<CodeHash, Error> {
+    let typed = auth
+        .extend
+        .as_ref()
+        .and_then(|extend| extend.get(INVITATION_CODE));
+    let typed = typed.filter(|typed| !typed.trim().is_empty());
+    typed.map(|typed| CodeHash::of(typed)).ok_or_else(|| {
+        let detail = format!(
+            "registration needs an invitation code: ask an administrator for one, and enter it on the chat page, \
+             pass it to tim chat --invitation-code, or send it in extend[\"{INVITATION_CODE}\"]"
+        );
+        Error::refused(ErrorCode::PermissionDenied, &INVITATION_CODE_REQUIRED, detail)
+    })
+}
 
 impl Accounts {
-    /// Refuses if clients may not register. With an issuer, they could take its users' names.
-    pub fn refuse_registration(&self) -> Result<(), Error> {
+    /// Refuses if another system gives out the names. With an issuer, clients could take its users' names.
+    pub(super) fn refuse_registration(&self) -> Result<(), Error> {
         self.users.refuse_changes()?;
         match &self.tokens {
             Some(tokens) if !tokens.allows_registration() => Err(Error::RegistrationDisabled),
@@ -19,20 +38,53 @@ impl Accounts {
         }
     }
 
+    /// Returns whether a client needs an invitation code to register. Fails if clients cannot register.
+    pub fn needs_invitation_code(&self) -> Result<bool, Error> {
+        self.refuse_registration()?;
+        match self.runtime.config.accounts.registration {
+            Registration::Open => Ok(false),
+            Registration::Invitation => Ok(true),
+            Registration::Closed => Err(Error::refused(
+                ErrorCode::Interface,
+                &REGISTRATION_CLOSED,
+                "registration is closed (accounts.registration): ask an administrator for an account",
+            )),
+        }
+    }
+
+    /// Creates an account for a client. Every other path is the decision of an administrator or an external user system.
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
-        self.refuse_registration()?;
+        let code = match self.needs_invitation_code()? {
+            true => Some(presented_code(auth)?),
+            false => None,
+        };
         // Validates first, so that a malformed request does not count against the rate limit.
         credentials(&self.runtime, auth)?;
         self.address_rates
             .registrations
             .take(from, &self.runtime.metrics)?;
-        self.create(auth, Requester::client(from)).await
+        let requester = Requester::client(from);
+        if let Some(code) = &code {
+            // First, so that a client without a code learns no names and costs no password hash.
+            self.check_invitation_code(code, requester).await?;
+        }
+        self.create_with(auth, requester, code).await
     }
 
-    /// Creates an account without applying the registration rate limit.
+    /// Creates an account, regardless of `accounts.registration` and the registration rate limit.
     #[crate::boxed]
     pub async fn create(&self, auth: &TimAuth, requester: Requester) -> Result<AccountId, Error> {
+        self.create_with(auth, requester, None).await
+    }
+
+    #[crate::boxed]
+    async fn create_with(
+        &self,
+        auth: &TimAuth,
+        requester: Requester,
+        code: Option<CodeHash>,
+    ) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
         let (name, password) = credentials(&self.runtime, auth)?;
         let id = name.id.clone();
@@ -47,7 +99,11 @@ impl Accounts {
             revoked_ms: 0,
             name: name.binding(),
         };
-        match self.create_account(&account).await? {
+        let created = match &code {
+            Some(code) => self.create_invited(&account, code).await?,
+            None => self.create_account(&account).await?,
+        };
+        match created {
             Created::New => {
                 // The user is likely to log in with this password next.
                 let tag = self.password_cache.tag(&id, &account.password_hash, password);

@@ -7,6 +7,7 @@
 use super::online::{self, LoggedOut};
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::withdrawal;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -41,12 +42,15 @@ pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Resul
     Ok(())
 }
 
-/// Revokes an account's tokens and closes its sessions on all nodes. If the database fails, the sessions are closed all the same.
+/// Revokes an account's tokens and invitations, and closes its sessions on all nodes. If the database fails, the sessions are
+/// closed all the same.
 #[crate::boxed]
 pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedOut, Report> {
     let raised = raise_stamp(&accounts.runtime, account).await;
     let ended = online::log_out(accounts, account, None).await;
-    raised.map(|()| ended)
+    raised?;
+    withdrawal::withdraw_all_by(&accounts.runtime, account).await?;
+    Ok(ended)
 }
 
 /// Closes sessions whose revocation this node missed, or whose account or device a rewind has lost, until the process ends.

@@ -68,7 +68,7 @@ impl Attachments {
         clock::wall_ms().saturating_add_unsigned(self.config().pending_seconds * 1_000)
     }
 
-    /// Creates a record if the file fits the size limit and the owner's quota.
+    /// Creates a record if the file fits the size limit, the cluster's ceiling and the owner's quota.
     pub(crate) async fn reserve(
         &self,
         (owner, conversation): (&AccountId, ConversationId),
@@ -99,11 +99,13 @@ impl Attachments {
             files: FILES_PER_ACCOUNT_MAX,
             pending: PENDING_PER_ACCOUNT_MAX,
         };
+        let space = self.ceiling.reserve_soon(&self.runtime, size).await?;
         let mut reserved = databases.reserve_attachment(&attachment, quota).await?;
         if reserved.is_err() && Box::pin(self.sweep_pending(owner)).await? {
             reserved = databases.reserve_attachment(&attachment, quota).await?;
         }
         let Err(exceeded) = reserved else {
+            space.keep();
             return Ok(attachment);
         };
         self.runtime.metrics.limit_reached("attachments.quota_bytes");

@@ -13,12 +13,13 @@ impl Error {
             // The node waits on purpose while it checks a database after a failover.
             Self::Database(cause) => cause.code != storage::SERVER_CHANGED.code,
             Self::DamagedCredential => true,
-            // A new cause counts unless it is listed: these are planned, or another cluster's.
+            // A new cause counts unless it is listed: these are planned, another cluster's, or an account's own doing.
             Self::Unavailable(cause, _) => ![
                 storage::REWOUND.code,
                 node::DRAINING.code,
                 protocol::ADDRESS_MOVING.code,
                 protocol::ADDRESS_UNAVAILABLE.code,
+                protocol::USAGE_BEING_COUNTED.code,
             ]
             .contains(&cause.code),
             Self::Rule(refusal) => ErrorCode::from_number(refusal.wire_code()).is_some_and(is_server_code),
@@ -79,7 +80,8 @@ mod tests {
                 "database_rewound",
                 "node_draining",
                 "address_moving",
-                "address_unavailable"
+                "address_unavailable",
+                "usage_being_counted"
             ]
         );
         assert!(Error::Rule(Refusal::DiskFull).is_server_error());

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_core::budget::ROW_BYTES;
 use tim_core::mailbox::{
     DAY_SECONDS, MailboxId, Operation, PAGE_BYTES, PERIOD_DAYS, Page, Position, RECENT_PUTS, Refusal,
 };
@@ -179,9 +180,9 @@ impl<T: Send + 'static> Client<T> {
             }
             Action::Fetch { position, subscribe } => return self.fetch(tag, id, position, subscribe),
         };
-        let databases = &self.mailboxes.runtime.databases;
-        let outcome = databases.change_mailbox(id, operation, self.mailboxes.context());
-        let answer = |outcome| Done::Answered(tag, flatten(outcome).map(|_| TimResponse::default()));
+        let outcome = Arc::clone(&self.mailboxes).change(id, operation);
+        let answer =
+            |outcome: Result<(), Error>| Done::Answered(tag, outcome.map(|()| TimResponse::default()));
         outcome.map(answer).boxed()
     }
 
@@ -289,6 +290,35 @@ impl<T: Send + 'static> Client<T> {
 }
 
 impl Mailboxes {
+    /// Queues an operation at once. At the cluster's ceiling, it fails if it would store more.
+    fn change(self: Arc<Self>, id: MailboxId, operation: Operation) -> BoxFuture<'static, Result<(), Error>> {
+        let bytes = match &operation {
+            Operation::Create { .. } => Some(ROW_BYTES),
+            Operation::Put { data, .. } => Some(ROW_BYTES + data.len() as u64),
+            _ => None,
+        };
+        let space = bytes.map(|bytes| self.ceiling.reserve(&self.runtime, bytes));
+        let operation = match &space {
+            Some(Err(_)) => Operation::WithoutGrowth(Box::new(operation)),
+            Some(Ok(_)) | None => operation,
+        };
+        let outcome = self
+            .runtime
+            .databases
+            .change_mailbox(id, operation, self.context());
+        Box::pin(async move {
+            let outcome = outcome.await;
+            match (space, &outcome) {
+                (Some(Ok(space)), Ok(Ok(_))) => space.keep(),
+                (Some(Err(shortage)), Ok(Err(Refusal::Full))) => {
+                    return Err(self.ceiling.refusal(&self.runtime, shortage));
+                }
+                _ => {}
+            }
+            flatten(outcome).map(drop)
+        })
+    }
+
     /// Reads a page for the mailbox's reader, which counts as use.
     fn read(self: Arc<Self>, id: MailboxId, position: Position) -> BoxFuture<'static, Result<Page, Error>> {
         Box::pin(async move {

@@ -1,6 +1,7 @@
 //! Permissions to upload, send and download attachments. A transfer is authorised by the ticket in its path.
 
 mod resume;
+mod revocation;
 
 use super::access::require_credentials;
 use super::operation::{Declaration, Handler, Reply, declare, guarded};
@@ -124,6 +125,9 @@ struct Ticket {
     /// Follows the other fields, where version 0.2 ignores it. Its tickets and administrators' downloads have none.
     #[serde(skip)]
     access: Option<Access>,
+    /// The conversation of a user's upload. Follows `access`, where version 0.3 ignores it.
+    #[serde(skip)]
+    target: Option<Scope>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -235,6 +239,7 @@ impl Service {
             account: attachment.owner,
             grant: Grant::Upload(attachment.id),
             access: Some(access),
+            target: (!principal.is_administered).then(|| chat.into()),
         };
         Ok(TimAttachment {
             id: attachment.id.to_string(),
@@ -282,7 +287,9 @@ impl Service {
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
-        Box::pin(self.attachments.receive((&ticket.account, id), length, body)).await
+        Box::pin(self.require_uploader(&ticket, id)).await?;
+        Box::pin(self.attachments.receive((&ticket.account, id), length, body)).await?;
+        Box::pin(self.confirm_upload(&ticket, id)).await
     }
 
     /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast it.
@@ -351,6 +358,7 @@ impl Service {
             account,
             grant: Grant::Download(scope, mid),
             access,
+            target: None,
         };
         Ok(TimAttachment {
             id: download.id.to_string(),
@@ -393,8 +401,9 @@ impl Service {
         };
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
         let entry = entry.filter(|entry| visibility.shows(entry));
-        let entry = entry.ok_or(AttachmentError::NotFound)?;
-        let message = Envelope::open(&entry.body).and_then(Envelope::message);
+        let mut entry = entry.ok_or(AttachmentError::NotFound)?;
+        // The body is freed before the next wait.
+        let message = Envelope::open(&std::mem::take(&mut entry.body)).and_then(Envelope::message);
         let id = message
             .ok()
             .and_then(|message| message.extend?.remove(ATTACHMENT));
@@ -422,7 +431,7 @@ impl Service {
             .runtime
             .databases
             .store()
-            .issue_ticket(&(ticket, ticket.access));
+            .issue_ticket(&(ticket, ticket.access, &ticket.target));
         let sealed = sealed.ok_or(AttachmentError::InvalidPath)?;
         Ok(TimAttachment {
             path: format!("{PATH_PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)),
@@ -434,6 +443,15 @@ impl Service {
     fn decode(&self, ticket: &str) -> Result<Ticket, Error> {
         let store = self.runtime.databases.store();
         let sealed = URL_SAFE_NO_PAD.decode(ticket).unwrap_or_default();
+        if let Some((ticket, access, target)) =
+            store.open_ticket::<(Ticket, Option<Access>, Option<Scope>)>(&sealed)
+        {
+            return Ok(Ticket {
+                access,
+                target,
+                ..ticket
+            });
+        }
         let ticket = match store.open_ticket::<(Ticket, Option<Access>)>(&sealed) {
             Some((ticket, access)) => Some(Ticket { access, ..ticket }),
             None => store.open_ticket(&sealed),

@@ -6,7 +6,8 @@ mod view;
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::mentions::is_mention;
+use crate::local_store::LocalStore;
+use crate::mentions::{drop_blocked, is_mention};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::sync_points::SyncPoint;
@@ -42,14 +43,16 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    fn item(&self) -> Item {
-        self.summary.item(self.contact)
+    fn item(&self, salt: u32) -> Item {
+        let mut item = self.summary.item(self.contact);
+        item.fingerprint ^= salt;
+        item
     }
 
-    fn query(&self, account: &AccountId) -> InboxQuery {
+    fn query(&self, principal: &Principal) -> InboxQuery {
         let shows_peer = self.contact != Some(Contact::Own) && self.summary.shows_peer_position();
         InboxQuery {
-            account: account.clone(),
+            account: principal.account.clone(),
             conversation: self.listed.conversation,
             summary: self.summary,
             peer: match &self.listed.what {
@@ -57,6 +60,7 @@ impl Candidate<'_> {
                 Listed::Direct(_) | Listed::Room(_) => None,
             },
             has_open_request: self.contact.is_some_and(Contact::is_request),
+            with_markers: principal.local_store.is_some(),
         }
     }
 }
@@ -100,14 +104,15 @@ impl Service {
         bytes_max: usize,
         with_hidden: bool,
     ) -> Result<TimResponse, Error> {
-        let account = &principal.account;
+        let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
         let mut page = Page::new(account, token, bytes_max)?;
         self.require_administered(principal).await?;
         let (databases, metrics) = (&self.runtime.databases, &self.runtime.metrics);
         databases.request_load.count(account);
         let external = Box::pin(self.external(account)).await?;
         let changes = self.runtime.changes().await;
-        let point = token.and_then(|token| self.sync_points.get(changes, account, token));
+        let owner = (account.clone(), salt);
+        let point = token.and_then(|token| self.sync_points.get(changes, &owner, token));
         if point
             .as_ref()
             .is_some_and(|point| changes.are_unchanged(&point.marks, point.stamp))
@@ -133,7 +138,7 @@ impl Service {
         };
         let wanted: Vec<_> = all.iter().filter(|(key, _)| !is_covered(key)).collect();
         let candidates = Box::pin(self.candidates(account, &wanted, &external)).await?;
-        let items: Vec<Item> = candidates.iter().map(Candidate::item).collect();
+        let items: Vec<Item> = candidates.iter().map(|candidate| candidate.item(salt)).collect();
         let difference = match point {
             Some(_) => page
                 .token
@@ -142,7 +147,7 @@ impl Service {
         };
         page.removed = difference.removed;
         let pending = (&candidates[..], &items[..], &difference.pending[..]);
-        let more = Box::pin(self.fill(&mut page, account, pending, (limit, with_hidden))).await?;
+        let more = Box::pin(self.fill(&mut page, principal, pending, (limit, with_hidden))).await?;
         let response = page.finish(account, more)?;
         // No node sees the changes to an external user database.
         let is_tracked = !more && external.friends.is_none() && external.rooms.is_none();
@@ -154,7 +159,7 @@ impl Service {
                     all.iter().map(|(key, _)| Mark::activity(key.slot)).collect(),
                 ),
             };
-            self.sync_points.insert(account, token, point);
+            self.sync_points.insert(owner, token, point);
         }
         Ok(response)
     }
@@ -163,7 +168,7 @@ impl Service {
     async fn fill(
         &self,
         page: &mut Page,
-        account: &AccountId,
+        principal: &Principal,
         (candidates, items, mut pending): (&[Candidate<'_>], &[Item], &[usize]),
         (limit, with_hidden): (u32, bool),
     ) -> Result<bool, Error> {
@@ -177,13 +182,16 @@ impl Service {
             let wanted = &pending[..pending.len().min(needed + spare)];
             let queries: Vec<InboxQuery> = wanted
                 .iter()
-                .map(|index| candidates[*index].query(account))
+                .map(|index| candidates[*index].query(principal))
                 .collect();
-            let details = Box::pin(self.inbox_details(account, &queries)).await?;
+            let details = Box::pin(self.inbox_details(&principal.account, &queries)).await?;
             let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
             pending = &pending[details.len()..];
             for (index, mut details) in wanted.iter().zip(details) {
                 details.is_hidden &= !with_hidden;
+                if let Some(store) = principal.local_store {
+                    store.mark(items[*index].key, &mut details);
+                }
                 let (mut item, conversation) =
                     (items[*index], view::conversation(&candidates[*index], details));
                 item.timestamp_ns = conversation
@@ -306,6 +314,7 @@ impl Service {
         let databases = &self.runtime.databases;
         let queries = &self.without_hidden(account, queries).await?;
         let mut details = databases.inbox_details(queries, PREVIEWS).await?;
+        Box::pin(drop_blocked(databases, account, &mut details)).await;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
             if let Some(preview) = &details.preview {

@@ -97,6 +97,9 @@ impl Handler for Request {
 impl Service {
     /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch has one.
     async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
+        if update.rekey {
+            Box::pin(self.budgets.admit_rekey(account)).await?;
+        }
         match self.runtime.databases.put_account_keys(account, update).await? {
             PutKeys::Stored {
                 version,

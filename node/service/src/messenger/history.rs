@@ -2,22 +2,16 @@
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
-use crate::edit::merge_edit;
-use crate::error::Error;
 use crate::fields::invalid;
+use crate::history_item::items;
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tim::stored_message;
-use tim_core::conversation::{Annotations, Entry};
-use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::HistoryRange;
-use tim_node_runtime::session::Envelope;
-use tim_store::Annotated;
-use tim_wire::extension::{TimHistoryItem, TimReaction, TimResponse, op};
+use tim_store::{AnnotatedPage, PageShape};
+use tim_wire::extension::{TimHistoryItem, TimResponse, op};
 use tim_wire::{Encoding, WireStruct as _};
 
-/// A page ends once its edits and reactions exceed this size.
-const ANNOTATION_BYTES_MAX: usize = 1 << 20;
 /// An upper bound for the bytes of a response around its messages.
 pub(super) const RESPONSE_OVERHEAD_BYTES: usize = 64;
 
@@ -44,102 +38,29 @@ impl Handler for Request {
         let viewer = &principal.account;
         let visibility = service.readable(viewer, &self.chat).await?;
         let (conversation, limit) = (self.chat.conversation(viewer), self.limit.min(PAGE_MESSAGES_MAX));
-        let (mut entries, is_cut) = service
-            .history_page(&conversation, &visibility, self.range, limit + 1)
-            .await?;
-        let found = entries.len();
-        entries.truncate(limit as usize);
-        let mut messages = service.annotate(&conversation, viewer, &entries, true).await?;
-        messages.truncate(fitting(&messages, bytes_max));
-        Ok(TimResponse {
-            more: Some(!messages.is_empty() && (is_cut || messages.len() < found)),
-            messages: Some(messages),
-            ..TimResponse::default()
-        })
+        let (databases, range, shape) = (&service.runtime.databases, self.range, PageShape::MESSENGER);
+        let page =
+            databases.annotated_history(&conversation, &visibility, range, limit + 1, bytes_max, shape);
+        Ok(response(page.await?, viewer, limit as usize, bytes_max))
     }
 }
 
-impl Service {
-    /// Decodes messages and applies their edits. The result ends early if the annotations are large, and omits damaged messages.
-    pub(crate) async fn annotate(
-        &self,
-        conversation: &ConversationId,
-        viewer: &AccountId,
-        entries: &[Entry],
-        with_reactions: bool,
-    ) -> Result<Vec<TimHistoryItem>, Error> {
-        let (items, _) = self
-            .annotate_some(conversation, viewer, entries, with_reactions)
-            .await?;
-        Ok(items.into_iter().flatten().collect())
+/// Returns as many of a page's messages as `limit` and `bytes_max` allow.
+pub(super) fn response(
+    mut page: AnnotatedPage,
+    viewer: &AccountId,
+    limit: usize,
+    bytes_max: usize,
+) -> TimResponse {
+    let found = page.messages.len();
+    page.messages.truncate(limit);
+    let mut messages = items(page.messages, viewer);
+    messages.truncate(fitting(&messages, bytes_max));
+    TimResponse {
+        more: Some(!messages.is_empty() && (page.is_cut || messages.len() < found)),
+        messages: Some(messages),
+        ..TimResponse::default()
     }
-
-    /// Returns an item for each of the first entries, with `None` for a damaged one, and the size of their annotations.
-    pub(super) async fn annotate_some(
-        &self,
-        conversation: &ConversationId,
-        viewer: &AccountId,
-        mut entries: &[Entry],
-        with_reactions: bool,
-    ) -> Result<(Vec<Option<TimHistoryItem>>, usize), Error> {
-        let (mut items, mut bytes) = (Vec::with_capacity(entries.len()), 0);
-        while !entries.is_empty() && bytes < ANNOTATION_BYTES_MAX {
-            let keys: Vec<_> = entries.iter().map(|entry| (*conversation, entry.seq)).collect();
-            let databases = &self.runtime.databases;
-            let found = databases.annotations(&keys, ANNOTATION_BYTES_MAX).await?;
-            let (done, rest) = entries.split_at(found.len().clamp(1, entries.len()));
-            for (entry, mut annotated) in done.iter().zip(found) {
-                if !with_reactions {
-                    annotated.annotations.reactions.clear();
-                }
-                let reactions = annotated.annotations.reactions.values();
-                bytes += reactions.map(|reaction| reaction.body.len()).sum::<usize>();
-                bytes += annotated.edit.as_ref().map_or(0, |edit| edit.body.len());
-                items.push(item(entry, &annotated, viewer));
-            }
-            entries = rest;
-        }
-        Ok((items, bytes))
-    }
-}
-
-fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> Option<TimHistoryItem> {
-    let Some(original) = stored_message(entry, viewer, false) else {
-        tracing::warn!(
-            seq = entry.seq.0,
-            "omitting an unreadable stored message from history"
-        );
-        return None;
-    };
-    let edit = annotated.edit.as_ref();
-    let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
-    let reactions = reactions(&annotated.annotations);
-    Some(TimHistoryItem {
-        edited_at: edit.as_ref().and_then(|edit| edit.timestamp),
-        message: match edit {
-            Some(edit) => merge_edit(original, edit),
-            None => original,
-        },
-        reactions: (!reactions.is_empty()).then_some(reactions),
-        peer: None,
-        room: None,
-    })
-}
-
-/// Oldest first. Removed reactions are included, so that a client can discard an older one that is delivered later.
-fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
-    let decoded = annotations.reactions.iter().filter_map(|(account, reaction)| {
-        let message = Envelope::open(&reaction.body).ok()?.message().ok()?;
-        Some(TimReaction {
-            account: account.as_str().to_owned(),
-            text: message.data_string.unwrap_or_default(),
-            timestamp: reaction.timestamp_ns,
-            data: message.data_binary,
-        })
-    });
-    let mut reactions: Vec<_> = decoded.collect();
-    reactions.sort_by_key(|reaction| reaction.timestamp);
-    reactions
 }
 
 /// Measures an item of a response as JSON, which is the longer encoding.
@@ -148,7 +69,11 @@ pub(super) fn encoded_bytes(item: &TimHistoryItem) -> usize {
 }
 
 /// Returns how many items fit a response, but at least one.
-pub(super) fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
+fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
+    // Measuring would copy a single large message.
+    if items.len() <= 1 {
+        return 1;
+    }
     let mut bytes = RESPONSE_OVERHEAD_BYTES;
     let fit = items.iter().take_while(|item| {
         bytes += encoded_bytes(item);

@@ -1,6 +1,7 @@
-//! Answers to invitations, and invitation links.
+//! The list of invitations, answers to them, and invitation links.
 //!
 //! A link is an encrypted ticket, so creating one stores nothing. It names the room's link epoch, which a revocation replaces.
+//! It also names the moment in the room's log and its creator's security stamp, so it ends with the creator's permissions.
 //! With data centres it is encrypted under their link key, and otherwise under the storage key.
 
 use super::operation::{Declaration, Handler, Reply, declare};
@@ -12,19 +13,26 @@ use crate::listing::list_room;
 use crate::principal::Principal;
 use crate::rooms::notice;
 use crate::service::Service;
+use crate::tim;
+use crate::withdrawal;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tim_catalogue::protocol::{INVITATION_INVALID, REFUSED_BY_A_RULE};
-use tim_core::conversation::{Rank, Refusal, RoomConfiguration, RoomOperation, Standing};
-use tim_core::id::{AccountId, RoomId};
+use tim_core::conversation::{Invitation, Refusal, Room, RoomConfiguration, RoomOperation, Standing};
+use tim_core::id::{AccountId, MAX_NAME_BYTES, RoomId};
 use tim_core::placement;
 use tim_node_runtime::{clock, random};
+use tim_store::SecurityStamp;
 use tim_wire::ErrorCode;
-use tim_wire::extension::{TimResponse, op};
+use tim_wire::extension::{TimConversation, TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;
+/// The most invitations in a page, and the most bytes that one takes in a response, if JSON escapes every byte of its IDs.
+const PAGE_MAX: usize = 1_000;
+const INVITATION_BYTES_MAX: usize = 128 + 3 * 6 * MAX_NAME_BYTES;
 /// Keeps links apart from other tickets.
 const PURPOSE: &str = "room link";
 
@@ -37,6 +45,14 @@ struct Link {
     expires_ms: i64,
 }
 
+/// Follows a [`Link`], where version 0.3 ignores it. That version's links have none.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Origin {
+    /// The room's newest timestamp when the link was created.
+    timestamp_ns: i64,
+    stamp: SecurityStamp,
+}
+
 fn invalid(problem: &str) -> Error {
     let detail = format!("{problem}: ask the room's founder or a manager for a new invitation");
     Error::refused(ErrorCode::PermissionDenied, &INVITATION_INVALID, detail)
@@ -45,15 +61,33 @@ fn invalid(problem: &str) -> Error {
 pub(super) enum Request {
     Accept(RoomId),
     Decline(RoomId),
-    CreateLink { room: RoomId, seconds: i64 },
+    List {
+        room: RoomId,
+        after: Option<AccountId>,
+        limit: u32,
+    },
+    CreateLink {
+        room: RoomId,
+        seconds: i64,
+    },
     RevokeLinks(RoomId),
-    JoinByLink { token: String },
+    JoinByLink {
+        token: String,
+    },
 }
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
         declare(op::ACCEPT_INVITATION, |fields| fields.room().map(Self::Accept)),
         declare(op::DECLINE_INVITATION, |fields| fields.room().map(Self::Decline)),
+        declare(op::INVITATIONS, |fields| {
+            let (room, limit) = (fields.room()?, fields.limit()?);
+            let after = match fields.token.as_deref() {
+                None => None,
+                token => Some(tim::account(fields.ids, token, "request.token")?),
+            };
+            Ok(Self::List { room, after, limit })
+        }),
         declare(op::CREATE_LINK, |fields| {
             let (room, seconds) = (fields.room()?, required(fields.seconds, "seconds")?);
             Ok(Self::CreateLink { room, seconds })
@@ -64,11 +98,17 @@ impl Handler for Request {
         }),
     ];
 
-    async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
+    async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let mut response = TimResponse::default();
         match self {
             Self::Accept(room) => service.accept_invitation(principal, &room).await?,
             Self::Decline(room) => service.decline_invitation(principal, &room).await?,
+            Self::List { room, after, limit } => {
+                // The token and the response's other fields take the place of one more.
+                let fitting = (bytes_max / INVITATION_BYTES_MAX).saturating_sub(1);
+                let limit = fitting.min(limit as usize).clamp(1, PAGE_MAX);
+                return service.invitations(principal, &room, after, limit).await;
+            }
             Self::CreateLink { room, seconds } => {
                 let (token, expires_ms) = service.create_link(principal, &room, seconds).await?;
                 response.token = Some(token);
@@ -83,11 +123,49 @@ impl Handler for Request {
     }
 }
 
+fn listed(invitation: Invitation) -> TimConversation {
+    TimConversation {
+        peer: Some(invitation.invitee.to_string()),
+        timestamp: invitation.timestamp_ns,
+        invited_by: invitation.inviter.map(|inviter| inviter.to_string()),
+        ..TimConversation::default()
+    }
+}
+
 impl Service {
+    /// Returns a page of a room's open invitations to one of its leaders.
+    #[crate::boxed]
+    async fn invitations(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        after: Option<AccountId>,
+        limit: usize,
+    ) -> Reply {
+        self.require_invitations(principal, "an invitation that needs consent")?;
+        self.moderated_room(principal, room, RoomOperation::Configure)
+            .await?;
+        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
+        let mut page = databases
+            .invitations(&conversation, after.as_ref(), limit + 1)
+            .await?;
+        let more = page.len() > limit;
+        page.truncate(limit);
+        Ok(TimResponse {
+            more: Some(more),
+            token: page.last().filter(|_| more).map(|last| last.invitee.to_string()),
+            conversations: Some(page.into_iter().map(listed).collect()),
+            ..TimResponse::default()
+        })
+    }
+
     /// Makes an invitee a member. It succeeds for a member too, so it can be retried.
     #[crate::boxed]
     pub async fn accept_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
         self.require_invitations(principal, "an invitation that needs consent")?;
+        if let Some(found) = self.room(room).await? {
+            withdrawal::withdraw_if_ended(&self.runtime, &found, &principal.account).await?;
+        }
         match self.standing(principal, room).await? {
             Standing::MEMBER => Ok(()),
             Standing::INVITED => {
@@ -125,14 +203,32 @@ impl Service {
             let detail = format!("request.seconds: {seconds}; valid: 1 to {LINK_SECONDS_MAX}");
             return Err(Error::Invalid(detail));
         }
+        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
+        // Read first, so that a loss of permission during the checks ends the link.
+        let timestamp_ns = databases
+            .conversation_state(&conversation)
+            .await?
+            .last_timestamp_ns;
         let found = self
             .moderated_room(principal, room, RoomOperation::Configure)
             .await?;
-        let databases = &self.runtime.databases;
-        if !databases.is_member(room, &principal.account).await? {
-            return Err(Refusal::NotAllowed.into());
+        let row = databases.room_member(room, &principal.account).await?;
+        let row = row
+            .filter(|row| row.standing.is_member())
+            .ok_or(Refusal::NotAllowed)?;
+        if !principal.is_administered {
+            found.may_publish(&row, clock::wall_ms())?;
         }
-        if databases.key_epoch(&placement::room_conversation(room)).await? != 0 {
+        if databases.blocked_until(&principal.account).await?.is_some() {
+            let detail =
+                "the account is blocked, so its links admit no one: unblock it, or act as another leader";
+            return Err(Error::refused(
+                ErrorCode::PermissionDenied,
+                &REFUSED_BY_A_RULE,
+                detail,
+            ));
+        }
+        if databases.key_epoch(&conversation).await? != 0 {
             let detail = "an encrypted room has no links, because its founder signs each member: add the account instead";
             return Err(Error::refused(
                 ErrorCode::PermissionDenied,
@@ -147,9 +243,11 @@ impl Service {
             epoch: found.settings.link_epoch,
             expires_ms: clock::wall_ms() + seconds * 1_000,
         };
+        let stamp = Box::pin(self.accounts.stamp_of(principal)).await?;
+        let claims = (&link, Origin { timestamp_ns, stamp });
         let ticket = match &self.runtime.data_centers {
-            Some(data_centers) => data_centers.tickets.load().issue(&link),
-            None => databases.store().issue_ticket(&link),
+            Some(data_centers) => data_centers.tickets.load().issue(&claims),
+            None => databases.store().issue_ticket(&claims),
         };
         let ticket = ticket.ok_or_else(|| Error::overloaded("the key that encrypts links is not loaded"))?;
         Ok((URL_SAFE_NO_PAD.encode(ticket), link.expires_ms))
@@ -170,20 +268,23 @@ impl Service {
     pub async fn join_by_link(&self, principal: &Principal, token: &str) -> Result<RoomId, Error> {
         self.require_invitations(principal, "an invitation link")?;
         let ticket = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        let data_centers = self.runtime.data_centers.as_ref();
-        let link = data_centers.and_then(|data_centers| data_centers.tickets.load().open::<Link>(&ticket));
-        let link = link.or_else(|| self.runtime.databases.store().open_ticket(&ticket));
-        let link = link.filter(|link| link.purpose == PURPOSE);
-        let link = link.ok_or_else(|| invalid("the link is damaged, or its key has been rotated"))?;
+        let opened = match self.open_link::<(Link, Origin)>(&ticket) {
+            Some((link, origin)) => Some((link, Some(origin))),
+            None => self.open_link::<Link>(&ticket).map(|link| (link, None)),
+        };
+        let opened = opened.filter(|(link, _)| link.purpose == PURPOSE);
+        let (link, origin) =
+            opened.ok_or_else(|| invalid("the link is damaged, or its key has been rotated"))?;
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }
-        let room = self.room(&link.room).await?;
-        if room.is_none_or(|room| {
-            room.settings.link_epoch != link.epoch || room.rank(&link.creator) < Rank::Manager
-        }) {
+        let is_valid = match self.room(&link.room).await? {
+            Some(room) => Box::pin(self.is_link_valid(&room, &link, origin)).await?,
+            None => false,
+        };
+        if !is_valid {
             return Err(invalid(
-                "the link was revoked, its creator no longer leads the room, or the room was cancelled",
+                "the link was revoked, has ended with its creator's permissions, or the room was cancelled",
             ));
         }
         if !self.standing(principal, &link.room).await?.is_member() {
@@ -191,6 +292,26 @@ impl Service {
                 .await?;
         }
         Ok(link.room)
+    }
+
+    fn open_link<T: DeserializeOwned>(&self, ticket: &[u8]) -> Option<T> {
+        let data_centers = self.runtime.data_centers.as_ref();
+        let claims = data_centers.and_then(|data_centers| data_centers.tickets.load().open::<T>(ticket));
+        claims.or_else(|| self.runtime.databases.store().open_ticket(ticket))
+    }
+
+    async fn is_link_valid(&self, room: &Room, link: &Link, origin: Option<Origin>) -> Result<bool, Error> {
+        let (creator, timestamp_ns) = (&link.creator, origin.map_or(0, |origin| origin.timestamp_ns));
+        if room.settings.link_epoch != link.epoch
+            || !room.is_led_since(creator, timestamp_ns)
+            || self.runtime.databases.blocked_until(creator).await?.is_some()
+        {
+            return Ok(false);
+        }
+        Ok(match origin {
+            Some(origin) => !self.accounts.is_outdated(creator, origin.stamp).await?,
+            None => true,
+        })
     }
 
     /// Returns the accounts with an open invitation to a room.

@@ -7,6 +7,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
 use crate::principal::Principal;
+use crate::reactions::{is_removed, reaction_of};
 use crate::service::Service;
 use crate::tim::{self, stored_message};
 use bytes::Bytes;
@@ -17,7 +18,6 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::clock;
-use tim_node_runtime::databases::Databases;
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::REACTION;
 use tim_wire::extension::{TimResponse, op};
@@ -143,8 +143,12 @@ impl Service {
         let by = &principal.account;
         // The home refuses the others. It cannot tell a removed reaction from one that has text.
         let is_allowed = *by == AccountId::system() || by == author || found.rank(by) > found.rank(author);
-        if is_allowed && is_reaction_removed(&self.runtime.databases, (room, mid), author).await? {
-            return Ok(());
+        if is_allowed {
+            let target = (placement::room_conversation(room), mid);
+            let present = reaction_of(&self.runtime.databases, target, author).await?;
+            if present.as_ref().is_some_and(is_removed) {
+                return Ok(());
+            }
         }
         let removal = TimMessage {
             ms_type: message_kind::ROOM,
@@ -207,6 +211,7 @@ impl Service {
         };
         let sealed = Envelope::seal(revoke, &author.address, to, Some(mid));
         let draft = Draft::new(&author, (conversation, peer.clone()), operation, sealed);
+        drop(entry);
         Box::pin(self.commit(draft)).await.map(drop)
     }
 
@@ -248,22 +253,4 @@ impl Service {
             .await?;
         submit(RoomOperation::Cancel, None).await.map(drop)
     }
-}
-
-async fn is_reaction_removed(
-    databases: &Databases,
-    (room, mid): (&RoomId, Mid),
-    author: &AccountId,
-) -> Result<bool, Error> {
-    let conversation = placement::room_conversation(room);
-    let Some(entry) = databases.entry_by_mid(&conversation, mid).await? else {
-        return Ok(false);
-    };
-    let found = databases.annotations(&[(conversation, entry.seq)], 0).await?;
-    let reaction = found
-        .first()
-        .and_then(|found| found.annotations.reactions.get(author));
-    let reaction = reaction.and_then(|reaction| Envelope::open(&reaction.body).ok()?.message().ok());
-    Ok(reaction
-        .is_some_and(|one| one.data_string.unwrap_or_default().is_empty() && one.data_binary.is_none()))
 }

@@ -1,7 +1,7 @@
 //! Pinned messages. A pin is only a `mid`, so each reader gets a message only if its own history has it.
 
 use super::events::{COALESCE_FOR, send_changes};
-use super::history::fitting;
+use super::history::response;
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, Visibility};
 use crate::draft::Draft;
@@ -9,9 +9,8 @@ use crate::error::Error;
 use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_core::conversation::{Entry, MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
-use tim_core::id::{AccountId, ConversationId, Mid};
-use tim_node_runtime::databases::Databases;
+use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
+use tim_core::id::{AccountId, Mid};
 use tim_wire::extension::{TimResponse, event, op};
 
 pub(super) enum Request {
@@ -52,15 +51,15 @@ impl Service {
         let (account, databases) = (&principal.account, &self.runtime.databases);
         self.require_invitations(principal, "a pinned message")?;
         self.check_chat(account, chat)?;
-        let vouched = self.may_pin(principal, chat).await?;
+        let vouched = self.may_pin(principal, chat, change).await?;
         let conversation = chat.conversation(account);
         if change.pinned {
             let visibility = match *account == AccountId::system() {
                 true => Visibility::all(),
                 false => self.readable(account, chat).await?,
             };
-            let found = messages_at(databases, &conversation, &visibility, &[change.mid]).await?;
-            if found.is_empty() {
+            let found = databases.entry_by_mid(&conversation, change.mid).await?;
+            if !found.is_some_and(|entry| entry.kind.is_message() && visibility.shows(&entry)) {
                 return Err(Refusal::NoSuchMessage.into());
             }
         }
@@ -71,9 +70,15 @@ impl Service {
         let mut changes = Vec::new();
         if change.pinned && pins.len() >= MAX_PINS {
             // Erasure and retention leave pins behind, which no client can see and remove.
-            let kept = unerased(databases, &conversation, &pins).await?;
+            let kept = databases
+                .existing_messages(&conversation, &Visibility::all(), &pins)
+                .await?;
             let stale = pins.iter().filter(|mid| !kept.contains(mid));
             changes.extend(stale.map(|&mid| PinChange { mid, pinned: false }));
+        }
+        if change.pinned && pins.len() >= MAX_PINS && changes.is_empty() {
+            let hidden = Box::pin(self.oldest_hidden_pin(account, chat, &pins)).await?;
+            changes.extend(hidden.map(|mid| PinChange { mid, pinned: false }));
         }
         changes.push(change);
         for change in changes {
@@ -92,15 +97,9 @@ impl Service {
         let visibility = self.readable(viewer, chat).await?;
         let mut pins = self.runtime.databases.pins(&conversation).await?;
         pins.retain(|mid| before.is_none_or(|before| *mid < before));
-        let found = messages_at(&self.runtime.databases, &conversation, &visibility, &pins).await?;
-        let entries: Vec<Entry> = found.into_iter().map(|(_, entry)| entry).collect();
-        let mut messages = self.annotate(&conversation, viewer, &entries, true).await?;
-        messages.truncate(fitting(&messages, bytes_max));
-        Ok(TimResponse {
-            more: Some(!messages.is_empty() && messages.len() < entries.len()),
-            messages: Some(messages),
-            ..TimResponse::default()
-        })
+        let databases = &self.runtime.databases;
+        let page = databases.messages_by_mid(&conversation, &visibility, &pins, bytes_max);
+        Ok(response(page.await?, viewer, pins.len(), bytes_max))
     }
 
     /// Returns the `mid`s of all pinned messages, for an administrator. `account` is the other side of a [`Chat::Peer`].
@@ -111,17 +110,40 @@ impl Service {
         }
         let conversation = chat.conversation(account);
         let pins = self.runtime.databases.pins(&conversation).await?;
-        unerased(&self.runtime.databases, &conversation, &pins).await
+        Ok(self
+            .runtime
+            .databases
+            .existing_messages(&conversation, &Visibility::all(), &pins)
+            .await?)
+    }
+
+    /// Returns a pin that the account cannot list, and so cannot remove itself.
+    async fn oldest_hidden_pin(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+        pins: &[Mid],
+    ) -> Result<Option<Mid>, Error> {
+        if *account == AccountId::system() {
+            return Ok(None);
+        }
+        let (visibility, conversation) = (self.readable(account, chat).await?, chat.conversation(account));
+        let databases = &self.runtime.databases;
+        let visible = databases
+            .existing_messages(&conversation, &visibility, pins)
+            .await?;
+        Ok(pins.iter().rfind(|mid| !visible.contains(mid)).copied())
     }
 
     /// Returns whether something other than friendship allows it in a direct conversation.
-    async fn may_pin(&self, principal: &Principal, chat: &Chat) -> Result<bool, Error> {
+    async fn may_pin(&self, principal: &Principal, chat: &Chat, change: PinChange) -> Result<bool, Error> {
         match chat {
             Chat::Room(room) => self
                 .moderated_room(principal, room, RoomOperation::Pin)
                 .await
                 .map(|_| false),
             Chat::Peer(peer) if *peer == principal.account => Ok(true),
+            Chat::Peer(_) if !change.pinned => self.require_administered(principal).await.map(|()| true),
             Chat::Peer(peer) => {
                 self.require_administered(principal).await?;
                 let vouched = self.authorise(principal, peer, None, None).await?;
@@ -130,31 +152,6 @@ impl Service {
             }
         }
     }
-}
-
-async fn unerased(
-    databases: &Databases,
-    conversation: &ConversationId,
-    mids: &[Mid],
-) -> Result<Vec<Mid>, Error> {
-    let found = messages_at(databases, conversation, &Visibility::all(), mids).await?;
-    Ok(found.into_iter().map(|(mid, _)| mid).collect())
-}
-
-/// Returns those of the messages that exist and are visible, in order.
-async fn messages_at(
-    databases: &Databases,
-    conversation: &ConversationId,
-    visibility: &Visibility,
-    mids: &[Mid],
-) -> Result<Vec<(Mid, Entry)>, Error> {
-    let mut found = Vec::new();
-    for mid in mids {
-        let entry = databases.entry_by_mid(conversation, *mid).await?;
-        let entry = entry.filter(|entry| entry.kind.is_message() && visibility.shows(entry));
-        found.extend(entry.map(|entry| (*mid, entry)));
-    }
-    Ok(found)
 }
 
 /// Sends the `pins` events that commits have queued. Never returns.

@@ -5,6 +5,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
 use crate::fields::required;
+use crate::history_item;
 use crate::principal::Principal;
 use crate::search_limits;
 use crate::service::Service;
@@ -16,6 +17,7 @@ use tim_core::conversation::Refusal;
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::search::{Cursor, Needle, Position, Search, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
+use tim_store::{AnnotatedPage, PageShape};
 use tim_wire::extension::{TimHistoryItem, TimResponse, op};
 use tokio::time::Instant;
 
@@ -232,16 +234,17 @@ impl Scanner<'_> {
             &service.runtime.databases,
             SLICE_MESSAGES.min(self.budget.messages),
         );
-        let read = databases.visible_history(&conversation, &visibility, range, count, SLICE_BYTES);
-        let (entries, is_cut) = read.await?;
+        let shape = PageShape::MESSENGER;
+        let read = databases.annotated_history(&conversation, &visibility, range, count, SLICE_BYTES, shape);
+        let AnnotatedPage { messages, is_cut } = read.await?;
         self.visibilities.insert(index, visibility);
-        let annotated = service.annotate_some(&conversation, self.viewer, &entries, true);
-        let (items, annotation_bytes) = annotated.await?;
-        let bytes = annotation_bytes + entries.iter().map(|entry| entry.body.len()).sum::<usize>();
-        self.budget.bytes = self.budget.bytes.saturating_sub(bytes as u64);
-        self.budget.messages = self.budget.messages.saturating_sub(entries.len().max(1) as u32);
+        let sizes = messages
+            .iter()
+            .map(|(entry, annotated)| entry.body.len() + annotated.bytes());
+        self.budget.bytes = self.budget.bytes.saturating_sub(sizes.sum::<usize>() as u64);
+        self.budget.messages = self.budget.messages.saturating_sub(messages.len().max(1) as u32);
         let (mut matches, mut last, mut done) = (Vec::new(), None, 0);
-        for (entry, item) in entries.iter().zip(items) {
+        for (entry, annotated) in &messages {
             if matches.len() == self.limit {
                 break;
             }
@@ -254,9 +257,10 @@ impl Scanner<'_> {
                 let text = item.message.data_string.as_deref();
                 text.is_some_and(|text| self.needle.is_in(text))
             };
+            let item = history_item::item(entry, annotated, self.viewer);
             matches.extend(item.filter(has_text).map(|item| (position, in_chat(item, chat))));
         }
-        let last = last.filter(|_| is_cut || done < entries.len());
+        let last = last.filter(|_| is_cut || done < messages.len());
         self.search.scanned(matches, last);
         Ok(())
     }

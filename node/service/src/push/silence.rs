@@ -2,8 +2,8 @@
 
 use super::positions::{self, Positions, member};
 use crate::mentions::Mentioned;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use tim_catalogue::Report;
 use tim_core::conversation::{MemberState, Window, Windows};
 use tim_core::id::{AccountId, ConversationId, Mid, Seq};
@@ -68,7 +68,43 @@ struct Message {
     mentioned: Option<Mentioned>,
 }
 
-/// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation, mentions the account.
+/// Finds the blocks that stop a mention, with one query per conversation and sender.
+#[derive(Default)]
+struct Blocks {
+    /// The accounts that have muted each conversation.
+    muted: BTreeMap<ConversationId, BTreeSet<AccountId>>,
+    /// Those of them that have blocked a sender.
+    blockers: BTreeMap<(ConversationId, AccountId), HashSet<AccountId>>,
+}
+
+impl Blocks {
+    async fn stops(
+        &mut self,
+        runtime: &Runtime,
+        conversation: ConversationId,
+        sender: &AccountId,
+        account: &AccountId,
+    ) -> Result<bool, Report> {
+        let key = (conversation, sender.clone());
+        if let Some(blockers) = self.blockers.get(&key) {
+            return Ok(blockers.contains(account));
+        }
+        let muted: Vec<AccountId> = self
+            .muted
+            .get(&conversation)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect();
+        let blockers = runtime.databases.blockers_of(sender, &muted).await?;
+        let stops = blockers.contains(account);
+        self.blockers.insert(key, blockers);
+        Ok(stops)
+    }
+}
+
+/// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation, mentions the account
+/// and is not from an account that it has blocked.
 /// Messages are read only for an account that has muted or cleared, and once per conversation.
 pub(super) async fn reasons(
     runtime: &Runtime,
@@ -78,6 +114,14 @@ pub(super) async fn reasons(
     let members = wakes.iter().map(|wake| member(wake.device, wake.message));
     let states = positions::states(runtime, members.collect()).await?;
     let (mut read, mut reasons) = (BTreeMap::new(), Vec::with_capacity(wakes.len()));
+    let mut blocks = Blocks::default();
+    for wake in wakes {
+        let state = states.get(&member(wake.device, wake.message));
+        if state.is_some_and(|state| state.muted.is_set) {
+            let muted = blocks.muted.entry(wake.message.conversation).or_default();
+            muted.insert(wake.device.account.clone());
+        }
+    }
     for &Wake {
         device,
         message,
@@ -95,18 +139,28 @@ pub(super) async fn reasons(
             Slot::Occupied(slot) => slot.into_mut(),
             Slot::Vacant(slot) => slot.insert(messages_in(runtime, &conversation, spans).await?),
         };
-        let is_audible = |one: &&Message| {
-            let mentions = |mentioned: &Mentioned| mentioned.includes(&device.account);
-            (!state.muted.is_set || one.mentioned.as_ref().is_some_and(mentions))
-                && one.sender != device.account
-                && !state.cleared.contains(one.mid)
-        };
-        let audible = messages.iter().rev().filter(is_audible);
-        let mut audible = audible.map(|one| MessageRef {
-            conversation,
-            seq: one.seq,
-        });
-        reasons.push(audible.find(|reason| !positions.has_passed(device, *reason)));
+        let mut reason = None;
+        for one in messages.iter().rev() {
+            let (account, seq) = (&device.account, one.seq);
+            let candidate = MessageRef { conversation, seq };
+            if one.sender == *account
+                || state.cleared.contains(one.mid)
+                || positions.has_passed(device, candidate)
+            {
+                continue;
+            }
+            let is_mention = one
+                .mentioned
+                .as_ref()
+                .is_some_and(|mentioned| mentioned.includes(account));
+            if !state.muted.is_set
+                || (is_mention && !blocks.stops(runtime, conversation, &one.sender, account).await?)
+            {
+                reason = Some(candidate);
+                break;
+            }
+        }
+        reasons.push(reason);
     }
     Ok(reasons)
 }

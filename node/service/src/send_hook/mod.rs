@@ -3,7 +3,8 @@
 mod dispatcher;
 mod protocol;
 
-pub(crate) use protocol::{Item, Kind, Verdict};
+pub(crate) use protocol::{Item, Kind};
+pub use protocol::{Verdict, verdicts};
 
 use crate::error::Error;
 use dispatcher::Job;

@@ -93,7 +93,7 @@ impl RequestBody {
 /// The endpoint's decision on one item.
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Allow,
     Refuse { reason: Option<Reason> },
     Replace { content: Replacement },
@@ -102,7 +102,7 @@ pub(crate) enum Verdict {
 /// One line of bounded length, for the sender.
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(from = "String")]
-pub(crate) struct Reason(pub(crate) String);
+pub struct Reason(pub String);
 
 impl From<String> for Reason {
     fn from(text: String) -> Self {
@@ -113,7 +113,7 @@ impl From<String> for Reason {
 /// The new content, in the form of an edit.
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(try_from = "Content")]
-pub(crate) struct Replacement(pub(crate) Box<TimMessage>);
+pub struct Replacement(pub Box<TimMessage>);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -143,7 +143,7 @@ impl TryFrom<Content> for Replacement {
 }
 
 /// Decodes the response to a request with `count` items. The error quotes nothing, because the response may hold users' text.
-pub(super) fn verdicts(response: &[u8], count: usize) -> Result<Vec<Verdict>, String> {
+pub fn verdicts(response: &[u8], count: usize) -> Result<Vec<Verdict>, String> {
     #[derive(Deserialize)]
     struct Response {
         results: Vec<Verdict>,

@@ -2,6 +2,7 @@
 
 use super::Start;
 use super::audience::{Recipient, Recipients};
+use super::repeat::Repeated;
 use crate::chat::Chat;
 use crate::error::Error;
 use parking_lot::Mutex;
@@ -36,6 +37,7 @@ pub(super) struct Shared {
     rescheduled: Notify,
     /// Set before [`Ending::Forbidden`].
     refusal: OnceLock<Error>,
+    pub(super) repeated: Option<Repeated>,
 }
 
 fn route<'a>(recipients: impl Iterator<Item = &'a Recipient>) -> Route {
@@ -47,7 +49,12 @@ fn route<'a>(recipients: impl Iterator<Item = &'a Recipient>) -> Route {
 }
 
 impl Shared {
-    pub(super) fn new(runtime: Arc<Runtime>, writer: &AccountId, start: &Start, config: Config) -> Self {
+    pub(super) fn new(
+        runtime: Arc<Runtime>,
+        writer: &AccountId,
+        (start, repeated): (&Start, Option<Repeated>),
+        config: Config,
+    ) -> Self {
         let (peers, room) = match &start.chat {
             Chat::Peer(peer) => ([Some(writer), Some(peer)], None),
             Chat::Room(room) => ([None, None], Some(room)),
@@ -68,6 +75,7 @@ impl Shared {
             }),
             rescheduled: Notify::new(),
             refusal: OnceLock::new(),
+            repeated,
         }
     }
 
@@ -76,7 +84,10 @@ impl Shared {
         self.apply(&mut self.state.lock(), call)
     }
 
-    pub(super) fn checked(&self, since: Moment, recipients: Recipients) {
+    pub(super) fn checked(&self, since: Moment, mut recipients: Recipients) {
+        if self.repeated.is_some() {
+            recipients.clear();
+        }
         let mut state = self.state.lock();
         state.route = route(recipients.values());
         self.apply(&mut state, |stream, now, effects| {

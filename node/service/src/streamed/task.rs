@@ -34,7 +34,7 @@ pub(super) struct Task {
     pub(super) shared: Arc<Shared>,
     pub(super) from: Principal,
     pub(super) start: Start,
-    /// Set for a bot, which has no session that a revocation would close.
+    /// The access of the writer's session or bot credential. An administrator has none.
     pub(super) access: Option<Access>,
 }
 
@@ -96,10 +96,15 @@ impl Task {
     }
 
     async fn require_access(&self) -> Result<(), Error> {
-        if let Some(access) = self.access
-            && Box::pin(self.service.accounts.is_revoked(&self.from.account, access)).await?
-        {
-            let detail = "the bot credential was revoked, so the streamed message is not stored";
+        let (accounts, account) = (&self.service.accounts, &self.from.account);
+        let is_revoked = match (self.access, self.from.session) {
+            (None, _) => false,
+            (Some(access), Some(_)) => Box::pin(accounts.is_logged_out(account, access)).await?,
+            (Some(access), None) => Box::pin(accounts.is_revoked(account, access)).await?,
+        };
+        if is_revoked {
+            let detail =
+                "the writer's login or bot credential was revoked, so the streamed message is not stored";
             return Err(Error::refused(
                 ErrorCode::PermissionDenied,
                 &NOT_AUTHENTICATED,
@@ -129,6 +134,9 @@ impl Task {
         }
         self.require_access().await?;
         let command = command(&self.service, &self.start, text.to_owned(), is_incomplete)?;
+        if let Some(repeated) = self.shared.repeated {
+            return repeated.confirm(command);
+        }
         match self.service.submit(&self.from, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid),
             _ => Err(Error::overloaded("the streamed message was not stored")),
@@ -147,7 +155,7 @@ pub(super) fn command(
         od_type: NORMAL,
         id: Some(start.id),
         data_string: Some(text),
-        extend: start.extend.clone(),
+        extend: start.extend.clone().filter(|extend| !extend.is_empty()),
         ..TimMessage::default()
     };
     match &start.chat {

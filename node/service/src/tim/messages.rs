@@ -2,7 +2,6 @@
 
 use super::{account, room};
 use crate::command::{Body, Command, Transient};
-use crate::content::sanitize;
 use crate::error::Error;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
@@ -35,7 +34,7 @@ pub fn message_command(ids: &IdScheme, mut message: TimMessage) -> Result<Comman
     }
 }
 
-fn direct(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
+fn direct(ids: &IdScheme, message: TimMessage) -> Result<Command, Error> {
     let invalid = |problem: &str| Error::Invalid(format!("message.odType: {}; {problem}", message.od_type));
     let operation = match message.od_type {
         operation::STREAM => None,
@@ -49,17 +48,17 @@ fn direct(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
         _ => return Err(invalid("valid: 1, 2, 3, 5, 20, 21, 31 to 127")),
     };
     let to = account(ids, message.to_node(), "message.to")?;
-    let within = message
-        .room_tid
-        .as_ref()
-        .map(|tid| room(ids, Some(&tid.node), "message.roomTid", Error::InvalidId));
+    let named = message.room_node();
+    let within = named.map(|name| room(ids, Some(name), "message.roomTid", Error::InvalidId));
+    let is_oversized = named.is_some_and(|name| name.len() > MAX_NAME_BYTES);
     let within = match operation {
         // A burn need not name the room correctly.
-        Some(Operation::Burn(_)) => within.and_then(Result::ok),
+        Some(Operation::Burn(_)) if !is_oversized => within.and_then(Result::ok),
         _ => within.transpose()?,
     };
-    sanitize(&mut message)?;
-    let body = Body(Box::new(message));
+    // An erasure gets the room of its target later.
+    let is_erasure = operation.and_then(Operation::erases).is_some();
+    let body = Body::validated(message, within.as_ref().filter(|_| !is_erasure))?;
     Ok(match operation {
         Some(operation) => Command::SendDirect {
             to,
@@ -94,8 +93,7 @@ fn to_room(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
     };
     let tid = message.room_tid.as_ref().ok_or(Error::RoomNotNamed)?;
     let room = room(ids, Some(&tid.node), "message.roomTid", Error::InvalidId)?;
-    sanitize(&mut message)?;
-    let body = Body(Box::new(message));
+    let body = Body::validated(message, Some(&room))?;
     Ok(match operation {
         Some(operation) => Command::SendToRoom {
             room,
@@ -132,13 +130,15 @@ pub fn system_message(mut message: TimMessage) -> Result<Body, Error> {
     message.ms_type = message_kind::SYSTEM;
     message.od_type = system_operation(message.od_type)
         .map_err(|problem| Error::Invalid(format!("message.odType: {problem}")))?;
-    (message.from_tid, message.room_tid) = (None, None);
-    let bytes = Envelope::seal_system(message.clone(), Tid::default()).0.len();
+    let body = Body::new(message, None);
+    let bytes = Envelope::seal_system(TimMessage::clone(&body.0), Tid::default())
+        .0
+        .len();
     // The recipient's ID is added later.
     if bytes + MAX_NAME_BYTES > tim_store::MAX_BODY_BYTES {
         return Err(Error::TooLarge { bytes });
     }
-    Ok(Body(Box::new(message)))
+    Ok(body)
 }
 
 /// Returns a stored message or notice as `viewer` sees it, or `None` if it cannot be decoded.
@@ -153,6 +153,27 @@ pub fn stored_message(entry: &Entry, viewer: &AccountId, offline: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn burn_drops_an_invalid_room_and_refuses_an_oversized_one() {
+        let ids = IdScheme::default();
+        let burn = |room: String| {
+            let message = TimMessage {
+                mid: Some(1),
+                room_tid: Some(Tid::of(room)),
+                ..TimMessage::direct(ids.account_id("bob", ""), operation::BURN)
+            };
+            message_command(&ids, message)
+        };
+        assert!(matches!(
+            burn(" ".repeat(MAX_NAME_BYTES)),
+            Ok(Command::SendDirect { within: None, body, .. }) if body.0.room_tid.is_none()
+        ));
+        assert!(matches!(
+            burn(" ".repeat(MAX_NAME_BYTES + 1)),
+            Err(Error::InvalidId(_))
+        ));
+    }
 
     #[test]
     fn system_message_ignores_the_given_sender_and_kind() {

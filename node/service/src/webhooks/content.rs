@@ -79,15 +79,26 @@ impl<'a> Source<'a> {
     }
 }
 
+/// Returns the stored size of each event's content.
+pub(super) async fn sizes(databases: &Databases, events: &[Event]) -> Result<Vec<usize>, Report> {
+    let sources: Vec<Source<'_>> = events.iter().enumerate().filter_map(Source::of).collect();
+    let found = databases.live_sizes(&positions(&sources)).await?;
+    let mut sizes = vec![0; events.len()];
+    for (source, bytes) in sources.iter().zip(found) {
+        sizes[source.index] = bytes;
+    }
+    Ok(sizes)
+}
+
+fn positions(sources: &[Source<'_>]) -> Vec<(ConversationId, Seq)> {
+    Vec::from_iter(sources.iter().map(|one| (one.conversation, one.entry.seq)))
+}
+
 /// Returns the entries whose content is current, each with the index of its event.
 pub(super) async fn current(databases: &Databases, events: &[Event]) -> Result<Vec<(usize, Entry)>, Report> {
     let sources: Vec<Source<'_>> = events.iter().enumerate().filter_map(Source::of).collect();
-    let positions: Vec<_> = sources
-        .iter()
-        .map(|one| (one.conversation, one.entry.seq))
-        .collect();
     // The entries are read before the annotations, so that a concurrent edit cannot pass for the original.
-    let entries = databases.live_entries(&positions).await?;
+    let entries = databases.live_entries(&positions(&sources)).await?;
     let (mut live, mut messages) = (Vec::new(), Vec::new());
     for (source, entry) in sources.into_iter().zip(entries) {
         // A conversation that was deleted with its account uses its positions again.

@@ -46,6 +46,8 @@ pub(super) struct Detailed {
     pub(super) termtyp: Option<DeviceClass>,
     /// Whether `webhooks.include_content` is set, so that missing content is marked as omitted.
     pub(super) wants_content: bool,
+    /// The stored size of the content, which [`with_content`] reads.
+    pub(super) content_bytes: usize,
 }
 
 impl Detailed {
@@ -84,16 +86,14 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
     for entry in events.iter_mut().filter_map(entry_of) {
         entry.body.clear();
     }
-    if wants_content {
-        let current = or_truncated(Box::pin(content::current(&runtime.databases, &events)).await)?;
-        for (index, stored) in current.into_iter().flatten() {
-            if let Some(entry) = entry_of(&mut events[index]) {
-                entry.body = stored.body;
-            }
+    let sizes = match wants_content {
+        true => {
+            or_truncated(Box::pin(content::sizes(&runtime.databases, &events)).await)?.unwrap_or_default()
         }
-    }
+        false => Vec::new(),
+    };
     let mut detailed = Vec::with_capacity(events.len());
-    for event in events {
+    for (index, event) in events.into_iter().enumerate() {
         let offline = match (&event.happened, &direct) {
             (Some(EventBody::Message { conversation, to, .. }), Some(direct)) => Some(Arc::new(Offline {
                 accounts: Vec::from_iter(direct.get(&(*conversation, to.clone())).cloned()),
@@ -108,9 +108,25 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
             event,
             offline,
             wants_content,
+            content_bytes: sizes.get(index).copied().unwrap_or(0),
         });
     }
     Ok(detailed)
+}
+
+/// Returns copies of the events with their content. It fails like [`add`].
+pub(super) async fn with_content(runtime: &Runtime, events: &[Detailed]) -> Result<Vec<Detailed>, Report> {
+    let mut events = events.to_vec();
+    if events.iter().any(|one| one.content_bytes > 0) {
+        let plain = Vec::from_iter(events.iter().map(|one| one.event.clone()));
+        let current = or_truncated(Box::pin(content::current(&runtime.databases, &plain)).await)?;
+        for (index, stored) in current.into_iter().flatten() {
+            if let Some(entry) = entry_of(&mut events[index].event) {
+                entry.body = stored.body;
+            }
+        }
+    }
+    Ok(events)
 }
 
 fn entry_of(event: &mut Event) -> Option<&mut Entry> {

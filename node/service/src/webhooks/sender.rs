@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::node as causes;
+use tim_catalogue::{Report, node as causes};
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::webhook::Kind;
 use tim_node_runtime::health::{Component, Effect};
@@ -22,6 +22,8 @@ const STATES_AT_ONCE: usize = 8;
 const CONTENT_TOO_LARGE: u16 = 413;
 /// A batch whose events name more offline recipients is split, which keeps their part of a request to about 500 kB.
 const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
+/// A batch with more content is split too. A larger message gets a request of its own.
+const CONTENT_BYTES_PER_REQUEST_MAX: usize = 1 << 20;
 
 /// Returns a consumer for each configured endpoint.
 pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
@@ -66,9 +68,8 @@ impl Consumer for Endpoint {
         let (accepted, result) = match self.to {
             Recipient::Webhook => {
                 let events = Box::pin(details::add(&self.runtime, events)).await;
-                let events = events
-                    .map_err(|report| format!("cannot read the recipients or the content: {report}"))?;
-                self.send_batches(events, secret.as_deref()).await
+                self.send_batches(events.map_err(unreadable)?, secret.as_deref())
+                    .await?
             }
             Recipient::LoginStates => self.send_states(events, secret.as_deref(), kind).await,
         };
@@ -100,28 +101,43 @@ impl Consumer for Endpoint {
     }
 }
 
+fn unreadable(report: Report) -> String {
+    format!("cannot read the recipients or the content: {report}")
+}
+
+/// Returns how many of the events go into the next request.
+fn request_length(events: &[Detailed]) -> usize {
+    let (mut recipients, mut bytes) = (0, 0);
+    let is_over = |event: &Detailed| {
+        recipients += event.n_recipients();
+        bytes += event.content_bytes;
+        recipients > RECIPIENTS_PER_REQUEST_MAX || bytes > CONTENT_BYTES_PER_REQUEST_MAX
+    };
+    events.iter().position(is_over).unwrap_or(events.len()).max(1)
+}
+
 impl Endpoint {
-    /// Returns the accepted events, and the requests' size or why one failed.
+    /// Returns the accepted events, and the requests' size or why one failed. Fails if no request could be made.
     async fn send_batches(
         &self,
         mut events: Vec<Detailed>,
         secret: Option<&[u8]>,
-    ) -> (Vec<Event>, Result<usize, Refusal>) {
+    ) -> Result<(Vec<Event>, Result<usize, Refusal>), String> {
         let (mut accepted, mut bytes) = (Vec::with_capacity(events.len()), 0);
         while !events.is_empty() {
-            let mut recipients = 0;
-            let is_over = |event: &Detailed| {
-                recipients += event.n_recipients();
-                recipients > RECIPIENTS_PER_REQUEST_MAX
+            let count = request_length(&events);
+            let batch = match Box::pin(details::with_content(&self.runtime, &events[..count])).await {
+                Ok(batch) => batch,
+                Err(report) if accepted.is_empty() => return Err(unreadable(report)),
+                Err(report) => return Ok((accepted, Err(Refusal::NoResponse(unreadable(report))))),
             };
-            let count = events.iter().position(is_over).unwrap_or(events.len());
-            match self.send_batch(&events[..count], secret).await {
+            match self.send_batch(&batch, secret).await {
                 Ok(sent) => bytes += sent,
-                Err(refusal) => return (accepted, Err(refusal)),
+                Err(refusal) => return Ok((accepted, Err(refusal))),
             }
             accepted.extend(events.drain(..count).map(|detailed| detailed.event));
         }
-        (accepted, Ok(bytes))
+        Ok((accepted, Ok(bytes)))
     }
 
     /// Returns the request's size.

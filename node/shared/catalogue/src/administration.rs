@@ -122,4 +122,24 @@ causes! {
         remedy: "check the current state of the room or roster, and act on behalf of an account that has permission",
         severity: Stays,
     }
+
+    TOO_MANY_INVITATION_CODES = "TIM-A122" {
+        name: "too_many_invitation_codes",
+        reason: "TooManyInvitationCodes",
+        what: "The cluster has too many invitation codes.",
+        why: "At most 1000 codes can be valid at once.",
+        meaning: "No code was created.",
+        remedy: "revoke some codes, or create one code with several uses",
+        severity: Stays,
+    }
+
+    NO_SUCH_INVITATION_CODE = "TIM-A123" {
+        name: "no_such_invitation_code",
+        reason: "NoSuchInvitationCode",
+        what: "The invitation code does not exist.",
+        why: "It is mistyped, expired, revoked or used up, or another data centre has created it.",
+        meaning: "Nothing was changed.",
+        remedy: "list the valid codes with tim invitations list",
+        severity: Stays,
+    }
 }

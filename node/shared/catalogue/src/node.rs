@@ -612,4 +612,54 @@ causes! {
         remedy: "keep it running until it is shown as Retired; to retire it without its files, stop its nodes",
         severity: Retried,
     }
+
+    STORAGE_CEILING_NEAR = "TIM-N190" {
+        name: "ceiling_near",
+        reason: "StorageCeilingNear",
+        what: "Attachments or mailboxes have almost reached their ceiling.",
+        why: "They use at least 90% of attachments.total_bytes_max or mailboxes.total_bytes_max.",
+        meaning: "At the ceiling, uploads or the messages of private contacts are refused for all accounts. Other chat continues.",
+        remedy: "raise the limit if the disk has space; otherwise set storage.retention for attachments, or lower mailboxes.entry_days",
+        severity: Stays,
+    }
+
+    ACCOUNTS_UNRESTRICTED = "TIM-N194" {
+        name: "accounts_unrestricted",
+        reason: "AccountsUnrestricted",
+        what: "Anyone who reaches the cluster can get an account.",
+        why: "Registration is open, or accounts.users is anyone without a login callback.",
+        meaning: "This is advice, and does not affect health. Further accounts multiply every limit per account.",
+        remedy: "set security.profile to public, or accounts.registration to invitation or closed",
+        severity: Stays,
+    }
+
+    STORAGE_UNLIMITED = "TIM-N195" {
+        name: "storage_unlimited",
+        reason: "StorageUnlimited",
+        what: "Users can fill the cluster's storage.",
+        why: "An account's messages, all attachments or all mailboxes have no size limit.",
+        meaning: "This is advice, and does not affect health. A full disk stops messages for all users.",
+        remedy: "set security.profile to public, or set the limit that the message names",
+        severity: Stays,
+    }
+
+    ACCOUNT_IDS_COMPUTABLE = "TIM-N196" {
+        name: "account_ids_computable",
+        reason: "AccountIdsComputable",
+        what: "Account IDs can be computed from login names.",
+        why: "accounts.ids is derived. The default salt is public, and one account's name and ID stand in for any other salt.",
+        meaning: "This is advice, and does not affect health. An account can test guessed names and read their profiles, regardless of accounts.find_by_name and the lookup rate.",
+        remedy: "set accounts.ids to keyed in a new cluster; in one that has accounts, keep the setting and treat login names as public",
+        severity: Stays,
+    }
+
+    PROTECTION_DISABLED = "TIM-N197" {
+        name: "protection_disabled",
+        reason: "ProtectionDisabled",
+        what: "A protection against abuse is off.",
+        why: "TLS, a rate limit or consent to room invitations is not configured.",
+        meaning: "This is advice, and does not affect health.",
+        remedy: "change the setting that the message names",
+        severity: Stays,
+    }
 }

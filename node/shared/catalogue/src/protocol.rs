@@ -317,7 +317,7 @@ causes! {
         name: "invitation_invalid",
         reason: "InvitationInvalid",
         what: "The invitation is not valid.",
-        why: "The link is damaged, has expired or was revoked, or the account has no open invitation to the room.",
+        why: "The link is damaged, has expired or was revoked, the account has no open invitation to the room, or either has ended with its creator's permission.",
         meaning: "The account has not joined the room.",
         remedy: "ask the room's founder or a manager for a new invitation",
         severity: Stays,
@@ -420,6 +420,96 @@ causes! {
         why: "The other host is unreachable, runs an older version, has no attachment store or no quota left, or a file is lost or damaged.",
         meaning: "The files are on one host only, and a move away from that host waits.",
         remedy: "follow the advice in the message; to move without these files, run tim network join --only on the other host",
+        severity: Stays,
+    }
+
+    STORAGE_BUDGET_USED = "TIM-P152" {
+        name: "account_budget_used",
+        reason: "AccountBudgetUsed",
+        what: "The account has used up its storage budget.",
+        why: "The messages, edits, reactions, notices and keys that it has sent would exceed limits.stored_bytes_per_account_max.",
+        meaning: "Nothing was stored. The account can still receive, erase, leave and block.",
+        remedy: "revoke some of the account's messages, set storage.retention, or raise the limit",
+        severity: Stays,
+    }
+
+    ATTACHMENT_CEILING = "TIM-P153" {
+        name: "attachment_ceiling",
+        reason: "AttachmentCeilingReached",
+        what: "The cluster has no space left for attachments.",
+        why: "The files and reservations of all accounts would exceed attachments.total_bytes_max.",
+        meaning: "The upload or copy is refused. Existing attachments stay.",
+        remedy: "delete messages with attachments, set storage.retention, or raise the limit",
+        severity: Stays,
+    }
+
+    MAILBOX_CEILING = "TIM-P154" {
+        name: "mailbox_ceiling",
+        reason: "MailboxCeilingReached",
+        what: "The cluster has no space left for mailboxes.",
+        why: "All mailboxes together would exceed mailboxes.total_bytes_max.",
+        meaning: "The entry or mailbox was not stored. Fetching, trimming and deleting still work.",
+        remedy: "send it again later, lower mailboxes.entry_days, or raise the limit",
+        severity: Stays,
+    }
+
+    USAGE_BEING_COUNTED = "TIM-P155" {
+        name: "usage_being_counted",
+        reason: "UsageBeingCounted",
+        what: "The node does not know yet whether there is space.",
+        why: "Its estimate has reached a storage budget or ceiling, and the count that replaces the estimate has not finished.",
+        meaning: "Nothing was stored.",
+        remedy: "retry in a few seconds; if it persists, check the databases with tim status",
+        severity: Retried,
+    }
+
+    INVITATION_CODE_REQUIRED = "TIM-P156" {
+        name: "invitation_code_required",
+        reason: "InvitationCodeRequired",
+        what: "Registration needs an invitation code.",
+        why: "accounts.registration is invitation, and the request has no code.",
+        meaning: "No account was created. Existing accounts log in as before.",
+        remedy: "get a code from an administrator, and register with it on the chat page, with tim chat --invitation-code or with an SDK",
+        severity: Stays,
+    }
+
+    INVITATION_CODE_INVALID = "TIM-P157" {
+        name: "invitation_code_invalid",
+        reason: "InvitationCodeInvalid",
+        what: "The invitation code is not valid.",
+        why: "It is mistyped, expired, revoked or used up, or another data centre has created it.",
+        meaning: "No account was created. The attempt counts as a failed login of the client's address.",
+        remedy: "check the code or ask for a new one; if you have already registered with it, log in",
+        severity: Stays,
+    }
+
+    REGISTRATION_CLOSED = "TIM-P158" {
+        name: "registration_closed",
+        reason: "RegistrationClosed",
+        what: "Clients cannot register.",
+        why: "accounts.registration is closed, so only the admin APIs create accounts.",
+        meaning: "No account was created. Existing accounts log in as before.",
+        remedy: "ask an administrator for an account, or sign up through the application",
+        severity: Stays,
+    }
+
+    INVITATION_CODE_BUSY = "TIM-P159" {
+        name: "invitation_code_busy",
+        reason: "InvitationCodeBusy",
+        what: "The invitation code's remaining uses are reserved.",
+        why: "Other registrations with the code are in progress, or were interrupted less than a minute ago.",
+        meaning: "No account was created, and the code was not used.",
+        remedy: "retry in a minute",
+        severity: Retried,
+    }
+
+    MESSAGE_ID_IN_USE = "TIM-P160" {
+        name: "message_id_in_use",
+        reason: "MessageIdInUse",
+        what: "The ID of a streamed message already names another message.",
+        why: "The account has stored a message with this ID in the conversation, with other content or as an interrupted stream.",
+        meaning: "The new text was neither shown nor stored.",
+        remedy: "edit the stored message, or stream the text with a new ID",
         severity: Stays,
     }
 }

@@ -9,19 +9,23 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Accounts {
     /// Salt for deriving account IDs. The default matches upstream tim, which preserves existing IDs. Treated as a
-    /// secret.
+    /// secret, but no salt hides IDs from an account holder: use `ids = "keyed"` for that.
     pub salt: String,
     /// Text seed for the ID check byte (`maskseed` in tim 2.1). Empty selects the default seed.
     pub mask_seed: String,
     /// Numeric seed for the ID check byte (`seed` in tim 2.0). 0 selects the default seed. Cannot be combined with
     /// `mask_seed`.
     pub seed: i64,
-    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `names` uses the login
-    /// name, for IDs assigned by an external system. Do not change this once accounts exist.
+    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `keyed` hashes them
+    /// with a key from the storage key, so that clients cannot compute them. `names` uses the login name, for IDs
+    /// assigned by an external system. Do not change this once accounts exist.
     pub ids: AccountIds,
     /// Source of users: `own` (built-in accounts), `anyone` (NO password check) or `database` (external user
     /// database). The last two require `ids = "names"`.
     pub users: Users,
+    /// Registration by clients: `open`, `invitation` (needs an invitation code) or `closed`. The admin APIs, a JWT issuer
+    /// and an external user database create accounts in every mode.
+    pub registration: Registration,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream tim).
     /// Blocks and room membership are still enforced. Alias: `strangers_may_write`.
     #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
@@ -69,8 +73,35 @@ pub enum AccountIds {
     /// A number with a check byte, from the login name and its domain.
     #[default]
     Derived,
+    /// Like `Derived`, with a keyed hash instead of a checksum.
+    Keyed,
     /// The login name, whatever the domain: 1 to 64 bytes.
     Names,
+}
+
+/// Registration by clients.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Registration {
+    /// Any client can register.
+    #[default]
+    Open,
+    /// A client needs an invitation code.
+    Invitation,
+    /// No client can register.
+    Closed,
+}
+
+impl Registration {
+    /// Returns the value as it is written in the configuration.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Invitation => "invitation",
+            Self::Closed => "closed",
+        }
+    }
 }
 
 /// Section `[accounts.passwords]`: argon2id hashing, which runs off the I/O threads.
@@ -105,6 +136,7 @@ impl Default for Accounts {
             seed: 0,
             ids: AccountIds::default(),
             users: Users::default(),
+            registration: Registration::default(),
             strangers_may_write: false,
             self_deletion: true,
             device_credential_seconds: 90 * 86_400,
@@ -140,7 +172,24 @@ impl Accounts {
         }
     }
 
+    /// Without a callback, `users = "anyone"` creates an account at any login, which no mode could restrict.
+    fn validate_registration(&self) -> Result<(), LoadError> {
+        if self.admits_any_login() && self.registration != Registration::Open {
+            return Err(LoadError::invalid(
+                "accounts.registration",
+                self.registration.as_str(),
+                "\"open\" while accounts.users is \"anyone\" without accounts.callback, because any login creates an account",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn admits_any_login(&self) -> bool {
+        self.users == Users::Anyone && self.callback.url.is_empty()
+    }
+
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
+        self.validate_registration()?;
         if self.seed != 0 && !self.mask_seed.is_empty() {
             return Err(LoadError::invalid(
                 "accounts.seed",
@@ -151,7 +200,11 @@ impl Accounts {
         if self.users != Users::Own && self.ids != AccountIds::Names {
             return Err(LoadError::invalid(
                 "accounts.ids",
-                "derived",
+                if self.ids == AccountIds::Keyed {
+                    "keyed"
+                } else {
+                    "derived"
+                },
                 "\"names\" when accounts.users is not \"own\", because external users keep their external IDs",
             ));
         }

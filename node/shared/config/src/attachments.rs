@@ -20,6 +20,8 @@ pub struct Attachments {
     pub file_bytes_max: u64,
     /// Maximum total size of one account's attachments, including copies from other data centres or its other host, in bytes.
     pub quota_bytes: u64,
+    /// Maximum total size of all accounts' attachments, in bytes. Further uploads fail with 4111. 0 disables the limit.
+    pub total_bytes_max: u64,
     /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up to 8 MiB.
     pub uploads_max: u32,
     /// Maximum concurrent downloads per node. One account may use a quarter of them.
@@ -97,6 +99,7 @@ impl Default for Attachments {
             s3: S3::default(),
             file_bytes_max: 100 << 20,
             quota_bytes: 1 << 30,
+            total_bytes_max: 0,
             uploads_max: 24,
             downloads_max: 256,
             idle_timeout_millis: 30_000,

@@ -2,11 +2,13 @@
 //! opens.
 //!
 //! The operator writes it into a Secret, `tim up` writes it into a file, and the node reads it, so it has its own
-//! crate. Later sources win: defaults, then each `--config` file in order, then the variables `TIM_<SECTION>__<KEY>`.
+//! crate. Later sources win: defaults, the [`Profile`], each `--config` file in order, then the variables
+//! `TIM_<SECTION>__<KEY>`.
 //! An unknown key is rejected, with the most similar valid one as a hint ([`LoadError`]).
 
 mod accounts;
 mod admin;
+mod advice;
 mod attachments;
 mod backup;
 mod data_center;
@@ -31,6 +33,7 @@ pub mod reference;
 mod retention;
 mod rooms;
 mod search;
+mod security;
 mod send_hook;
 mod sessions;
 mod storage;
@@ -42,11 +45,12 @@ mod upgrade;
 mod users;
 mod webhooks;
 
-pub use accounts::{AccountIds, Accounts, Deletion, Passwords};
+pub use accounts::{AccountIds, Accounts, Deletion, Passwords, Registration};
 pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
 };
+pub use advice::Advice;
 pub use attachments::{Attachments, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, is_backup_name};
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
@@ -67,6 +71,7 @@ pub use push::{Apns, Fcm, Push, WebPush};
 pub use retention::Retention;
 pub use rooms::*;
 pub use search::Search;
+pub use security::{Profile, Security};
 pub use send_hook::*;
 pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
@@ -90,6 +95,8 @@ pub struct NodeConfig {
     pub listeners: Listeners,
     /// Keys and certificates.
     pub trust: Trust,
+    /// Defaults for a server on the internet.
+    pub security: Security,
     /// Peer discovery and failure detection.
     pub membership: Membership,
     /// Database connections and message retention.

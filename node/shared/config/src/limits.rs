@@ -69,15 +69,19 @@ pub struct Limits {
     /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails with 4111. The admin
     /// APIs can exceed it.
     pub rooms_per_account_max: u32,
-    /// A non-friend cannot add an account to a new room (4111) once the account has had this many, including those it has
-    /// left. The account can still join by itself. 0 lets only friends add it.
+    /// A non-friend cannot add or invite an account to a room (4111) while the account is a member of, or invited to, this
+    /// many. The account can still join by itself. 0 lets only friends add it. Once it has had this many rooms, a non-friend
+    /// that shares 16 of those that it is not in can neither add it to a new room nor ban it from one.
     pub rooms_from_non_friends_max: u32,
     /// Once an account has had this many direct conversations, a block by an account outside them still takes effect, but
     /// the blocked account is not notified and its conversation list does not grow.
     pub blocks_from_non_friends_max: u32,
-    /// Maximum open friend requests to one account. Further ones fail with 4111. Each node recounts them once a minute, so
-    /// requests through several nodes can exceed it briefly. The admin APIs can exceed it.
+    /// Maximum open friend requests to one account. Further ones fail with 4111. Concurrent requests, and those through
+    /// several nodes within a minute, can exceed it. The admin APIs can exceed it.
     pub friend_requests_max: u32,
+    /// Storage budget of one account: the database space of the messages, edits, reactions, notices and keys that it has sent,
+    /// in bytes. Further ones fail with 4111. Attachments have their own quota. 0 disables the limit.
+    pub stored_bytes_per_account_max: u64,
     /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
     /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These clients
@@ -135,6 +139,7 @@ impl Default for Limits {
             rooms_from_non_friends_max: 1_000,
             blocks_from_non_friends_max: 1_000,
             friend_requests_max: 1_000,
+            stored_bytes_per_account_max: 0,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,
             atim_field_bytes_max: 1 << 10,
@@ -153,6 +158,8 @@ impl Limits {
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
         let interval = u64::from(self.batch_interval_millis_max);
         LoadError::in_range("limits.batch_interval_millis_max", interval, 0..=100)?;
+        let budget = self.stored_bytes_per_account_max;
+        LoadError::in_range("limits.stored_bytes_per_account_max", budget, 0..=1 << 50)?;
         self.validate_sizes()
     }
 

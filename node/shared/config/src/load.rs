@@ -2,7 +2,7 @@
 
 mod variables;
 
-use crate::{NodeConfig, text};
+use crate::{NodeConfig, Profile, text};
 use figment::Figment;
 use figment::providers::Serialized;
 use figment::value::{Dict, Value};
@@ -113,22 +113,35 @@ pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result
 /// # Errors
 /// As [`load`], except for values outside their valid set.
 pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
-    let mut figment = Figment::from(Serialized::defaults(NodeConfig::default()));
-    let variables = read_variables(environment, &figment);
-    let mut sources = Vec::new();
+    let defaults = Figment::from(Serialized::defaults(NodeConfig::default()));
+    let variables = read_variables(environment, &defaults);
+    let (mut sources, mut trees) = (Vec::new(), Vec::new());
     for file in files {
         let (content, tree) = read(file)?;
-        figment = figment.merge(Serialized::defaults(resolve_aliases(tree)));
+        trees.push(resolve_aliases(tree));
         sources.push((file.as_path(), content));
     }
     let mut tree = Dict::new();
     for variable in &variables {
         insert(&mut tree, &variable.keys, variable.value.clone());
     }
-    figment
-        .merge(Serialized::globals(resolve_aliases(tree)))
-        .extract()
-        .map_err(|error| explain(&error, &place_of(&error, &sources, &variables)))
+    let overrides = resolve_aliases(tree);
+    let extract = |profile: Profile| {
+        let mut figment = defaults.clone().merge(Serialized::defaults(profile.defaults()));
+        for tree in &trees {
+            figment = figment.merge(Serialized::defaults(tree));
+        }
+        figment
+            .merge(Serialized::globals(&overrides))
+            .extract::<NodeConfig>()
+            .map_err(|error| explain(&error, &place_of(&error, &sources, &variables)))
+    };
+    // Any source can select the profile, which lies below all of them.
+    let config = extract(Profile::Compatible)?;
+    match config.security.profile {
+        Profile::Compatible => Ok(config),
+        Profile::Public => extract(Profile::Public),
+    }
 }
 
 /// Renames aliases in one source, so that it overrides earlier sources whichever name they use.

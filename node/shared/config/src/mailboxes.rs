@@ -16,6 +16,9 @@ pub struct Mailboxes {
     pub bytes_max: u32,
     /// Maximum number of entries in one mailbox.
     pub entries_max: u32,
+    /// Maximum total size of all mailboxes, in bytes, with 512 more for each mailbox and entry. Further puts and new mailboxes
+    /// fail with 4111. 0 disables the limit.
+    pub total_bytes_max: u64,
     /// Entries are deleted after this many days.
     pub entry_days: u32,
     /// A mailbox that is not fetched for this many days is deleted.
@@ -41,6 +44,7 @@ impl Default for Mailboxes {
             tokens_per_day: 64,
             bytes_max: 16 << 20,
             entries_max: 8_192,
+            total_bytes_max: 0,
             entry_days: 90,
             idle_days: 180,
             connections_max: 50_000,

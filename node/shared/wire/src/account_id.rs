@@ -1,6 +1,7 @@
 //! Account and room ids: a 64-bit hash with a check byte, in base 58 (section 17).
 
 use crc::{CRC_8_SMBUS, CRC_64_XZ, Crc};
+use sha2::{Digest as _, Sha256};
 
 use crate::base58;
 
@@ -34,6 +35,29 @@ pub struct IdScheme {
     free_form: bool,
     /// The cluster is part of a network.
     has_addresses: bool,
+    /// Replaces the salt and the CRC for account IDs.
+    key: Option<Key>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Key([u8; 16]);
+
+impl std::fmt::Debug for Key {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Key(…)")
+    }
+}
+
+impl Key {
+    /// The truncation rules out length extension, so the key can be a plain prefix.
+    fn hash(&self, name: &str, domain: &str) -> u64 {
+        let digest = Sha256::new_with_prefix(self.0)
+            .chain_update((name.len() as u64).to_be_bytes())
+            .chain_update(name)
+            .chain_update(domain)
+            .finalize();
+        u64::from_be_bytes(std::array::from_fn(|index| digest[index]))
+    }
 }
 
 impl Default for IdScheme {
@@ -49,6 +73,7 @@ impl IdScheme {
             check_seed: mix(mask_seed, mask_seed),
             free_form: false,
             has_addresses: false,
+            key: None,
         }
     }
 
@@ -69,6 +94,16 @@ impl IdScheme {
     pub fn with_salt(self, salt: &[u8]) -> Self {
         Self {
             salt: salt.to_vec(),
+            ..self
+        }
+    }
+
+    /// Derives account IDs with a keyed hash. A secret salt hides nothing: a CRC is linear, so one name and its ID give the IDs
+    /// of all other names.
+    #[must_use]
+    pub fn with_key(self, key: [u8; 16]) -> Self {
+        Self {
+            key: Some(Key(key)),
             ..self
         }
     }
@@ -123,9 +158,12 @@ impl IdScheme {
     }
 
     /// Returns the parameters that account IDs depend on. Two schemes with the same rule derive the same IDs. It
-    /// includes the salt.
+    /// includes the salt or the key.
     #[must_use]
     pub fn rule(&self) -> Vec<u8> {
+        if let (Some(key), false) = (&self.key, self.free_form) {
+            return [&[2_u8][..], &self.check_seed[..], &key.0[..]].concat();
+        }
         let salt = if self.free_form { &[] } else { &self.salt[..] };
         [&[u8::from(self.free_form)], &self.check_seed[..], salt].concat()
     }
@@ -137,7 +175,10 @@ impl IdScheme {
         if self.free_form {
             return name.to_owned();
         }
-        self.id_of(name.as_bytes(), domain)
+        match &self.key {
+            Some(key) => base58::encode(self.checked(key.hash(name, domain))),
+            None => self.id_of(name.as_bytes(), domain),
+        }
     }
 
     /// Returns the ID of a new room, from random bytes and its founder's domain.

@@ -4,6 +4,7 @@
 //! command only in response to a request, or after it has set [`login::EXTENSIONS`].
 
 mod encryption;
+mod fetch;
 pub mod mailbox;
 mod network;
 mod request;
@@ -14,6 +15,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use crate::{Encoding, WireStruct as _};
 
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
+pub use fetch::TimFetch;
 pub use network::{TimHost, TimNetwork, hosting};
 pub use request::{TimRequest, op};
 pub use response::{
@@ -41,8 +43,13 @@ pub mod login {
     pub const EXTENSIONS: &str = "tim.extensions";
     /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
     pub const DEVICE: &str = "tim.device";
+    /// With the value `1`, the device stores messages. It confirms every delivery itself, and its conversation list has
+    /// [`REVISION`](super::message::REVISION) and [`EXPIRED_MID`](super::message::EXPIRED_MID). It needs [`EXTENSIONS`] and [`DEVICE`].
+    pub const STORE: &str = "tim.store";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
+    /// In a registration: the invitation code, if the server needs one.
+    pub const INVITATION_CODE: &str = "tim.invitationCode";
 }
 
 pub mod message {
@@ -82,4 +89,9 @@ pub mod message {
     pub const ATTACHMENT_TYPE: &str = "tim.attachment_type";
     /// Key of `extend`, set by the server: the attachment's decimal size in bytes.
     pub const ATTACHMENT_SIZE: &str = "tim.attachment_size";
+
+    /// Key of a preview's `extend`, set by the server: changes whenever this device may have missed a change to a message.
+    pub const REVISION: &str = "tim.revision";
+    /// Key of a preview's `extend`, set by the server: the highest `mid` that retention has deleted, in decimal.
+    pub const EXPIRED_MID: &str = "tim.expired_mid";
 }

@@ -33,6 +33,16 @@ pub struct Annotated {
     pub edit: Option<Entry>,
 }
 
+impl Annotated {
+    /// Returns the size of the edit and the reactions.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let reactions = self.annotations.reactions.values();
+        let reactions: usize = reactions.map(|reaction| reaction.body.len()).sum();
+        reactions + self.edit.as_ref().map_or(0, |edit| edit.body.len())
+    }
+}
+
 /// A message that is being read.
 struct Message {
     id: ConversationId,
@@ -62,7 +72,7 @@ impl Database {
         messages: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
-        self.read(async |transaction| transaction.annotations(messages, max_bytes).await)
+        self.read(async |transaction| transaction.annotations(messages, max_bytes, MESSAGES_MIN).await)
             .await
     }
 
@@ -78,10 +88,12 @@ impl Database {
 }
 
 impl Transaction {
-    async fn annotations(
+    /// The first `least` results are never `None`.
+    pub(crate) async fn annotations(
         &mut self,
         wanted: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
+        least: usize,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
         let (mut messages, mut uses) = (Vec::new(), Vec::new());
         for ((id, seq), epoch) in wanted {
@@ -103,8 +115,9 @@ impl Transaction {
             .await?;
         let mut rows = self.database.by_index(rows)?;
         rows.retain(|index, _| admitted[*index].is_ok());
-        self.add_annotations(&mut messages, rows, max_bytes).await?;
-        self.add_edits(&mut messages, max_bytes).await?;
+        self.add_annotations(&mut messages, rows, max_bytes, least)
+            .await?;
+        self.add_edits(&mut messages, max_bytes, least).await?;
         let mut found = messages.into_iter().map(|message| message.annotated);
         let result = |admitted: Admitted<()>| {
             let next = found.next();
@@ -120,7 +133,7 @@ impl Transaction {
         }
         Query::over(keys, summary("SELECT", ANNOTATION.name), || {
             format!(
-                "SELECT k.place, CASE WHEN LENGTH(a.sealed) <= {SMALL_BYTES} THEN a.sealed END \
+                "SELECT k.place, CASE WHEN LENGTH(a.sealed) <= {SMALL_BYTES} THEN a.sealed END, LENGTH(a.sealed) \
                  FROM {keys} {join} tim_annotation a \
                  ON a.slot = k.slot AND a.conversation = k.conversation AND a.seq = k.seq",
                 keys = key_rows(self.engine(), &BY_SEQ),
@@ -135,13 +148,17 @@ impl Transaction {
         messages: &mut Vec<Message>,
         mut rows: HashMap<usize, QueryResult>,
         max_bytes: usize,
+        least: usize,
     ) -> Result<(), StoreError> {
         let (mut count, mut bytes) = (0, 0);
-        while count < messages.len() && (count < MESSAGES_MIN || bytes <= max_bytes) {
+        while count < messages.len() && (count < least || bytes <= max_bytes) {
             let message = &mut messages[count];
             let sealed = match rows.remove(&count) {
                 Some(row) => match self.database.small_value(&row, 1)? {
-                    None => self.large_annotations(message).await?,
+                    None => {
+                        self.reserve(self.size(&row, 2)?).await?;
+                        self.large_annotations(message).await?
+                    }
                     small => small,
                 },
                 None => None,
@@ -169,11 +186,16 @@ impl Transaction {
     }
 
     /// Reads the latest edits, and drops the messages beyond the limit.
-    async fn add_edits(&self, messages: &mut Vec<Message>, max_bytes: usize) -> Result<(), StoreError> {
+    async fn add_edits(
+        &self,
+        messages: &mut Vec<Message>,
+        max_bytes: usize,
+        least: usize,
+    ) -> Result<(), StoreError> {
         let rows = self.rows_found(self.edit_query(messages)).await?;
         let mut rows = self.database.by_index(rows)?;
         let (mut count, mut bytes) = (0, 0);
-        while count < messages.len() && (count < MESSAGES_MIN || bytes <= max_bytes) {
+        while count < messages.len() && (count < least || bytes <= max_bytes) {
             let message = &mut messages[count];
             if let (Some(row), Some(seq)) = (rows.remove(&count), message.annotated.annotations.latest_edit())
             {

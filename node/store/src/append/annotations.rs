@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tim_core::conversation::{Annotations, ConversationState, EntryKind, Verdict};
+use tim_core::conversation::{Annotations, ConversationState, Entry, EntryKind, Verdict};
 use tim_core::id::{Seq, Version};
 
 use super::Prepared;
@@ -15,8 +15,17 @@ use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
-/// The most edits that are in memory at once while they are erased. Each can be as large as a message.
+/// The edits and reactions that one query reads in order to erase them.
 const EDITS_PER_QUERY: usize = 16;
+
+/// The edit of a large message, which is read again to merge the two.
+struct LargeEdit {
+    /// The index of its conversation.
+    index: usize,
+    target: Target,
+    edit: Entry,
+    version: Version,
+}
 
 /// The changed annotations of all conversations of a batch.
 #[derive(Default)]
@@ -24,6 +33,7 @@ pub(super) struct AnnotationWrites {
     rows: Vec<AnnotationRow>,
     /// The messages with the content of their latest edit.
     edited: Vec<Row>,
+    large_edits: Vec<LargeEdit>,
     /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new version.
     erased_edits: BTreeMap<(usize, Seq), Version>,
 }
@@ -59,11 +69,8 @@ impl AnnotationWrites {
                 .as_ref()
                 .and_then(|annotations| edits.get(&annotations.latest_edit()?));
             // A ciphertext is bound to its own entry.
-            if let (Some(target), Some(edit), 0) = (target, edit, state.key_epoch)
-                && let Some(entry) = database.edited(&target.entry, edit)
-            {
-                self.edited
-                    .push(rewritten_row(database, one, target, &entry, state.version)?);
+            if let (Some(target), Some(edit), 0) = (target, edit, state.key_epoch) {
+                self.add_edit(database, (index, one), target, edit, state.version)?;
             }
             self.rows.push(AnnotationRow {
                 slot: one.slot,
@@ -72,6 +79,37 @@ impl AnnotationWrites {
                 annotations: annotations.unwrap_or_default(),
                 version: stored.map_or(0, |(_, version)| *version),
             });
+        }
+        Ok(())
+    }
+
+    fn add_edit(
+        &mut self,
+        database: &Database,
+        (index, one): (usize, &Prepared<'_>),
+        target: &Target,
+        edit: &Entry,
+        version: Version,
+    ) -> Result<(), StoreError> {
+        let Some(message) = &target.small else {
+            let target = Target {
+                known: target.known.clone(),
+                client_key: target.client_key,
+                tombstone: target.tombstone.clone(),
+                small: None,
+                annotations: None,
+            };
+            self.large_edits.push(LargeEdit {
+                index,
+                target,
+                edit: edit.clone(),
+                version,
+            });
+            return Ok(());
+        };
+        if let Some(entry) = database.edited(message, edit) {
+            self.edited
+                .push(rewritten_row(database, one, target, &entry, version)?);
         }
         Ok(())
     }
@@ -92,18 +130,32 @@ impl Transaction {
             for (index, edit) in self.targets_at(prepared, chunk).await? {
                 let version = writes.erased_edits.get(&(index, edit.known.seq));
                 if let Some(version) = version.filter(|_| edit.known.kind != EntryKind::Tombstone) {
-                    let erased = edit.entry.erased();
                     rewritten.push(rewritten_row(
                         &self.database,
                         &prepared[index],
                         &edit,
-                        &erased,
+                        &edit.tombstone,
                         *version,
                     )?);
                 }
             }
         }
         self.upsert(&MESSAGE, rewritten).await?;
+        for large in writes.large_edits {
+            self.merge_large_edit(&prepared[large.index], &large).await?;
+        }
         self.write_annotations(writes.rows).await
+    }
+
+    /// Writes the row at once, so that only one large message is in memory.
+    async fn merge_large_edit(&mut self, one: &Prepared<'_>, large: &LargeEdit) -> Result<(), StoreError> {
+        let message = self
+            .entry_at(&one.batch.conversation, large.target.known.seq)
+            .await?;
+        let Some(entry) = message.and_then(|message| self.database.edited(&message, &large.edit)) else {
+            return Ok(());
+        };
+        let row = rewritten_row(&self.database, one, &large.target, &entry, large.version)?;
+        self.upsert(&MESSAGE, vec![row]).await
     }
 }

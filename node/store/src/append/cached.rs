@@ -98,13 +98,16 @@ impl Tentative {
     fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = Row> + use<'a> {
         let (index, conversation) = (self.index as i64, one.conversation);
         let messages = one.batch.submissions.iter().zip(&one.messages);
-        messages.map(move |(submission, message)| {
-            vec![
-                Cell::Number(index),
-                Cell::bytes(&conversation),
-                Cell::bytes(&submission.key.0),
-                message.client_key.map_or(Cell::Nothing, |key| Cell::bytes(&key)),
-            ]
+        messages.flat_map(move |(submission, message)| {
+            let client_keys = [message.client_key].into_iter().chain(message.id_key.map(Some));
+            client_keys.map(move |client_key| {
+                vec![
+                    Cell::Number(index),
+                    Cell::bytes(&conversation),
+                    Cell::bytes(&submission.key.0),
+                    client_key.map_or(Cell::Nothing, |key| Cell::bytes(&key)),
+                ]
+            })
         })
     }
 }

@@ -7,15 +7,17 @@ use tim_core::conversation::{
     Annotations, ConversationState, Entry, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember,
     concerned,
 };
-use tim_core::id::{AccountId, DeviceClass, Mid, Seq, Version};
+use tim_core::id::{AccountId, ContentHash, DeviceClass, Mid, Seq, Version};
 use tim_federation::presented_accounts;
 
 use super::Prepared;
 use crate::admit::{Admitted, BY_CONVERSATION};
 use crate::dsn::Engine;
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::page::{SIZED_COLUMN_COUNT, SIZED_COLUMNS, SMALL_BYTES};
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
@@ -51,7 +53,10 @@ pub(super) fn at<T>(values: &ByPlace<Vec<T>>, place: usize) -> &[T] {
 pub(super) struct Target {
     pub(super) known: KnownEntry,
     pub(super) client_key: Option<RowKey>,
-    pub(super) entry: Entry,
+    /// The entry without its body.
+    pub(super) tombstone: Entry,
+    /// The whole entry if it is small. A batch of small submissions can name hundreds of large ones.
+    pub(super) small: Option<Entry>,
     /// Its stored annotations, with the version of their row.
     pub(super) annotations: Option<(Annotations, i64)>,
 }
@@ -130,9 +135,10 @@ impl Transaction {
             })
             .await?;
         let known: Vec<QueryResult> = by_message.into_iter().chain(by_client).collect();
+        let known = self.known_entries(prepared, &known).await?;
         let mut loaded = Loaded {
             admitted,
-            known: self.known_entries(prepared, &known)?,
+            known,
             cursors: self
                 .cursors(prepared, &cursors)
                 .map_err(|error| self.database.error(error))?,
@@ -252,11 +258,11 @@ impl Transaction {
     pub(super) async fn members_of(
         &self,
         prepared: &[Prepared<'_>],
-        states: &ByPlace<ConversationState>,
+        loaded: &Loaded,
     ) -> Result<ByPlace<Vec<RoomMember>>, StoreError> {
         let mut keys = KeyRows::new();
         for (place, one) in prepared.iter().enumerate() {
-            let Some(is_room) = states.get(&place).map(|state| state.room.is_some()) else {
+            let Some(is_room) = loaded.states.get(&place).map(|state| state.room.is_some()) else {
                 continue;
             };
             let mut accounts: Vec<AccountId> = one
@@ -270,6 +276,9 @@ impl Transaction {
                         .chain(presented.into_iter().flatten())
                 })
                 .collect();
+            let posted = at(&loaded.known, place).iter();
+            let posted = posted.filter(|known| known.content_hash == ContentHash::ANY);
+            accounts.extend(posted.map(|known| known.sender.clone()));
             accounts.sort_unstable();
             accounts.dedup();
             for account in accounts {
@@ -305,10 +314,12 @@ impl Transaction {
                     Some(client) => (&mut by_client, client),
                     None => (&mut by_message, &submission.key.0),
                 };
-                keys.row()
-                    .number(place as i64)
-                    .bytes(&one.conversation)
-                    .bytes(wanted);
+                for wanted in [wanted].into_iter().chain(&message.id_key) {
+                    keys.row()
+                        .number(place as i64)
+                        .bytes(&one.conversation)
+                        .bytes(wanted);
+                }
             }
         }
         (
@@ -342,15 +353,15 @@ impl Transaction {
                 }
             };
             format!(
-                "SELECT k.place, {entry} FROM {keys} {join} {messages}",
-                entry = read::ENTRY_COLUMNS,
+                "SELECT k.place, {SIZED_COLUMNS} FROM {keys} {join} {messages}",
                 keys = key_rows(engine, &columns),
                 join = join(engine),
             )
         })
     }
 
-    pub(super) fn known_entries(
+    /// Decodes the rows of [`Self::entries_by`]. Large entries are read one at a time.
+    pub(super) async fn known_entries(
         &self,
         prepared: &[Prepared<'_>],
         rows: &[QueryResult],
@@ -358,10 +369,22 @@ impl Transaction {
         let mut known: ByPlace<Vec<KnownEntry>> = HashMap::new();
         for row in rows {
             let place = read::place(row, 0).map_err(|error| self.database.error(error))?;
-            let entry = self.database.known_entry(&prepared[place].conversation, row, 1)?;
-            let of_conversation = known.entry(place).or_default();
-            if !of_conversation.contains(&entry) {
-                of_conversation.push(entry);
+            let seq = Seq(read::number(row, 1).map_err(|error| self.database.error(error))?);
+            if at(&known, place).iter().any(|entry| entry.seq == seq) {
+                continue;
+            }
+            let one = &prepared[place];
+            if let Some(stored) = self.stored_entry(&one.batch.conversation, row, 1).await? {
+                let (mut entry, _) = self.database.known_entry(&one.conversation, stored)?;
+                // Otherwise small retries could each keep, and return, an edit of 8 MiB.
+                let retries = one.batch.submissions.iter().filter(|retry| {
+                    retry.sender == entry.sender
+                        && (retry.key == entry.key
+                            || retry.client_id.is_some() && retry.client_id == entry.client_id)
+                });
+                let bytes_max = SMALL_BYTES + retries.map(|retry| retry.body.len()).max().unwrap_or(0);
+                entry.body.take_if(|body| body.len() > bytes_max);
+                known.entry(place).or_default().push(entry);
             }
         }
         Ok(known)
@@ -407,26 +430,35 @@ impl Transaction {
         }
         let query = Query::over(keys, summary("SELECT", "tim_message"), || {
             format!(
-                "SELECT k.place, {entry}, m.client_key, a.sealed, a.version FROM {keys} {join} tim_message m \
+                "SELECT k.place, {SIZED_COLUMNS}, m.client_key, a.sealed, a.version FROM {keys} {join} tim_message m \
                  ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq \
                  LEFT JOIN tim_annotation a ON a.slot = m.slot AND a.conversation = m.conversation AND a.seq = m.seq",
-                entry = read::ENTRY_COLUMNS,
                 keys = key_rows(self.engine(), &BY_SEQ),
                 join = join(self.engine()),
             )
         });
         let rows = self.rows_found(query).await?;
-        let decode = |row: &QueryResult| {
-            let place = self.database.index_of(row)?;
-            Ok((place, self.target(&prepared[place].conversation, row)?))
-        };
-        rows.iter().map(decode).collect()
+        let mut targets = Vec::with_capacity(rows.len());
+        for row in rows {
+            let place = self.database.index_of(&row)?;
+            let one = &prepared[place];
+            if let Some(stored) = self.stored_entry(&one.batch.conversation, &row, 1).await? {
+                targets.push((place, self.target(&one.conversation, stored, &row)?));
+            }
+        }
+        Ok(targets)
     }
 
-    fn target(&self, conversation: &RowKey, row: &QueryResult) -> Result<Target, StoreError> {
-        let (column, error) = (1 + read::ENTRY_COLUMN_COUNT, |error| self.database.error(error));
+    fn target(
+        &self,
+        conversation: &RowKey,
+        stored: StoredEntry,
+        row: &QueryResult,
+    ) -> Result<Target, StoreError> {
+        let (column, error) = (1 + SIZED_COLUMN_COUNT, |error| self.database.error(error));
         let client_key: Option<Vec<u8>> = row.try_get_by_index(column).map_err(error)?;
-        let (known, entry) = self.database.erasable(conversation, row, 1)?;
+        let (mut known, entry) = self.database.known_entry(conversation, stored)?;
+        known.body = None;
         let annotations = match row
             .try_get_by_index::<Option<Vec<u8>>>(column + 1)
             .map_err(error)?
@@ -441,7 +473,8 @@ impl Transaction {
         Ok(Target {
             known,
             client_key: client_key.and_then(|key| RowKey::try_from(key).ok()),
-            entry,
+            tombstone: entry.erased(),
+            small: (entry.body.len() <= SMALL_BYTES).then_some(entry),
             annotations,
         })
     }

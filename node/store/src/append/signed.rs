@@ -193,7 +193,7 @@ impl Transaction {
         }
         let rows = self.rows_found(self.entries_by("m.client_key", keys)).await?;
         let mut wanted = Vec::new();
-        for (index, twins) in self.known_entries(prepared, &rows)? {
+        for (index, twins) in self.known_entries(prepared, &rows).await? {
             wanted.extend(twins.iter().map(|twin| (index, twin.seq)));
             loaded.known.entry(index).or_default().extend(twins);
         }

@@ -177,7 +177,7 @@ impl Writes {
                 database,
                 one,
                 target,
-                &target.entry.erased(),
+                &target.tombstone,
                 state.version,
             )?);
         }

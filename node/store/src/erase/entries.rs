@@ -24,6 +24,8 @@ const REACTIONS_PER_QUERY: usize = 64;
 
 /// The index of `seq` among the columns of [`MESSAGE`].
 const SEQ: usize = 3;
+/// The index of `kind` among [`ENTRY_COLUMNS`].
+const KIND: usize = 2;
 
 impl Database {
     /// Erases an account from the next page of entries after `behind`. Returns the last position scanned, or `None` at
@@ -43,6 +45,15 @@ impl Database {
         })
         .await
     }
+}
+
+/// Returns whether a row is a message or refers to one. That includes revokes, which an offline device then never receives.
+fn is_by_participant(row: &QueryResult) -> bool {
+    let kind = row
+        .try_get_by_index::<i16>(KIND)
+        .ok()
+        .and_then(EntryKind::from_code);
+    kind.is_some_and(EntryKind::is_by_participant)
 }
 
 impl Transaction {
@@ -76,10 +87,15 @@ impl Transaction {
         let mut values = self.piece(conversation, behind);
         values.push((until.0 as i64).into());
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let mut changed = Vec::new();
+        let (mut changed, mut erases_content) = (Vec::new(), false);
         for row in &rows {
             let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
-            changed.extend(self.erased_row(conversation, row, state.version, change)?);
+            let erased = self.erased_row(conversation, row, state.version, change)?;
+            erases_content |= erased.is_some() && is_by_participant(row);
+            changed.extend(erased);
+        }
+        if erases_content {
+            Box::pin(self.change_erasure_marker(conversation, &deletion.account, until)).await?;
         }
         let mut orphans = Vec::new();
         if deletion.sent == SentMessages::Erased {

@@ -147,6 +147,7 @@ impl Database {
                     .run(summary("DELETE", table.name), &text, values)
                     .await?;
             }
+            transaction.delete_counter(account).await?;
             if id == DeletedId::Free {
                 let text =
                     "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
@@ -232,6 +233,7 @@ impl Transaction {
                 self.run(summary("DELETE", table.name), &text, key()).await?;
             }
         }
+        self.delete_erasure_marker(conversation).await?;
         let of_addresses = [&LOGGED_RECORD, &ROOM].into_iter().filter(|_| is_signed);
         for table in of_addresses.chain([
             &ROOM_MEMBER,

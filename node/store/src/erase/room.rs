@@ -165,7 +165,8 @@ impl Transaction {
         if hands_over && others && !successor.is_some_and(fits) {
             return Ok(Detached::Again);
         }
-        let left = room.without_account(account, was_member, successor.filter(|_| others), state.head);
+        let mut left = room.without_account(account, was_member, successor.filter(|_| others), state.head);
+        left.update_mandates(&room, state.last_timestamp_ns);
         let stands =
             row.is_some_and(|row| row.standing != Standing::default() || row.windows != Windows::default());
         let done = match self.scrub_replica(id, &state, account, Some(&left)).await? {

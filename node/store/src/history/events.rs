@@ -183,11 +183,21 @@ impl Transaction {
         conversation: &ConversationId,
         mid: Mid,
     ) -> Result<Option<Entry>, StoreError> {
+        let Some(seq) = self.place_of_mid(conversation, mid).await? else {
+            return Ok(None);
+        };
+        let entry = self.entry_at(conversation, seq).await?;
+        Ok(entry.filter(|entry| mid.as_seq().is_none() || entry.mid.is_none()))
+    }
+
+    /// Returns the position at which the entry with this `mid` would be.
+    pub(super) async fn place_of_mid(
+        &self,
+        conversation: &ConversationId,
+        mid: Mid,
+    ) -> Result<Option<Seq>, StoreError> {
         if let Some(seq) = mid.as_seq() {
-            return Ok(self
-                .entry_at(conversation, seq)
-                .await?
-                .filter(|entry| entry.mid.is_none()));
+            return Ok(Some(seq));
         }
         let mut keys = KeyRows::new();
         let key = self.database.keys().conversation(conversation);
@@ -199,10 +209,7 @@ impl Transaction {
         let places = places.collect::<Result<Vec<Seq>, StoreError>>()?;
         // Another cluster must not hide an entry by reusing its `mid`.
         let is_decidable = places.len() == 1 || self.database.is_federated();
-        match places.into_iter().min().filter(|_| is_decidable) {
-            Some(seq) => self.entry_at(conversation, seq).await,
-            None => Ok(None),
-        }
+        Ok(places.into_iter().min().filter(|_| is_decidable))
     }
 
     pub(crate) async fn entry_at(

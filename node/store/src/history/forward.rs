@@ -7,21 +7,26 @@ use tim_core::inbox::Visibility;
 use super::HistoryQuery;
 use super::walk::MOST_PLACES;
 use crate::error::StoreError;
-use crate::page::{Page, Piece, Reading};
+use crate::page::{Allowance, Page, Piece, Reading};
 use crate::transaction::Transaction;
 
 /// The messages that have been read so far.
 struct Collected {
     query: HistoryQuery,
+    least: usize,
     entries: Vec<Entry>,
     bytes: usize,
     is_cut: bool,
 }
 
 impl Collected {
+    fn remaining(&self) -> Allowance {
+        self.query.remaining(&self.entries, self.bytes, self.least)
+    }
+
     /// Adds a page. Returns its last entry if the page is full, so that further ones may follow.
     fn add(&mut self, page: Page) -> Option<Entry> {
-        let asked = self.query.remaining(&self.entries, self.bytes).entries as usize;
+        let asked = self.remaining().entries as usize;
         let last = page
             .entries
             .last()
@@ -30,7 +35,7 @@ impl Collected {
         let messages = page.entries.into_iter().filter(|entry| entry.kind.is_message());
         self.entries.extend(messages);
         self.bytes += page.bytes;
-        self.is_cut = page.is_full || self.query.remaining(&self.entries, self.bytes).entries == 0;
+        self.is_cut = page.is_full || self.remaining().entries == 0;
         last
     }
 }
@@ -41,12 +46,14 @@ impl Transaction {
         query: HistoryQuery,
         visibility: &Visibility,
         after: Mid,
+        least: usize,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
         let conversation = &query.conversation;
         let (head, replica) = self.head_and_replica(conversation).await?;
         let base = replica.as_ref().map_or(head, |replica| replica.base);
         let mut found = Collected {
             query,
+            least,
             entries: Vec::new(),
             bytes: 0,
             is_cut: query.limit == 0,
@@ -66,7 +73,7 @@ impl Transaction {
                     after: position,
                     until: end.min(Seq(position.0 + MOST_PLACES)),
                 };
-                let allowance = query.remaining(&found.entries, found.bytes);
+                let allowance = found.remaining();
                 let page = self.page(conversation, piece, allowance).await?;
                 position = found.add(page).map_or(piece.until, |last| last.seq);
             }
@@ -76,7 +83,7 @@ impl Transaction {
             let mut next = Some(after);
             while let Some(after) = next.filter(|_| !found.is_cut) {
                 filter.start_after(after);
-                let allowance = query.remaining(&found.entries, found.bytes);
+                let allowance = found.remaining();
                 let page = self.filtered_event_page(conversation, Mid::MAX, allowance, &filter);
                 next = found.add(page.await?).map(|last| last.mid());
             }

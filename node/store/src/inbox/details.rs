@@ -28,6 +28,17 @@ pub struct InboxQuery {
     pub peer: Option<AccountId>,
     /// Whether a friend request may be the preview.
     pub has_open_request: bool,
+    /// Whether [`InboxDetails::markers`] are wanted.
+    pub with_markers: bool,
+}
+
+/// What a conversation has lost without a notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InboxMarkers {
+    /// Changes whenever an account's deletion erases content. 0 until then.
+    pub erasure: u64,
+    /// The highest `mid` that retention has deleted, or 0.
+    pub expired: Mid,
 }
 
 /// The newest visible message or the open friend request, reduced to a `P`.
@@ -54,8 +65,8 @@ pub struct InboxDetails<P> {
     pub membership: Option<(Room, RoomMember)>,
     /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
     pub unread: u32,
-    /// See [`Scan::mentions`].
-    pub mentions: u32,
+    /// See [`Scan::mentioners`].
+    pub mentioners: Vec<AccountId>,
     /// Whether the account has hidden the conversation, and nothing has put it back on the list.
     pub is_hidden: bool,
     /// The account that has invited this one, if the invitation is open and its entry still exists.
@@ -64,6 +75,8 @@ pub struct InboxDetails<P> {
     pub preview: Option<Preview<P>>,
     /// The time of the preview. Without one, that of the account's join or invitation, or of the conversation's first entry.
     pub timestamp_ns: i64,
+    /// Set if the query has requested them.
+    pub markers: Option<InboxMarkers>,
 }
 
 /// A query that its fence has admitted.
@@ -83,6 +96,15 @@ impl Target<'_> {
             .number(self.slot.0.into())
             .bytes(&self.key)
     }
+}
+
+/// Returns the index and the row of each replicated target.
+fn replicated(targets: &[Target<'_>]) -> Vec<(usize, Slot, RowKey)> {
+    let indexed = targets.iter().enumerate();
+    indexed
+        .filter(|(_, target)| target.query.summary.is_replicated)
+        .map(|(index, target)| (index, target.slot, target.key))
+        .collect()
 }
 
 fn is_invited(membership: Option<&(Room, RoomMember)>) -> bool {
@@ -155,14 +177,8 @@ impl Transaction {
             .collect();
         let states = self.inbox_member_states(&targets).await?;
         let memberships = self.inbox_memberships(&targets).await?;
-        let replicated = targets
-            .iter()
-            .enumerate()
-            .filter(|(_, target)| target.query.summary.is_replicated);
-        let replicated: Vec<_> = replicated
-            .map(|(index, target)| (index, target.slot, target.key))
-            .collect();
-        let replicas = self.replicas_of(&replicated).await?;
+        let replicas = self.replicas_of(&replicated(&targets)).await?;
+        let markers = Box::pin(self.inbox_markers(&targets, &replicas)).await?;
         let mut recents = Vec::with_capacity(targets.len());
         for (index, target) in targets.iter().enumerate() {
             let membership = memberships[index].as_ref();
@@ -194,7 +210,7 @@ impl Transaction {
                 peer_read: self.read_position(key, peer, replica).await?,
                 membership,
                 unread: recent.scan.unread(),
-                mentions: recent.scan.mentions(),
+                mentioners: recent.scan.mentioners().cloned().collect(),
                 is_hidden: recent.scan.is_hidden() && !is_back,
                 preview: recent.preview,
                 timestamp_ns: invitation
@@ -203,6 +219,7 @@ impl Transaction {
                 inviter: invitation
                     .map(|entry| entry.sender)
                     .filter(|sender| !sender.is_reserved()),
+                markers: markers.get(&index).copied(),
             }));
         }
         Ok(details)

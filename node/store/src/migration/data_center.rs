@@ -15,6 +15,12 @@ impl Store {
         self.shared.keys.check_value()
     }
 
+    /// See [`crate::StorageKeys::login_names`].
+    #[must_use]
+    pub fn login_names_key(&self) -> [u8; 16] {
+        self.shared.keys.login_names()
+    }
+
     /// Returns a keyed hash of the rule that derives account IDs; empty for a store that creates no accounts.
     #[must_use]
     pub fn account_rule_check(&self) -> &[u8] {

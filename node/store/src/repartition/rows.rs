@@ -116,7 +116,7 @@ impl Transaction {
     }
 
     /// Casts an SQL expression to a 64-bit integer.
-    pub(super) fn as_integer(&self, expression: &str) -> String {
+    pub(crate) fn as_integer(&self, expression: &str) -> String {
         match self.engine() {
             Engine::MySql => format!("CAST({expression} AS SIGNED)"),
             Engine::Postgres | Engine::Sqlite => format!("CAST({expression} AS BIGINT)"),
@@ -124,7 +124,7 @@ impl Transaction {
     }
 
     /// Runs a query that returns one number.
-    pub(super) async fn number(
+    pub(crate) async fn number(
         &self,
         table: &'static Table,
         text: &str,

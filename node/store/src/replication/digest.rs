@@ -149,7 +149,7 @@ impl Transaction {
     }
 
     /// Shortens a range to the slots of its first `limit` rows, but not below one slot.
-    pub(super) async fn first_slots(
+    pub(crate) async fn first_slots(
         &self,
         table: &'static Table,
         range: SlotRange,

@@ -133,7 +133,7 @@ impl Database {
         ])
     }
 
-    pub(super) fn signed_row(&self, row: &Row) -> Result<SignedRow, StoreError> {
+    pub(crate) fn signed_row(&self, row: &Row) -> Result<SignedRow, StoreError> {
         let key = |column: usize| {
             RowKey::try_from(row[column].as_bytes()).map_err(|_| self.damaged(SIGNED_EVENT.name))
         };

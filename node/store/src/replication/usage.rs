@@ -8,6 +8,7 @@
 //! | conversation | [`COUNTED`] | none: the events from before feature level 3 have been counted |
 //! | conversation | address | [`RemoteRecord::Participant`] |
 //! | address | kind | [`RemoteRecord::KeyRecord`], [`RemoteRecord::Profile`] |
+//! | local account | kind | none: the row holds the counter of its storage budget |
 
 use std::collections::BTreeMap;
 

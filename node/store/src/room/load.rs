@@ -65,7 +65,7 @@ impl Database {
             let page = self
                 .read(async |transaction| {
                     transaction
-                        .room_page(conversation, epoch, standings, behind)
+                        .room_page(conversation, epoch, standings, (behind, PAGE_ROWS))
                         .await
                 })
                 .await?;
@@ -105,12 +105,12 @@ impl Database {
 }
 
 impl Transaction {
-    async fn room_page(
+    pub(super) async fn room_page(
         &mut self,
         id: &ConversationId,
         epoch: Epoch,
         standings: &[Standing],
-        behind: Option<RowKey>,
+        (behind, limit): (Option<RowKey>, usize),
     ) -> Result<Vec<(RowKey, RoomMember)>, StoreError> {
         self.admit_one(&id.0, epoch, Access::Read).await?;
         let conversation = self.database.keys().conversation(id);
@@ -121,7 +121,7 @@ impl Transaction {
         let text = format!(
             "SELECT r.account, r.standing, r.sealed FROM tim_room_member r \
              WHERE r.slot = ? AND r.conversation = ? AND r.account > ? AND r.standing IN ({}) \
-             ORDER BY r.account LIMIT {PAGE_ROWS}",
+             ORDER BY r.account LIMIT {limit}",
             codes.join(", ")
         );
         let values = vec![

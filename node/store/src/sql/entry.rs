@@ -50,7 +50,7 @@ pub(crate) struct StoredEntry {
 }
 
 impl StoredEntry {
-    fn read(row: &QueryResult, column: usize) -> Result<Self, DbErr> {
+    pub(crate) fn read(row: &QueryResult, column: usize) -> Result<Self, DbErr> {
         Ok(Self {
             seq: Seq(read::number(row, column)?),
             key: read::key(row, column + 1)?,
@@ -164,27 +164,13 @@ impl Database {
             .map_or(Ok((opened.entry, opened.content_hash)), Err)
     }
 
-    /// Decodes the fields of an entry that show whether a submission duplicates it.
+    /// Decrypts an entry, with the fields that show whether a submission duplicates it or may erase it.
     pub(crate) fn known_entry(
         &self,
         conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<KnownEntry, StoreError> {
-        let Opened {
-            entry, content_hash, ..
-        } = self.opened(conversation, row, column)?;
-        Ok(KnownEntry::of(&entry, content_hash))
-    }
-
-    /// Decodes an entry, with the fields that decide whether it may be erased.
-    pub(crate) fn erasable(
-        &self,
-        conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        stored: StoredEntry,
     ) -> Result<(KnownEntry, Entry), StoreError> {
-        let opened = self.opened(conversation, row, column)?;
+        let opened = self.open_entry(conversation, stored)?;
         Ok((KnownEntry::of(&opened.entry, opened.content_hash), opened.entry))
     }
 
@@ -214,8 +200,9 @@ impl Database {
             Err(error @ StoreError::RowTooNew { .. }) => (Vec::new(), Some(error)),
             plain => (plain?, None),
         };
+        let plain = Bytes::from(plain);
         let system = too_new.is_some().then(AccountId::system);
-        let mut fields = Fields(&plain);
+        let mut fields = Fields(&plain[..]);
         let mut secret = match &system {
             Some(system) => Secret {
                 sender: system.as_str(),
@@ -251,7 +238,7 @@ impl Database {
                     .into_iter()
                     .map(account)
                     .collect::<Result<_, _>>()?,
-                body: Bytes::copy_from_slice(secret.body),
+                body: plain.slice_ref(secret.body),
             },
         })
     }

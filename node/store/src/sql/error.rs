@@ -61,7 +61,7 @@ pub enum StoreError {
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
     #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
     Contention { database: DatabaseName, attempts: u32 },
-    /// A client's query has waited too long for its share of the connections. Nothing changed; retry.
+    /// A client's query has waited too long for its share of the connections or of the memory. Nothing changed; retry.
     #[error("database {database} has too many queries waiting on this node")]
     Overloaded { database: DatabaseName },
     /// The connection broke during the commit, which may have succeeded. Read the state before reporting an outcome.

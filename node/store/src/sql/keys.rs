@@ -123,6 +123,11 @@ impl StorageKeys {
         &self.presence
     }
 
+    /// Returns the key for `accounts.ids = "keyed"`. It is the same in every data centre, after a rotation and after a restore.
+    pub fn login_names(&self) -> [u8; 16] {
+        self.keyed(b"login names", &[])
+    }
+
     /// Returns the value in the binding row that detects a wrong key before anything is written.
     pub(crate) fn check_value(&self) -> &RowKey {
         &self.check
@@ -141,6 +146,11 @@ impl StorageKeys {
     /// The key of a conversation.
     pub(crate) fn conversation(&self, conversation: &ConversationId) -> RowKey {
         self.keyed(b"conversation", &[&conversation.0])
+    }
+
+    /// The key of a conversation's erasure marker.
+    pub(crate) fn erasure_marker(&self, conversation: &ConversationId) -> RowKey {
+        self.keyed(b"erasure marker", &[&conversation.0])
     }
 
     /// The key of a device class in its account's list.

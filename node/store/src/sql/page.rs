@@ -2,13 +2,14 @@
 //!
 //! The sizes of entries are unknown in advance, and a page of the largest would exhaust the memory. So the first query
 //! returns the small entries, which completes most pages, and only the lengths of the large ones. A second query reads
-//! those that fit.
+//! those that fit, after reserving their size with [`Transaction::reserve`].
 
 use sea_orm::{QueryResult, Value};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Seq};
 use tim_core::placement;
 
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS, number};
 use crate::schema::{LANE, MESSAGE};
@@ -19,6 +20,13 @@ pub(crate) const MAX_ENTRIES: u32 = 500;
 
 /// Entries up to this encrypted length come with the first query. A page of [`MAX_ENTRIES`] of them takes 4 MiB.
 pub(crate) const SMALL_BYTES: usize = 8 << 10;
+
+/// [`ENTRY_COLUMNS`] without the content of a large entry, and its length. A query for many entries selects these.
+pub(crate) const SIZED_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, \
+     CASE WHEN LENGTH(m.sealed) <= 8192 THEN m.sealed END, LENGTH(m.sealed)";
+pub(crate) const SIZED_COLUMN_COUNT: usize = ENTRY_COLUMN_COUNT + 1;
+
+const _: () = assert!(SMALL_BYTES == 8192);
 
 /// The filter and order of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,16 +111,12 @@ impl Transaction {
         allowance: Allowance,
     ) -> Result<Page, StoreError> {
         let key = self.database.keys().conversation(conversation);
-        let text = format!(
-            "SELECT m.seq, m.message, m.kind, m.timestamp_ns, \
-             CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END, LENGTH(m.sealed) {}",
-            piece.reading.rows_of_piece()
-        );
+        let text = format!("SELECT {SIZED_COLUMNS} {}", piece.reading.rows_of_piece());
         let values = self.piece_values(conversation, piece, allowance.entries);
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let lengths = rows.iter().map(|row| self.length(row, ENTRY_COLUMN_COUNT));
-        let lengths: Vec<usize> = lengths
-            .map(|length| length.map(|length| usize::try_from(length).unwrap_or(usize::MAX)))
+        let lengths: Vec<usize> = rows
+            .iter()
+            .map(|row| self.size(row, ENTRY_COLUMN_COUNT))
             .collect::<Result<_, _>>()?;
         let (count, bytes) = allowance.take(lengths.iter().copied());
         let small = lengths[..count]
@@ -126,7 +130,11 @@ impl Transaction {
         if small < count {
             let place = |row| number(row, 0).map_err(|error| self.database.error(error));
             let ends = [place(&rows[small])?, place(&rows[count - 1])?];
-            entries.extend(self.whole_entries(conversation, piece.reading, ends).await?);
+            let large_bytes: usize = lengths[small..count].iter().sum();
+            let large = self.whole_rows(conversation, piece.reading, ends, large_bytes);
+            for row in large.await? {
+                entries.push(self.database.entry(&key, &row, 0)?);
+            }
         }
         Ok(Page {
             entries,
@@ -135,14 +143,51 @@ impl Transaction {
         })
     }
 
-    /// Reads the entries between two positions, inclusive, whatever their size.
-    async fn whole_entries(
+    /// Returns the entry in the [`SIZED_COLUMNS`] of a row. A large one takes a query, and may be gone by then.
+    pub(crate) async fn stored_entry(
+        &self,
+        conversation: &ConversationId,
+        row: &QueryResult,
+        column: usize,
+    ) -> Result<Option<StoredEntry>, StoreError> {
+        let bytes = self.size(row, column + ENTRY_COLUMN_COUNT)?;
+        let stored = if bytes <= SMALL_BYTES {
+            StoredEntry::read(row, column).map(Some)
+        } else {
+            let seq = number(row, column).map_err(|error| self.database.error(error))?;
+            let rows = self.whole_rows(conversation, Reading::Delivery, [seq; 2], bytes);
+            let row = rows.await?.pop();
+            row.map(|row| StoredEntry::read(&row, 0)).transpose()
+        };
+        stored.map_err(|error| self.database.error(error))
+    }
+
+    /// Returns the stored size of the entry at a position, if it is a message.
+    pub(crate) async fn message_size(
+        &self,
+        conversation: &ConversationId,
+        seq: Seq,
+    ) -> Result<Option<usize>, StoreError> {
+        let piece = Piece {
+            reading: Reading::Forward,
+            after: Seq(seq.0.saturating_sub(1)),
+            until: seq,
+        };
+        let text = format!("SELECT LENGTH(m.sealed) {}", piece.reading.rows_of_piece());
+        let values = self.piece_values(conversation, piece, 1);
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        rows.first().map(|row| self.size(row, 0)).transpose()
+    }
+
+    /// Reads the entries between two positions, inclusive. `bytes` is their total size.
+    async fn whole_rows(
         &self,
         conversation: &ConversationId,
         reading: Reading,
         [one, other]: [u64; 2],
-    ) -> Result<Vec<Entry>, StoreError> {
-        let key = self.database.keys().conversation(conversation);
+        bytes: usize,
+    ) -> Result<Vec<QueryResult>, StoreError> {
+        self.reserve(bytes).await?;
         let piece = Piece {
             reading,
             after: Seq(one.min(other).saturating_sub(1)),
@@ -150,8 +195,12 @@ impl Transaction {
         };
         let text = format!("SELECT {ENTRY_COLUMNS} {}", reading.rows_of_piece());
         let values = self.piece_values(conversation, piece, MAX_ENTRIES);
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        rows.iter().map(|row| self.database.entry(&key, row, 0)).collect()
+        self.rows(summary("SELECT", MESSAGE.name), &text, values).await
+    }
+
+    /// [`Self::length`] as a size in memory.
+    pub(crate) fn size(&self, row: &QueryResult, column: usize) -> Result<usize, StoreError> {
+        Ok(usize::try_from(self.length(row, column)?).unwrap_or(usize::MAX))
     }
 
     /// Decodes a `LENGTH` column, whose integer width differs between engines.

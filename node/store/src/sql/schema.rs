@@ -288,6 +288,7 @@ pub(crate) static ACCOUNT_DELETION: Table = Table {
 };
 
 /// The last position that retention has deleted in each conversation. Without a row, nothing was deleted.
+/// Under other keys, it also holds the conversations' erasure markers.
 pub(crate) static TRIMMED: Table = Table {
     name: "tim_trimmed",
     code: 22,
@@ -707,7 +708,8 @@ pub(crate) static MAILBOX_ENTRY: Table = Table {
     unique: &[],
 };
 
-/// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the payer.
+/// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the payer. The table also
+/// holds the counters of local accounts' storage budgets.
 pub(crate) static REMOTE_USAGE: Table = Table {
     name: "tim_remote_usage",
     code: 92,

@@ -90,6 +90,7 @@ pub(crate) struct Inner {
     pub(crate) connections: Connections,
     pub(crate) limits: Limits,
     pub(crate) queries: QueryShare,
+    pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
     /// The fences as last seen.
@@ -285,6 +286,7 @@ impl Database {
         Self {
             inner: Arc::new(Inner {
                 queries: QueryShare::new(connections.readers_max()),
+                large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
                 timeline: shared.timelines.of(&name),
                 connections,
                 limits,

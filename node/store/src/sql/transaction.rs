@@ -25,6 +25,7 @@ use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
+use crate::sql::large_reads::LargeReads;
 use crate::sql::marks::Written;
 use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::store::Database;
@@ -59,6 +60,7 @@ pub(crate) struct Transaction {
     pub(crate) mark: Mark,
     changes: Vec<Row>,
     pub(crate) written: Written,
+    pub(crate) large_reads: LargeReads,
     /// Its statements run outside a transaction; see [`Database::read`].
     pub(crate) is_unlocked: bool,
 }
@@ -428,7 +430,7 @@ impl Database {
                 Inner::Sqlite(begun.map_err(|error| self.error(error))?)
             }
         };
-        Ok(self.transaction(inner, mark))
+        Ok(self.transaction(inner, mark, access))
     }
 
     /// Applies the statement timeout to work on SQLite.
@@ -439,7 +441,7 @@ impl Database {
         }
     }
 
-    fn transaction(&self, inner: Inner, mark: Mark) -> Transaction {
+    fn transaction(&self, inner: Inner, mark: Mark, access: Access) -> Transaction {
         Transaction {
             inner,
             mark,
@@ -448,6 +450,7 @@ impl Database {
             active_key: self.inner.active_key.load(Ordering::Relaxed),
             changes: Vec::new(),
             written: Written::default(),
+            large_reads: LargeReads::new(access),
             is_unlocked: false,
         }
     }

@@ -6,6 +6,7 @@ use tim_core::conversation::{
     SentMessages, Submission, Verdict, Window, Windows,
 };
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
+use tim_core::inbox::Visibility;
 use tim_core::placement;
 use tim_store::{Annotated, Database, Deletion, EntriesAfter, HistoryQuery, Keep, Retention, StandingQuery};
 
@@ -16,6 +17,7 @@ use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine, state
 
 on_every_engine!(
     annotations_are_read_within_a_byte_limit_and_erased_with_their_message,
+    large_messages_are_changed_repeated_and_paged_like_small_ones,
     retention_and_account_deletion_remove_annotations,
     history_is_limited_to_windows_with_full_pages,
 );
@@ -119,6 +121,47 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
         .await;
     assert_eq!(bodies(&site, pair.id).await, ["second"]);
     assert_eq!(n_rows(&fresh).await, "2");
+}
+
+async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    site.store
+        .merge_edits_with(|message, edit| Some([&message[..], &edit[..]].concat().into()));
+    pair.befriend(&site.database).await;
+    let large = vec![b'x'; 20_000];
+    let messages = Vec::from_iter((0..3).map(|_| pair.message(&large)));
+    site.submit(messages.clone()).await;
+    let changes = vec![
+        edit(&pair, Mid(3), b"!"),
+        revocation(&pair, Mid(4)),
+        reaction(&pair, &pair.other, Mid(5), b"yes"),
+        messages[2].clone(),
+    ];
+    let verdicts = site.submit(changes).await;
+    assert!(matches!(&verdicts[3], Verdict::Known(_)));
+
+    let (database, mids, all) = (&site.database, [3, 4, 5, 99].map(Mid), Visibility::all());
+    let everything = tim_core::inbox::Visibility::all();
+    let existing = database
+        .existing_messages(EPOCH, &pair.id, &everything, &mids)
+        .await;
+    assert_eq!(existing.unwrap(), [Mid(3), Mid(5)]);
+    for (max_bytes, expected) in [(0, &[(20_001, 1)][..]), (50_000, &[(20_001, 1), (20_000, 3)][..])] {
+        let page = database.messages_by_mid(EPOCH, &pair.id, &all, &mids, max_bytes);
+        let page = page.await.unwrap();
+        let sizes = page
+            .messages
+            .iter()
+            .map(|(entry, annotated)| (entry.body.len(), annotated.bytes()));
+        assert_eq!(Vec::from_iter(sizes), expected);
+        assert_eq!(page.is_cut, max_bytes == 0);
+    }
+    let wanted = [4, 5].map(|seq| ((pair.id, Seq(seq)), EPOCH));
+    let sizes = database.live_sizes(&wanted).await.unwrap();
+    assert!(matches!(sizes[..], [Ok(0), Ok(20_001..)]));
+    let live = database.live_entries(&wanted).await.unwrap();
+    assert!(matches!(&live[..], [Ok(None), Ok(Some(entry))] if entry.body == large));
 }
 
 async fn retention_and_account_deletion_remove_annotations(engine: Engine) {

@@ -14,6 +14,7 @@ on_every_engine!(
     messages_are_numbered_in_order_and_read_back,
     second_attempt_finds_the_stored_entries,
     client_retry_is_recognised_by_id_and_content,
+    one_id_names_one_message_on_every_path,
     another_version_is_a_conflict_and_writes_nothing,
     a_refused_retry_raises_the_version,
     the_number_of_statements_does_not_grow_with_the_batch,
@@ -116,6 +117,39 @@ async fn client_retry_is_recognised_by_id_and_content(engine: Engine) {
     );
     assert!(matches!(&verdicts[1], Verdict::Store { .. }), "{verdicts:?}");
     assert!(matches!(&verdicts[2], Verdict::Store { .. }), "{verdicts:?}");
+}
+
+async fn one_id_names_one_message_on_every_path(engine: Engine) {
+    use tim_core::id::ContentHash;
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&database).await;
+    let (mut posted, mut framed, mut retry) = (pair.message(b"a"), pair.message(b"b"), pair.message(b"c"));
+    (posted.client_id, posted.content_hash) = (Some(1), ContentHash::ANY);
+    (framed.client_id, retry.client_id) = (Some(-2), Some(1));
+    let mut others = submission(&pair, &pair.other, &pair.one, Operation::Message, b"d");
+    others.client_id = Some(3);
+    append_one(
+        &database,
+        pair.batch(2, vec![posted.clone(), framed.clone(), others]),
+    )
+    .await;
+    let outcome = append_one(&database, pair.batch(3, vec![retry])).await;
+    let ConversationOutcome::Done { verdicts, .. } = outcome else {
+        panic!("{outcome:?}")
+    };
+    assert!(
+        matches!(&verdicts[0], Verdict::Known(known) if known.body.as_ref() == Some(&posted.body)),
+        "{verdicts:?}"
+    );
+    for (id, expected) in [(1, Some(&posted)), (-2, Some(&framed)), (3, None), (4, None)] {
+        let found = database.message_with_id(EPOCH, &pair.id, (&pair.one, id)).await;
+        assert_eq!(
+            found.unwrap().map(|(entry, hash)| (entry.key, hash)),
+            expected.map(|one| (one.key, one.content_hash))
+        );
+    }
 }
 
 async fn another_version_is_a_conflict_and_writes_nothing(engine: Engine) {

@@ -18,13 +18,13 @@ on_every_engine!(
     copy_is_reserved_once_and_listed_by_slot_and_owner,
 );
 
-const QUOTA: Quota = Quota {
+pub(crate) const QUOTA: Quota = Quota {
     bytes: 1_000,
     files: 200,
     pending: 101,
 };
 
-fn reservation(pair: &Pair, size: u64) -> Attachment {
+pub(crate) fn reservation(pair: &Pair, size: u64) -> Attachment {
     Attachment {
         owner: pair.one.clone(),
         id: next_key(),

@@ -100,6 +100,7 @@ async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetail
             summary: summary(database, pair).await,
             peer: Some(pair.one.clone()),
             has_open_request: pair.one.as_str() == "requester",
+            with_markers: false,
         };
         queries.push((query, EPOCH));
     }
@@ -252,6 +253,7 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
                     summary: *summary,
                     peer: (key.conversation == pair.id).then(|| account(peer)),
                     has_open_request: false,
+                    with_markers: true,
                 };
                 queries.push((query, epoch));
             }

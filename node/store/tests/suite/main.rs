@@ -19,6 +19,7 @@ mod append;
 mod attachments;
 mod backup;
 mod binding;
+mod budget;
 mod cached;
 mod concurrency;
 mod connections;

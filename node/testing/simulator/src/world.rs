@@ -2,7 +2,9 @@
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use tim_core::conversation::{QuietRuns, Relations, Room, RoomMember, RoomProfile, RoomSettings, Standing};
+use tim_core::conversation::{
+    Mandates, QuietRuns, Relations, Room, RoomMember, RoomProfile, RoomSettings, Standing,
+};
 use tim_core::engine::Input;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, NodeName, RoomId, Seq};
 use tim_core::map::{HomePlacement, PartitionMap};
@@ -225,6 +227,7 @@ impl World {
                 created_ns: 0,
                 profile: RoomProfile::default(),
                 settings: RoomSettings::default(),
+                mandates: Mandates::default(),
             };
             let database = self.database_of(&conversation.0);
             let row = self.databases[database].row(conversation);

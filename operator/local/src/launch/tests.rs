@@ -73,4 +73,18 @@ fn public_cluster_keeps_the_registration_rate_limit() {
         cluster.spec.config.inline.contains_key("limits")
     };
     assert!(lifts_limit(false) && !lifts_limit(true));
+    for (key, value) in [
+        ("security.profile", json!("public")),
+        ("security", json!({"profile": "public"})),
+    ] {
+        let mut cluster = cluster();
+        cluster.spec.config.inline.insert(key.into(), value);
+        assert!(
+            !for_this_machine(&cluster, false)
+                .spec
+                .config
+                .inline
+                .contains_key("limits")
+        );
+    }
 }

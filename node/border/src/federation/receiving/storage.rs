@@ -75,9 +75,12 @@ pub(super) async fn accept<'a>(
 
 /// Returns whether an event is exempt from the quotas, like those that its sender sends here. This cluster must host the sender,
 /// and one of the sender's current hosts must have signed it: any other cluster could have made it up.
+///
+/// If senders here have a budget, nothing is exempt: the other host may have none.
 pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
     let (origin, host) = (event.header().origin, access.host(&event.header().sender));
     federation.runtime.databases.counts_remote_storage()
+        && federation.runtime.config.limits.stored_bytes_per_account_max == 0
         && is_hosted_here(federation, host)
         && host.is_some_and(|host| host.record.hosts.contains(&origin))
 }

@@ -89,6 +89,25 @@ fn envelope_names_only_the_signed_sender_and_conversation() {
 }
 
 #[test]
+fn only_a_message_carries_a_file_name() {
+    for (operation, od_type) in [
+        (Operation::Message, NORMAL),
+        (Operation::Application, APPLICATION_FIRST),
+        (Operation::Edit(Mid::MAX), EDIT),
+        (Operation::React(Mid::MAX), REACTION),
+    ] {
+        let mut message = TimMessage {
+            od_type,
+            ..encrypted()
+        };
+        assert!(originated(operation, message.clone()).is_ok(), "{operation:?}");
+        let extend = message.extend.get_or_insert_default();
+        extend.insert(ATTACHMENT_NAME.to_owned(), "text".to_owned());
+        assert_eq!(originated(operation, message).is_ok(), od_type == NORMAL);
+    }
+}
+
+#[test]
 fn readable_content_is_refused_and_a_notice_loses_its_text() {
     let changes: [fn(&mut TimMessage); 6] = [
         |message| message.data_string = Some("text".to_owned()),

@@ -30,6 +30,7 @@ impl Decider<'_> {
             (None | Some(KeyOperation::Encrypt), 0) => return Ok(()),
             (Some(KeyOperation::Encrypt), _) => return Err(Refusal::AlreadyEncrypted),
             (Some(_), 0) => return Err(Refusal::NotEncrypted),
+            _ if self.own_removal(submission).is_some() => return Ok(()),
             _ => {}
         }
         if operation.needs_key_epoch() && submission.key_epoch.ok_or(Refusal::EncryptionRequired)? != epoch {

@@ -1,6 +1,7 @@
 //! Operations on a stored message: finding it, checking who may change it, and updating its annotations.
 
-use super::Decider;
+use super::{Allowed, Decider};
+use crate::conversation::room::Step;
 use crate::conversation::{
     Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation,
     Refusal, RoomOperation, Submission,
@@ -79,6 +80,29 @@ impl Decider<'_> {
         Ok(Some(Target { event, seq }))
     }
 
+    /// Allows a reaction that [removes](crate::id::MessageKey::removing) its sender's present one. It needs no permission to
+    /// send and no key epoch.
+    pub(super) fn own_removal(&self, submission: &Submission) -> Option<Allowed> {
+        let (mid, kind, step) = match (submission.operation, &self.state.room) {
+            (Operation::React(mid), None) => (mid, EntryKind::Reaction, None),
+            (Operation::Room(RoomOperation::React(mid)), Some(room)) if !room.cancelled => (
+                mid,
+                EntryKind::RoomReaction,
+                Some(Step::of(EntryKind::RoomReaction)),
+            ),
+            _ => return None,
+        };
+        let (event, message) = self.find_message(submission, mid)?;
+        let (sender, seq) = (&submission.sender, message.seq);
+        let present = self.annotations_of(seq)?.reactions.get(sender)?;
+        let is_inherited = present.seq.is_some_and(|place| self.predates(sender, place));
+        (submission.key.removes(present.mid) && !is_inherited).then(|| Allowed {
+            step,
+            target: Some(Target { event, seq }),
+            ..Allowed::of(kind, self.state.relations)
+        })
+    }
+
     fn find_message(&self, submission: &Submission, mid: Mid) -> Option<(EventRef, &KnownEntry)> {
         let operation = submission.operation;
         let kind = match operation {
@@ -127,7 +151,7 @@ impl Decider<'_> {
 
     /// Returns whether an entry is certainly older than the account's participation in the conversation. If such an
     /// entry names the account's ID, it belongs to a deleted account that had the same ID.
-    fn predates(&self, account: &AccountId, seq: Seq) -> bool {
+    pub(super) fn predates(&self, account: &AccountId, seq: Seq) -> bool {
         let windows = self.members.get(account).map(|row| &row.windows);
         match (&self.state.room, &self.state.replica) {
             (None, _) => windows.is_some_and(|windows| seq <= windows.floor()),

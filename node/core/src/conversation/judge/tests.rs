@@ -120,6 +120,36 @@ fn system_message_needs_no_friendship_and_is_deduplicated() {
 }
 
 #[test]
+fn frame_repeats_a_rest_message_with_its_id_unless_an_earlier_account_sent_that() {
+    let with_id = |from, to, number, content_hash| Submission {
+        client_id: Some(7),
+        content_hash,
+        ..message(from, to, number)
+    };
+    let posted = with_id("a", "b", 1, ContentHash::ANY);
+    let (verdicts, state, _) = apply(&friends(), &[], &batch(0, vec![posted.clone()]), 1);
+    let known = [known_of(stored(&verdicts[0]), &posted)];
+    let mut reused = RoomMember::stranger(account("a"));
+    reused.windows.open(Seq(1));
+    for (from, to, members, is_repeat) in [
+        ("a", "b", vec![], true),
+        ("b", "a", vec![], false),
+        ("a", "b", vec![reused], false),
+    ] {
+        let found = Found {
+            known: &known,
+            members: &members,
+            ..Found::default()
+        };
+        let frame = batch(1, vec![with_id(from, to, 2, ContentHash([2; 16]))]);
+        let Decision::Apply { verdicts, .. } = decide(&state, found, &frame, 2) else {
+            panic!("conflict")
+        };
+        assert_eq!(matches!(verdicts[0], Verdict::Known(_)), is_repeat, "{members:?}");
+    }
+}
+
+#[test]
 fn timestamps_increase_when_the_clock_goes_back() {
     let state = ConversationState {
         last_timestamp_ns: 900,

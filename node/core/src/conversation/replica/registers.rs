@@ -8,8 +8,8 @@ use super::EventRef;
 use super::profile::{self, ProfileStamps};
 use super::ranks::Ranks;
 use crate::conversation::{
-    ConversationState, MAX_MANAGERS, Pins, QuietRuns, Relation, Relations, Room, RoomMember, RoomProfile,
-    RoomSettings, Side, Standing,
+    ConversationState, MAX_MANAGERS, Mandates, Pins, QuietRuns, Relation, Relations, Room, RoomMember,
+    RoomProfile, RoomSettings, Side, Standing,
 };
 use crate::id::{AccountId, Mid, RoomId, Seq};
 
@@ -558,5 +558,6 @@ fn empty_room(made: &Creation) -> Room {
         created_ns: made.created_ns,
         profile: RoomProfile::default(),
         settings: RoomSettings::default(),
+        mandates: Mandates::default(),
     }
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    MAX_MANAGERS, MAX_PROFILE_BYTES, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration,
-    RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
+    MAX_MANAGERS, MAX_PROFILE_BYTES, Mandates, QuietRuns, Rank, Room, RoomBody, RoomChange,
+    RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
 };
 use crate::conversation::{EntryKind, Refusal, Submission};
 use crate::id::{AccountId, Seq};
@@ -68,6 +68,7 @@ pub(crate) fn judge(
         room,
         sender: &submission.sender,
         target: &submission.peer,
+        by_administrator: submission.sender == AccountId::system() || submission.key.is_by_administrator(),
     };
     match operation {
         RoomOperation::Message => of.speak(EntryKind::RoomMessage),
@@ -81,7 +82,7 @@ pub(crate) fn judge(
         RoomOperation::Rekey => Ok(Step::of(EntryKind::Unannounced)),
         RoomOperation::Grants => of.speak(EntryKind::Unannounced),
         RoomOperation::MemberList => of.by_founder().map(|()| Step::of(EntryKind::Unannounced)),
-        RoomOperation::Pin => of.by_moderator().map(|()| Step::of(EntryKind::Unannounced)),
+        RoomOperation::Pin => of.pin(),
         RoomOperation::Unreact(_) => of.by_target().unreact(),
         RoomOperation::Admit => of.admit_as_said(),
         RoomOperation::Dismiss => of.dismiss(),
@@ -142,6 +143,7 @@ fn empty(found: &Found<'_>, made: RoomCreation, founder: AccountId) -> Room {
         created_ns: found.now_ns,
         profile: made.profile,
         settings: RoomSettings::default(),
+        mandates: Mandates::default(),
     }
 }
 
@@ -176,6 +178,8 @@ struct Operation<'a> {
     room: &'a Room,
     sender: &'a AccountId,
     target: &'a AccountId,
+    /// An administrator is the sender, or acts for it.
+    by_administrator: bool,
 }
 
 impl Operation<'_> {
@@ -192,6 +196,31 @@ impl Operation<'_> {
         let row = self.found.members.get(self.sender).ok_or(Refusal::NotAMember)?;
         self.room.may_speak(row, self.found.now_ns / 1_000_000)?;
         Ok(Step::of(kind))
+    }
+
+    fn may_publish(&self) -> Result<(), Refusal> {
+        match self.by_administrator {
+            true => Ok(()),
+            false => self
+                .room
+                .may_publish(&self.row(self.sender), self.found.now_ns / 1_000_000),
+        }
+    }
+
+    /// A muted account must not bring in or promote another one that writes for it.
+    fn not_muted(&self) -> Result<(), Refusal> {
+        let is_muted = self.row(self.sender).muted_until_ms > self.found.now_ns / 1_000_000;
+        if is_muted && !self.by_administrator {
+            Err(Refusal::Muted)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn pin(&self) -> Result<Step, Refusal> {
+        self.by_moderator()?;
+        self.may_publish()?;
+        Ok(Step::of(EntryKind::Unannounced))
     }
 
     fn not_closed(&self) -> Result<(), Refusal> {
@@ -283,6 +312,9 @@ impl Operation<'_> {
         let is_founder = self.by_manager()? == Rank::Founder;
         let mut room = self.room.clone();
         room.profile = room.profile.changed_by(&change.profile);
+        if room.profile != self.room.profile {
+            self.may_publish()?;
+        }
         // A profile that is already too large can still shrink.
         if room.profile.to_body().len() > MAX_PROFILE_BYTES.max(self.room.profile.to_body().len()) {
             return Err(Refusal::Malformed);
@@ -314,6 +346,10 @@ impl Operation<'_> {
             room.managers.sort();
             self.may_lead(is_founder, std::slice::from_ref(&room.founder))?;
             self.may_lead(is_founder, &room.managers)?;
+        }
+        let is_promoted = |leader: &AccountId| room.rank(leader) > self.room.rank(leader);
+        if room.leaders().iter().any(is_promoted) {
+            self.not_muted()?;
         }
         Ok(Step {
             room: Some(room),

@@ -125,6 +125,21 @@ impl Room {
         }
     }
 
+    /// Checks that an account may change what others see apart from messages: the room's details, its pins and its links, and
+    /// the text of a notice. A closing by a leader does not prevent that, because any leader can undo it.
+    ///
+    /// # Errors
+    /// [`Refusal::RoomClosed`] or [`Refusal::Muted`], in that order.
+    pub fn may_publish(&self, row: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
+        if self.settings.closed && self.settings.locks.closed {
+            Err(Refusal::RoomClosed)
+        } else if row.muted_until_ms > now_ms.max(0) {
+            Err(Refusal::Muted)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Returns whether a member's history includes the entry at `seq`.
     #[must_use]
     pub fn shows(&self, member: &RoomMember, seq: Seq) -> bool {

@@ -91,13 +91,15 @@ fn answer_all(
                     cursor,
                 }
             }
-            Verdict::Known(known) => {
-                // The home that stored it may have failed before delivering it.
-                entries.push(CommittedEntry {
+            Verdict::Known(mut known) => {
+                // The home that stored it may have failed before delivering it. Without its body, the recipients' searches find it.
+                entries.extend(known.body.is_some().then(|| CommittedEntry {
                     entry: Arc::new(rebuild(submission, &known)),
                     session,
                     moves: None,
-                });
+                }));
+                known.body.take_if(|body| *body == submission.body);
+                let known = Box::new(known);
                 Answer::Known { known, cursor }
             }
             Verdict::Refuse(refusal) => Answer::Refused(refusal),

@@ -83,11 +83,17 @@ impl PendingEchoes {
         waiting.any(|(of, entry)| *of == conversation && entry.seq == seq)
     }
 
-    /// Returns the earliest revocation in a room whose echo the client is waiting for.
-    pub(super) fn first_revocation(&self, conversation: ConversationId) -> Option<&Arc<Entry>> {
+    pub(super) fn bytes(&self) -> usize {
+        self.waiting.iter().map(|(_, entry)| entry.body.len()).sum()
+    }
+
+    /// Returns the earliest revocation or reaction in a room whose echo the client is waiting for.
+    pub(super) fn first_erasure(&self, conversation: ConversationId) -> Option<&Arc<Entry>> {
         self.waiting
             .iter()
-            .filter(|(of, entry)| *of == conversation && entry.kind == EntryKind::RoomRevoke)
+            .filter(|(of, entry)| {
+                *of == conversation && matches!(entry.kind, EntryKind::RoomRevoke | EntryKind::RoomReaction)
+            })
             .map(|(_, entry)| entry)
             .min_by_key(|entry| entry.seq)
     }

@@ -54,8 +54,8 @@ impl Session {
 
     /// Skips the range that a fetch found invisible to this account, and returns the entries to send next.
     ///
-    /// A former member's revocation lies outside its windows, so no fetch returns it. The skip stops before one whose
-    /// echo is pending, and that entry replaces the fetched ones, which are read again.
+    /// A former member's revocation, or removal of its reaction, lies outside its windows, so no fetch returns it. The skip stops
+    /// before one whose echo is pending, and that entry replaces the fetched ones, which are read again.
     pub(super) fn apply_skip(
         &mut self,
         conversation: ConversationId,
@@ -65,12 +65,12 @@ impl Session {
         let (Some((from, to)), Some(channel)) = (skip, self.channels.get_mut(&conversation)) else {
             return entries;
         };
-        if let Some(revocation) = self.owed.first_revocation(conversation)
-            && from < revocation.seq
-            && revocation.seq <= to
+        if let Some(erasure) = self.owed.first_erasure(conversation)
+            && from < erasure.seq
+            && erasure.seq <= to
         {
-            channel.skip(from, Seq(revocation.seq.0 - 1));
-            return vec![Arc::clone(revocation)];
+            channel.skip(from, Seq(erasure.seq.0 - 1));
+            return vec![Arc::clone(erasure)];
         }
         // The range may reach the room's head, and so cover a revocation whose commit result is still in flight.
         let to = match entries.is_empty() {
@@ -179,7 +179,8 @@ impl Session {
             .map(|(conversation, _)| *conversation)
             .collect();
         for conversation in behind {
-            if running > 0 && running >= self.room() {
+            let is_full = running.saturating_mul(self.fetched_bytes) >= self.config.max_unconfirmed_bytes;
+            if running > 0 && (running >= self.room() || is_full) {
                 self.has_deferred_fetches = true;
                 return;
             }
@@ -314,9 +315,12 @@ impl Session {
         entry.sender == self.account && !entry.kind.is_of_room()
     }
 
-    /// Keeps an out-of-order entry if there is room. Otherwise it is fetched later.
+    /// Keeps an out-of-order entry if it is small and there is room. Otherwise it is fetched later.
     fn hold(&mut self, conversation: ConversationId, entry: Arc<Entry>) {
-        if self.held < self.config.max_held
+        let is_small =
+            entry.body.len().saturating_mul(self.config.max_held) <= self.config.max_unconfirmed_bytes;
+        if is_small
+            && self.held < self.config.max_held
             && let Some(channel) = self.channels.get_mut(&conversation)
             && channel.hold(entry)
         {

@@ -74,6 +74,7 @@ impl Session {
         let mut room = self.config.offline_batch.saturating_sub(sending.batch.len()) as u64;
         if !sending.is_full && room > 0 && !sending.queue.is_empty() {
             // All conversations that the batch has room for are fetched together, so that one statement can read them.
+            let mut expected_bytes = 0;
             for &conversation in &sending.queue {
                 let channel = self.channels.get_mut(&conversation);
                 let Some(channel) = channel.filter(|channel| channel.has_backlog()) else {
@@ -89,7 +90,8 @@ impl Session {
                 }
                 let backlog = |position: Seq| channel.backlog_until.0 - position.0;
                 room = room.saturating_sub(channel.position.map_or(room, backlog));
-                if room == 0 {
+                expected_bytes += self.fetched_bytes;
+                if room == 0 || expected_bytes >= self.config.max_unconfirmed_bytes {
                     break;
                 }
             }
@@ -159,6 +161,8 @@ impl Session {
             channel.hand_on(&entry, !shown);
             if shown {
                 self.owed.shown(conversation, entry.seq);
+                // Reading the next entry only to find that it does not fit would double the cost of large ones.
+                sending.is_full |= entry.body.len() >= self.config.max_unconfirmed_bytes;
                 sending.batch.push((conversation, entry));
             } else if entry.sender == self.account {
                 self.owed.passed_over(conversation, entry.seq);

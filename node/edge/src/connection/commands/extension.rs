@@ -1,6 +1,6 @@
 //! Command 98: the messenger's requests. Each gets exactly one response with its `id`, even if it fails.
 
-use super::{pieces, streamed};
+use super::{frame_id, pieces, streamed};
 use crate::connection::Connection;
 use crate::edge::Edge;
 use crate::refusal::Refusal;
@@ -20,7 +20,7 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// A request that has not been answered yet.
 pub(super) struct Call {
-    /// `None` if the request cannot be decoded.
+    /// `None` if not even the ID can be decoded.
     pub(super) id: Option<i64>,
     op: &'static str,
     since: Instant,
@@ -112,7 +112,9 @@ impl Call {
             span.set(attribute(&names::REQUEST_OP, op));
         }
         let call = Self {
-            id: request.as_ref().ok().map(|request| request.id),
+            id: request
+                .as_ref()
+                .map_or_else(|_| frame_id::of(frame), |request| Some(request.id)),
             op,
             since: Instant::now(),
             span,

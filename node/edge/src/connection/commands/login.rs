@@ -102,7 +102,7 @@ fn accepted(
         ..Tid::of(account.as_str())
     });
     let live = Live::new(&edge, id, account.clone(), (sender, logged_in.class), encoding);
-    let live = live.with_extensions(auth.extend.as_ref());
+    let live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
     let registration = Registration {
         account: account.clone(),
         entry: SessionEntry {

@@ -89,7 +89,7 @@ fn relay(
 }
 
 /// Returns the client's ID for a message. 0 means none.
-pub(super) fn client_id(message: &TimMessage) -> Option<i64> {
+fn client_id(message: &TimMessage) -> Option<i64> {
     message.id.filter(|id| *id != 0)
 }
 

@@ -3,6 +3,7 @@
 mod big_data;
 mod business;
 mod extension;
+mod frame_id;
 mod history;
 mod information;
 mod lists;
@@ -39,7 +40,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::CloseReason;
 use tim_node_service::tim;
 use tim_wire::structs::message_kind;
-use tim_wire::{ClientFrame, ClientRequest, Command, TimAck};
+use tim_wire::{ClientFrame, ClientRequest, Command, DecodeError, TimAck};
 
 /// Handles one frame. A connection's frames are handled in order. `whole` is the frame including its first byte.
 pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
@@ -109,11 +110,15 @@ fn take(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
                 after_login(connection, &frame, request)
             });
         }
-        Err(error) => {
-            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
-            refusal.answer(connection, frame.tim_type());
-        }
+        Err(error) => undecodable(connection, frame, &error),
     }
+}
+
+fn undecodable(connection: &mut Connection, frame: &ClientFrame, error: &DecodeError) {
+    let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
+    refusal
+        .of_message(frame_id::of(frame))
+        .answer(connection, frame.tim_type());
 }
 
 /// Returns whether the request's result or permission may depend on the client's preceding messages. Stored messages
@@ -186,10 +191,7 @@ pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &
             after_login(connection, frame, request);
         }
         Ok(_) => Refusal::not_supported(frame.number).answer(connection, frame.tim_type()),
-        Err(error) => {
-            let refusal = Refusal::field(error.wire_code(), format!("cannot decode the payload: {error}"));
-            refusal.answer(connection, frame.tim_type());
-        }
+        Err(error) => undecodable(connection, frame, &error),
     }
 }
 

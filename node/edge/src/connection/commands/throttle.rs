@@ -1,6 +1,6 @@
 //! Rejects disabled commands and rate-limited requests before they are handled.
 
-use super::{big_data, extension, message};
+use super::{big_data, extension, frame_id, message};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
 use tim_wire::extension::COMMAND as EXTENSION;
-use tim_wire::{ClientFrame, ClientRequest, Command};
+use tim_wire::{ClientFrame, Command};
 
 /// How long a rate-limited query may be delayed before it is rejected.
 const TURN_LIMIT_MS: u64 = 2_000;
@@ -118,11 +118,8 @@ fn answer(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes, refus
         big_data::pass_over(connection, whole.clone());
         return refusal.answer(connection, tim_type);
     }
-    match frame.request() {
-        Ok(ClientRequest::Message { message, .. }) => {
-            let id = message::client_id(&message);
-            message::refuse(connection, tim_type, id, refusal);
-        }
-        _ => refusal.answer(connection, tim_type),
+    match frame_id::is_message(frame) {
+        true => message::refuse(connection, tim_type, frame_id::of(frame), refusal),
+        false => refusal.answer(connection, tim_type),
     }
 }

@@ -2,6 +2,7 @@
 
 use super::address::close_address_of;
 use crate::accounts::Accounts;
+use crate::withdrawal;
 use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -87,7 +88,12 @@ async fn detach_one(
 ) -> Result<(), Stopped> {
     match &listed.what {
         Listed::Direct(_) => runtime.databases.detach_from_chat(&listed.conversation).await?,
-        Listed::Room(room) => detach_from_room(runtime, room, deletion).await?,
+        Listed::Room(room) => {
+            detach_from_room(runtime, room, deletion).await?;
+            if !deletion.foreign {
+                withdrawal::withdraw_by(runtime, room, &deletion.account).await?;
+            }
+        }
     }
     Ok(())
 }

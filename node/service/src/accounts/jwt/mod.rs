@@ -16,6 +16,7 @@ use tim_config::JsonWebTokens;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
+pub use verify::name_in_token;
 
 /// Timeout for fetching the issuer's keys.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(5);

@@ -98,6 +98,13 @@ pub(super) fn identity(
     })
 }
 
+/// Returns the name in a valid token that is signed with a shared secret. It lets the fuzzer run both steps without a key source.
+pub fn name_in_token(config: &JsonWebTokens, secret: &[u8], token: &str, now: i64) -> Option<String> {
+    let header = header(config, token).ok()?;
+    let identity = identity(config, &Known::secret(secret), &header, token, now).ok()?;
+    Some(identity.name)
+}
+
 /// Checks `iss`, `aud`, `exp` and `nbf`.
 fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
     let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);

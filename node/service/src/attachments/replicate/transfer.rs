@@ -128,7 +128,7 @@ impl Attachments {
         }
     }
 
-    /// A copy counts towards its sender's quota. One from another data centre is never refused, because that has accepted it.
+    /// A copy counts towards its sender's quota and the ceiling. One from another data centre is never refused, because that has accepted it.
     async fn reserve_copy(&self, job: &Job, source: &Download) -> Result<Attachment, Failure> {
         let record = Attachment {
             name: source.name.clone(),
@@ -146,6 +146,14 @@ impl Attachments {
             files,
             pending: u64::MAX,
         };
+        let space = match job.origin {
+            Origin::DataCenters(_) => None,
+            Origin::Host(_) => match self.ceiling.reserve_soon(&self.runtime, record.size).await {
+                Ok(space) => Some(space),
+                Err(error) if error.is_temporary() => return Err(error.into()),
+                Err(_) => return Err(Failure(Obstacle::OverQuota)),
+            },
+        };
         if self
             .runtime
             .databases
@@ -155,6 +163,9 @@ impl Attachments {
         {
             self.runtime.metrics.limit_reached("attachments.quota_bytes");
             return Err(Failure(Obstacle::OverQuota));
+        }
+        if let Some(space) = space {
+            space.keep();
         }
         Ok(self.find_any(&record.owner, record.id).await?)
     }

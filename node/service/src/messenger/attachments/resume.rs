@@ -23,10 +23,14 @@ impl Service {
             return Err(AttachmentError::InvalidPath.into());
         };
         let may_begin = ticket.expires_ms >= clock::wall_ms();
-        Box::pin(
-            self.attachments
-                .resume((&ticket.account, id), may_begin, request, body),
-        )
-        .await
+        Box::pin(self.require_uploader(&ticket, id)).await?;
+        let resumed = self
+            .attachments
+            .resume((&ticket.account, id), may_begin, request, body);
+        let progress = Box::pin(resumed).await?;
+        if progress.offset == progress.size {
+            Box::pin(self.confirm_upload(&ticket, id)).await?;
+        }
+        Ok(progress)
     }
 }

@@ -49,7 +49,9 @@ pub(super) fn conversation(
         timestamp: details.timestamp_ns,
         preview: details.preview.map(|preview| preview.content),
         unread: details.unread.cast_signed(),
-        mentions: Some(details.mentions.cast_signed()).filter(|count| *count > 0),
+        mentions: i32::try_from(details.mentioners.len())
+            .ok()
+            .filter(|count| *count > 0),
         read_mid: position(details.own_read),
         cleared_mid: position(details.own.cleared.end()),
         pinned: details.own.pinned.is_set,

@@ -67,6 +67,32 @@ fn variables_of_other_keys_accept_common_spellings() {
 }
 
 #[test]
+fn profile_lies_below_every_source_and_leaves_account_ids_alone() {
+    // The key is set to its ordinary default, and before the profile is selected.
+    let explicit: &[u8] = b"[limits]\nregistrations_per_address_per_minute = 600\n";
+    let public: &[u8] = b"[security]\nprofile = \"public\"\n";
+    let from_file = merged(&[explicit, public], &[("TIM_MAILBOXES__TOKENS_PER_DAY", "3")]).unwrap();
+    let variables = [
+        ("TIM_SECURITY__PROFILE", "public"),
+        ("TIM_MAILBOXES__TOKENS_PER_DAY", "3"),
+    ];
+    assert_eq!(merged(&[explicit], &variables).unwrap(), from_file);
+    assert_eq!(from_file.limits.registrations_per_address_per_minute, 600);
+    assert_eq!(from_file.mailboxes.tokens_per_day, 3);
+    let accounts = crate::Accounts {
+        registration: crate::Registration::Invitation,
+        ..crate::Accounts::default()
+    };
+    assert_eq!(from_file.accounts, accounts);
+    assert_eq!(merged(&[], &[]).unwrap(), NodeConfig::default());
+    let error = merged(&[], &[("TIM_SECURITY__PROFILE", "Public")]).unwrap_err();
+    assert!(
+        error.contains("security.profile") && error.contains("`public`"),
+        "{error}"
+    );
+}
+
+#[test]
 fn errors_name_the_file_and_line_or_the_variable() {
     let valid: &[u8] = b"[limits]\nconnections_max = 5\n";
     for (content, place) in [

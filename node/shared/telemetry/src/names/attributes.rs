@@ -134,6 +134,10 @@ attributes! {
         description: "configuration key that sets the limit",
     }
 
+    STORAGE_CEILING = "tim.storage.ceiling" {
+        description: "`attachments`, `mailboxes`",
+    }
+
     PASSWORD_SOURCE = "tim.password.source" {
         description: "`node` (local cache), `owners` (cache on a presence owner of the account), `hash` (computed)",
     }

@@ -118,6 +118,18 @@ metrics! {
         attributes: [LIMIT_NAME],
     }
 
+    STORAGE_CEILING_USAGE: Gauge = "tim.storage.ceiling.usage" {
+        unit: "By",
+        description: "total size of attachments or mailboxes, if it has a limit; every node reports the whole cluster",
+        attributes: [STORAGE_CEILING],
+    }
+
+    STORAGE_CEILING_LIMIT: Gauge = "tim.storage.ceiling.limit" {
+        unit: "By",
+        description: "`attachments.total_bytes_max` or `mailboxes.total_bytes_max`, unless it is 0",
+        attributes: [STORAGE_CEILING],
+    }
+
     STRANGER_YIELDED: Counter = "tim.stranger.yielded" {
         unit: "{connection}",
         description: "unauthenticated connections evicted to admit new connections",

@@ -134,6 +134,22 @@ proptest! {
 }
 
 #[test]
+fn only_a_key_makes_ids_unrelated_between_clusters() {
+    let number =
+        |scheme: &IdScheme, name: &str| scheme.number_of(&scheme.account_id(name, DOMAIN)).unwrap() >> 8;
+    let difference = |scheme: IdScheme| number(&scheme, "alice") ^ number(&scheme, "bob");
+    let salted = |byte: u8| IdScheme::default().with_salt(&[byte; 16]);
+    let keyed = |byte: u8| IdScheme::default().with_key([byte; 16]);
+    assert_eq!(difference(salted(7)), difference(salted(8)));
+    assert_ne!(difference(keyed(7)), difference(keyed(8)));
+    assert_ne!(keyed(7).rule(), keyed(8).rule());
+    assert_ne!(keyed(7).rule(), salted(7).rule());
+    assert_ne!(keyed(7).account_id("ab", "c"), keyed(7).account_id("a", "bc"));
+    // Stored IDs depend on this value, which Python's hashlib has computed.
+    assert_eq!(number(&keyed(7), "bob"), 0x0059_63df_57cc_197e);
+}
+
+#[test]
 fn addresses_are_reserved_only_in_a_network() {
     let address = format!("tim1{}q", "b".repeat(51));
     let room = format!("{address}abcd2345");

@@ -24,7 +24,7 @@ wire_struct! {
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `receipts`, `search`: the token from the previous response. `putKeys`: the token from `keys`.
+        /// `conversations`, `invitations`, `receipts`, `search`: the token from the previous response. `putKeys`: the token from `keys`.
         /// `joinByLink`: the token from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is pinned.
@@ -192,6 +192,8 @@ pub mod op {
         ACCEPT_INVITATION = "acceptInvitation";
         /// Discards the caller's invitation to a `room`.
         DECLINE_INVITATION = "declineInvitation";
+        /// Returns the open invitations to a `room` as `conversations`, with the invitee in `peer`.
+        INVITATIONS = "invitations";
         /// Returns a `token` that admits its holders to a `room` until `expiresAt`.
         CREATE_LINK = "createLink";
         /// Invalidates every link to a `room`.

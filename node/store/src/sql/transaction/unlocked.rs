@@ -55,9 +55,10 @@ impl Database {
         let (Connections::Server(pool), Engine::Postgres) = (&self.inner.connections, self.engine()) else {
             return None;
         };
+        let inner = Inner::Server(Mutex::new(pool.begin_unlocked()?));
         Some(Transaction {
             is_unlocked: true,
-            ..self.transaction(Inner::Server(Mutex::new(pool.begin_unlocked()?)), self.mark())
+            ..self.transaction(inner, self.mark(), Access::Read)
         })
     }
 

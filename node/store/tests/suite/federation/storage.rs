@@ -14,6 +14,7 @@ on_every_engine!(
     usage_follows_events_through_upgrade_erasure_expiry_and_removal,
     expired_events_are_relayed_with_proofs_that_erase_nothing_else,
     older_events_are_counted_as_if_stored_at_level_3,
+    budget_of_an_address_includes_its_signed_copies,
 );
 
 async fn raise_level(cluster: &Cluster) {
@@ -320,4 +321,16 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
     alpha.site.confirm(&cursor(&bob), 3).await;
     assert_eq!(trim(&[&alice, &bob]).await, 3);
     assert_eq!(trim(&[&alice]).await, 1, "Bob has moved away");
+}
+
+async fn budget_of_an_address_includes_its_signed_copies(engine: Engine) {
+    let ([alpha, beta, _gamma], _fresh) = clusters(engine).await;
+    let (alice, bob) = users();
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let from_bob = Request::direct(&bob, alice.address);
+    beta.send(&from_bob, Operation::Message, &[7; 20_000]).await;
+    for (address, expected) in [(bob.address, 40_000..45_000), (alice.address, 1..5_000)] {
+        let bytes = crate::budget::count(&beta.site.database, chat.id(), &address.account()).await;
+        assert!(expected.contains(&bytes), "{bytes}");
+    }
 }

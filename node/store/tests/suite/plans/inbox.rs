@@ -24,6 +24,7 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
         summary: summaries.unwrap().remove(0).unwrap().unwrap(),
         peer: None,
         has_open_request: true,
+        with_markers: true,
     };
     let details = database
         .inbox_details(&[(query, EPOCH)], |_| Some(()), |_, _| false)

@@ -84,6 +84,29 @@ fn concurrent_pins_between_two_accounts_both_hold_and_reach_a_baseline() {
     );
 }
 
+#[test]
+fn merged_appointment_starts_the_same_mandate() {
+    let mut east = room();
+    let mut west = east.numbered(2);
+    for (number, managers) in [(4, vec![account("b")]), (5, Vec::new()), (6, vec![account("b")])] {
+        let change = RoomChange {
+            managers: Some(managers),
+            ..RoomChange::default()
+        };
+        east.submit(Submission {
+            body: change.to_body(),
+            ..in_room(number, "a", RoomOperation::Modify)
+        });
+    }
+    exchange(&mut east, &mut west);
+    let appointed_ns = east.state.last_timestamp_ns;
+    for site in [&east, &west] {
+        let room = site.state.room.as_ref().unwrap();
+        let is_led = [appointed_ns - 1, appointed_ns].map(|ns| room.is_led_since(&account("b"), ns));
+        assert_eq!(is_led, [false, true]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 

@@ -178,6 +178,7 @@ impl Operation<'_> {
         if self.row(self.sender).standing.is_banned() {
             return Err(Refusal::Blocked);
         }
+        self.not_muted()?;
         let row = self.row(self.target);
         if row.standing.is_member() {
             return Err(Refusal::AlreadyMember);

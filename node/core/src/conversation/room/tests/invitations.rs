@@ -59,3 +59,37 @@ fn configuration_is_exchanged_with_version_0_2() {
     assert_eq!(RoomConfiguration::from_body(&body), Some(new));
     assert_eq!(postcard::from_bytes(&new.to_body()), Ok(old));
 }
+
+#[test]
+fn mandate_restarts_with_each_appointment_and_mute() {
+    let mut world = World::with_members(true);
+    let (manager, granted_ns) = (account("m"), world.state.last_timestamp_ns);
+    world.modify("f", managers(&["m", "p"])).unwrap();
+    let handover = RoomChange {
+        founder: Some(manager.clone()),
+        ..RoomChange::default()
+    };
+    let mut handed = world.clone();
+    handed.modify("f", handover).unwrap();
+    for leader in ["f", "m"] {
+        assert!(handed.room().is_led_since(&account(leader), granted_ns));
+    }
+
+    let (mut demoted, mut muted, mut inherited) = (world.clone(), world.clone(), world);
+    for list in [&[][..], &["m"]] {
+        demoted.modify("f", managers(list)).unwrap();
+    }
+    for until_ms in [10, 0] {
+        let body = RoomMute { until_ms }.to_body();
+        muted.run("f", "m", RoomOperation::Mute, body).unwrap();
+    }
+    inherited.modify("f", managers(&[])).unwrap();
+    let before = inherited.room().clone();
+    let mut after = before.without_account(&account("f"), true, Some(&manager), inherited.state.head);
+    after.update_mandates(&before, inherited.state.last_timestamp_ns);
+    inherited.state.room = Some(Arc::new(after));
+    for world in [demoted, muted, inherited] {
+        assert!(!world.room().is_led_since(&manager, granted_ns));
+        assert!(world.room().is_led_since(&manager, world.state.last_timestamp_ns));
+    }
+}

@@ -138,6 +138,45 @@ fn closed_room_takes_no_messages_or_members_until_it_is_reopened() {
 }
 
 #[test]
+fn mute_and_an_administrators_closing_stop_the_details_and_the_pins() {
+    let publish = |world: &World| {
+        let mut topic = RoomChange::default();
+        topic.profile.topic = Some("spam".to_owned());
+        let pin = crate::conversation::PinChange {
+            mid: Mid(1),
+            pinned: true,
+        };
+        [
+            world.clone().modify("f", topic).err(),
+            world
+                .clone()
+                .run("f", "f", RoomOperation::Pin, pin.to_body())
+                .err(),
+        ]
+    };
+    let (mut muted, mut closed) = (World::with_members(false), World::with_members(false));
+    assert_eq!(closed.configure("m", Some(true), None), None);
+    assert_eq!(publish(&closed), [None; 2], "a leader can reopen it anyway");
+    assert_eq!(closed.configure(SYSTEM, Some(true), None), None);
+    assert_eq!(publish(&closed), [Some(Refusal::RoomClosed); 2]);
+
+    assert_eq!(muted.mute(SYSTEM, "f", 10), None);
+    assert_eq!(publish(&muted), [Some(Refusal::Muted); 2]);
+    let handover = RoomChange {
+        founder: Some(account("m")),
+        ..RoomChange::default()
+    };
+    for promotion in [managers(&["m", "p"]), handover] {
+        assert_eq!(muted.modify("f", promotion), Err(Refusal::Muted));
+    }
+    for addition in [Pull, RoomOperation::Invite] {
+        assert_eq!(muted.ask("f", "s", addition), Err(Refusal::Muted));
+    }
+    muted.modify("f", managers(&[])).unwrap();
+    muted.done("f", "p", Kick);
+}
+
+#[test]
 fn hidden_history_takes_no_reactions() {
     let mut world = World::with_members(false);
     let before = world.done("p", "p", Message).mid();

@@ -1,0 +1,139 @@
+//! Invitation codes, with which clients register.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use crate::access::{Admin, AdminState, Caller, Concerned, Operate, Read};
+use crate::problem::Problem;
+use axum::http::StatusCode;
+use axum::routing::{delete, post};
+use axum::{Json, Router};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::invitation_code::Code;
+use utoipa::ToSchema;
+
+const DEFAULT_SECONDS: u64 = 7 * 86_400;
+
+/// The limits of a new invitation code.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewInvitationCode {
+    /// How many accounts the code can create, from 1 (default) to 1,000,000.
+    uses: Option<u32>,
+    /// Lifetime in seconds. Default: 7 days. Maximum: 366 days.
+    seconds: Option<u64>,
+    /// A text for administrators, of at most 200 bytes.
+    note: Option<String>,
+}
+
+/// An invitation code.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct InvitationCode {
+    /// Identifies the code, and admits no account.
+    id: String,
+    /// The code itself. Only the response to its creation has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<String>,
+    /// The administrator's note.
+    note: String,
+    /// How many accounts the code can create in total.
+    uses: u32,
+    /// How many it has created.
+    used: u32,
+    /// Uses held by registrations that are in progress or were interrupted.
+    reserved: u64,
+    /// Creation time, in Unix milliseconds.
+    created_unix_millis: i64,
+    /// Expiry, in Unix milliseconds.
+    expires_unix_millis: i64,
+}
+
+/// The valid invitation codes of this data centre.
+#[derive(Serialize, ToSchema)]
+pub(super) struct InvitationCodes {
+    /// `accounts.registration` of the serving node. Codes have an effect only if it is `invitation`.
+    registration: &'static str,
+    /// Oldest first, at most 1000.
+    codes: Vec<InvitationCode>,
+}
+
+impl From<Code> for InvitationCode {
+    fn from(code: Code) -> Self {
+        Self {
+            id: code.hash.id(),
+            code: None,
+            note: code.note,
+            uses: code.uses_max,
+            used: code.used,
+            reserved: code.reservations.len() as u64,
+            created_unix_millis: code.created_ms,
+            expires_unix_millis: code.expires_ms,
+        }
+    }
+}
+
+pub(super) fn routes() -> Router<AdminState> {
+    Router::new()
+        .route("/invitation-codes", post(create).get(list))
+        .route("/invitation-codes/{id}", delete(revoke))
+}
+
+/// Creates an invitation code.
+///
+/// Only its hash is stored, so it cannot be read again.
+#[utoipa::path(post, path = "/api/v1/invitation-codes", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "createInvitationCode", request_body = NewInvitationCode,
+    responses((status = 201, description = "The code.", body = InvitationCode), OrProblem))]
+pub(super) async fn create(
+    caller: Caller<Admin>,
+    Body(given): Body<NewInvitationCode>,
+) -> Result<(StatusCode, Json<InvitationCode>), Problem> {
+    let service = Arc::clone(&caller.service);
+    let (uses, seconds) = (given.uses.unwrap_or(1), given.seconds.unwrap_or(DEFAULT_SECONDS));
+    let note = given.note.unwrap_or_default();
+    let work = async move {
+        Ok(service
+            .accounts
+            .create_invitation_code(uses, seconds, note)
+            .await?)
+    };
+    let (text, code) = caller
+        .change("create_invitation_code", Concerned::default(), work)
+        .await?;
+    let created = InvitationCode {
+        code: Some(text),
+        ..InvitationCode::from(code)
+    };
+    Ok((StatusCode::CREATED, Json(created)))
+}
+
+/// Lists the invitation codes that are not expired, revoked or used up.
+#[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts", security(("token" = ["read"])),
+    operation_id = "listInvitationCodes",
+    responses((status = 200, description = "The codes.", body = InvitationCodes), OrProblem))]
+pub(super) async fn list(caller: Caller<Read>) -> Result<Json<InvitationCodes>, Problem> {
+    let work = async { Ok(caller.service.accounts.invitation_codes().await?) };
+    let codes: Vec<Code> = caller.read("list_invitation_codes", work).await?;
+    Ok(Json(InvitationCodes {
+        registration: caller.service.runtime.config.accounts.registration.as_str(),
+        codes: codes.into_iter().map(InvitationCode::from).collect(),
+    }))
+}
+
+/// Revokes an invitation code.
+///
+/// The accounts that it has created stay.
+#[utoipa::path(delete, path = "/api/v1/invitation-codes/{id}", tag = "accounts", security(("token" = ["operate"])),
+    operation_id = "revokeInvitationCode", params(("id" = String, Path, description = "The code's ID, or the code itself.")),
+    responses((status = 200, description = "The revoked code.", body = InvitationCode), OrProblem))]
+pub(super) async fn revoke(
+    caller: Caller<Operate>,
+    Path(id): Path<String>,
+) -> Result<Json<InvitationCode>, Problem> {
+    let service = Arc::clone(&caller.service);
+    let work = async move { Ok(service.accounts.revoke_invitation_code(&id).await?) };
+    let code: Code = caller
+        .change("revoke_invitation_code", Concerned::default(), work)
+        .await?;
+    Ok(Json(InvitationCode::from(code)))
+}

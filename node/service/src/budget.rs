@@ -1,0 +1,208 @@
+//! Enforces `limits.stored_bytes_per_account_max` on the sender's node. [`tim_core::budget`] has the rules.
+
+mod count;
+
+use crate::command::{Body, Command};
+use crate::error::Error;
+use count::Counter;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::protocol;
+use tim_core::budget::{Charge, Lease, Local, Purpose};
+use tim_core::conversation::{Operation, RoomOperation, Submission};
+use tim_core::id::AccountId;
+use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::{Runtime, clock};
+use tim_wire::ErrorCode;
+
+const KEY: &str = "limits.stored_bytes_per_account_max";
+/// The most accounts whose credit a node keeps.
+const ACCOUNTS_MAX: u64 = 200_000;
+const CREDIT_LIFETIME: Duration = Duration::from_hours(1);
+/// The most counts that one request waits for. The account's other requests can take the space that a count finds.
+const COUNTS_MAX: usize = 3;
+/// An estimate of a notice without its text.
+const NOTICE_BYTES: usize = 256;
+
+/// An account's use of its budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StorageUsage {
+    /// The result of the last count.
+    pub bytes: u64,
+    /// False if a newer count is still running, or has failed.
+    pub is_current: bool,
+}
+
+/// What [`Budgets::admit_command`] has found out for [`Budgets::admit`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Prepaid {
+    bytes: u64,
+    removes_reaction: bool,
+}
+
+/// This node's part of the accounts' budgets. Without a limit, admission does nothing.
+#[derive(Debug)]
+pub struct Budgets {
+    runtime: Arc<Runtime>,
+    limit: u64,
+    accounts: ExpiringCache<AccountId, Arc<Mutex<Local>>>,
+    counter: Arc<Counter>,
+}
+
+fn is_empty(Body(message): &Body) -> bool {
+    message.data_string.as_ref().is_none_or(String::is_empty) && message.data_binary.is_none()
+}
+
+impl Budgets {
+    pub(crate) fn new(runtime: Arc<Runtime>) -> Self {
+        Self {
+            limit: runtime.config.limits.stored_bytes_per_account_max,
+            accounts: ExpiringCache::new(ACCOUNTS_MAX, CREDIT_LIFETIME),
+            counter: Arc::new(Counter::new(Arc::clone(&runtime))),
+            runtime,
+        }
+    }
+
+    /// Counts an account's data, unless this node has just done so. It also works without a limit.
+    #[crate::boxed]
+    pub async fn usage(&self, account: &AccountId) -> Result<StorageUsage, Error> {
+        let local = self.local(account);
+        let is_fresh = local.lock().is_fresh(clock::now());
+        let is_current = is_fresh || self.counter.run(account, &local).await;
+        let bytes = self.runtime.databases.storage_usage(account).await?.counted();
+        Ok(StorageUsage { bytes, is_current })
+    }
+
+    /// Charges a command that writes to conversation lists before it has a draft, so that a refused one stores nothing.
+    pub(crate) async fn admit_command(
+        &self,
+        sender: &AccountId,
+        command: &Command,
+    ) -> Result<Prepaid, Error> {
+        let mut prepaid = Prepaid::default();
+        if !self.applies_to(sender) {
+            return Ok(prepaid);
+        }
+        let (operation, text) = match command {
+            Command::Roster { operation, text, .. } => (*operation, text),
+            Command::Membership { operation, text, .. } => (Operation::Room(*operation), text),
+            Command::CreateRoom { topic, .. } => (Operation::Room(RoomOperation::Create), topic),
+            Command::SendDirect {
+                operation: Operation::React(_),
+                body,
+                ..
+            }
+            | Command::SendToRoom {
+                operation: RoomOperation::React(_),
+                body,
+                ..
+            } => {
+                prepaid.removes_reaction = is_empty(body);
+                return Ok(prepaid);
+            }
+            _ => return Ok(prepaid),
+        };
+        let charge = Charge::new(operation, NOTICE_BYTES + text.len());
+        self.pay(sender, charge, None).await?;
+        prepaid.bytes = charge.bytes;
+        Ok(prepaid)
+    }
+
+    /// Charges a submission to its sender. The future is ready at once while the node has credit for the account.
+    pub(crate) async fn admit(&self, submission: &Submission, prepaid: Prepaid) -> Result<(), Error> {
+        if !self.applies_to(&submission.sender) {
+            return Ok(());
+        }
+        let mut charge = Charge::of(submission);
+        charge.bytes = charge.bytes.saturating_sub(prepaid.bytes);
+        if prepaid.removes_reaction {
+            charge.purpose = Purpose::Protection;
+        }
+        self.pay(&submission.sender, charge, Some(submission)).await
+    }
+
+    /// Charges a new key epoch in each of an account's conversations. Once its keys are stored, none of them may be refused.
+    pub(crate) async fn admit_rekey(&self, account: &AccountId) -> Result<(), Error> {
+        if !self.applies_to(account) {
+            return Ok(());
+        }
+        let mut charge = Charge::new(Operation::Rekey, 0);
+        charge.bytes *= self.runtime.databases.listed(account).await?.len() as u64;
+        self.pay(account, charge, None).await
+    }
+
+    fn applies_to(&self, account: &AccountId) -> bool {
+        self.limit != 0 && !account.is_reserved()
+    }
+
+    fn local(&self, account: &AccountId) -> Arc<Mutex<Local>> {
+        self.accounts.get_with(account.clone(), Arc::default)
+    }
+
+    async fn pay(
+        &self,
+        account: &AccountId,
+        charge: Charge,
+        submission: Option<&Submission>,
+    ) -> Result<(), Error> {
+        let local = self.local(account);
+        if charge.purpose == Purpose::Removal {
+            local.lock().note_erasure();
+            return Ok(());
+        }
+        let is_paid = local.lock().spend(charge.bytes);
+        match is_paid {
+            true => Ok(()),
+            false => Box::pin(self.lease(account, &local, charge, submission)).await,
+        }
+    }
+
+    async fn lease(
+        &self,
+        account: &AccountId,
+        local: &Arc<Mutex<Local>>,
+        charge: Charge,
+        submission: Option<&Submission>,
+    ) -> Result<(), Error> {
+        let (databases, mut counts) = (&self.runtime.databases, 0);
+        loop {
+            let is_fresh = local.lock().is_fresh(clock::now());
+            let used = match databases.lease_storage(account, charge, self.limit).await? {
+                Lease::Granted { credit, needs_count } => {
+                    local.lock().keep(credit);
+                    if needs_count {
+                        self.counter.start(account, local);
+                    }
+                    return Ok(());
+                }
+                Lease::Full { used } => Some(used),
+                Lease::Uncertain => None,
+            };
+            if let Some(submission) = submission
+                && databases.repeated_entry(submission).await?.is_some()
+            {
+                return Ok(());
+            }
+            let is_certain = used.is_some() && is_fresh;
+            if is_certain || counts == COUNTS_MAX || !self.counter.run(account, local).await {
+                return Err(self.refusal(used, charge));
+            }
+            counts += 1;
+        }
+    }
+
+    fn refusal(&self, used: Option<u64>, charge: Charge) -> Error {
+        let Some(used) = used else {
+            let detail = format!("the account's data is being counted for {KEY}: try again in a few seconds");
+            return Error::Unavailable(&protocol::USAGE_BEING_COUNTED, detail);
+        };
+        self.runtime.metrics.limit_reached(KEY);
+        let detail = format!(
+            "this needs {} bytes and the account uses {used} of {} ({KEY}): delete some of your messages for everyone, \
+             or ask an administrator to raise the limit",
+            charge.bytes, self.limit
+        );
+        Error::refused(ErrorCode::OverEntry, &protocol::STORAGE_BUDGET_USED, detail)
+    }
+}

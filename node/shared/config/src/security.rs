@@ -1,0 +1,50 @@
+//! Profiles, which replace the defaults of several keys at once.
+
+use serde::{Deserialize, Serialize};
+
+/// It must never hold a key that account IDs depend on, because existing clusters turn it on.
+const PUBLIC: &str = r#"
+accounts.registration = "invitation"
+attachments.total_bytes_max = 17179869184 # 16 GiB
+limits.failed_logins_per_address_per_minute = 60
+limits.registrations_per_address_per_minute = 10
+limits.stored_bytes_per_account_max = 268435456 # 256 MiB
+mailboxes.bytes_max = 4194304 # 4 MiB
+mailboxes.tokens_per_day = 16
+mailboxes.total_bytes_max = 4294967296 # 4 GiB
+rooms.invitations_need_consent = true
+"#;
+
+/// Section `[security]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct Security {
+    /// `compatible` keeps the defaults in this reference. `public` replaces some of them for a server on the internet:
+    /// registration by invitation code, storage limits, lower rate limits and consent to room invitations. A key that any
+    /// source sets overrides the profile.
+    pub profile: Profile,
+}
+
+/// A set of defaults.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Profile {
+    /// For trusted networks, and for applications written for upstream tim.
+    #[default]
+    Compatible,
+    /// For a server that anyone can reach.
+    Public,
+}
+
+impl Profile {
+    /// Returns the keys whose defaults the profile replaces.
+    pub fn defaults(self) -> toml::Table {
+        match self {
+            Self::Compatible => toml::Table::new(),
+            // A test parses the text.
+            Self::Public => toml::from_str(PUBLIC).unwrap_or_default(),
+        }
+    }
+}

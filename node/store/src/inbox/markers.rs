@@ -1,0 +1,78 @@
+//! Reads what a conversation has lost without a notice, for devices that store its messages.
+
+use std::collections::HashMap;
+
+use tim_core::conversation::Replica;
+use tim_core::id::{ConversationId, Mid, Seq};
+
+use super::details::{InboxMarkers, Target};
+use crate::error::StoreError;
+use crate::replication::rows::{RECORD_COLUMNS, signed};
+use crate::schema::EVENT;
+use crate::transaction::{Transaction, summary};
+
+impl Transaction {
+    /// Returns the markers of the targets that request them, by index. Without any it runs no statement.
+    pub(super) async fn inbox_markers(
+        &self,
+        targets: &[Target<'_>],
+        replicas: &HashMap<usize, Replica>,
+    ) -> Result<HashMap<usize, InboxMarkers>, StoreError> {
+        let mut wanted: Vec<usize> = (0..targets.len()).collect();
+        wanted.retain(|index| targets[*index].query.with_markers);
+        let mut markers = HashMap::new();
+        if wanted.is_empty() {
+            return Ok(markers);
+        }
+        let ids: Vec<ConversationId> = wanted
+            .iter()
+            .map(|index| targets[*index].query.conversation)
+            .collect();
+        let erasures = self.erasure_markers(&ids).await?;
+        for (index, erasure) in wanted.into_iter().zip(erasures) {
+            let expired = self
+                .highest_expired(&targets[index], replicas.get(&index))
+                .await?;
+            markers.insert(index, InboxMarkers { erasure, expired });
+        }
+        Ok(markers)
+    }
+
+    async fn highest_expired(
+        &self,
+        target: &Target<'_>,
+        replica: Option<&Replica>,
+    ) -> Result<Mid, StoreError> {
+        let trimmed = target.query.summary.trimmed;
+        let Some(replica) = replica else {
+            return Ok(Mid::from(trimmed));
+        };
+        let highest = replica
+            .floor
+            .mids()
+            .fold(Mid::from(trimmed.min(replica.base)), Mid::max);
+        // A signed log keeps its expired events, so they do not raise its floor.
+        if replica.is_signed && trimmed > replica.base {
+            return Ok(highest.max(self.highest_mid_until(target, trimmed).await?));
+        }
+        Ok(highest)
+    }
+
+    /// Returns the highest `mid` among the events up to `seq`, which is that of a head after it.
+    async fn highest_mid_until(&self, target: &Target<'_>, seq: Seq) -> Result<Mid, StoreError> {
+        let text = format!(
+            "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? AND e.seq = ?"
+        );
+        let mut values = self.conversation_key(&target.query.conversation);
+        values.push(signed(seq.0).into());
+        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        // A damaged record must not fail the list.
+        let record = rows
+            .first()
+            .and_then(|row| self.database.event_record(&target.key, row, 0).ok());
+        Ok(record.map_or(Mid(0), |record| {
+            let heads = record.heads.iter().map(|head| head.mid);
+            heads.fold(record.header.mid, Mid::max)
+        }))
+    }
+}
