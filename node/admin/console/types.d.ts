@@ -8,6 +8,8 @@ export interface Cluster {
   databases: Database[];
   repartition: Repartition | null;
   dataCenter: { name: string; number: number; phase: string; peers: DataCenterPeer[] } | null;
+  /** Missing on nodes before 0.4.0. */
+  advice?: Diagnosis[];
 }
 
 export interface DataCenterPeer {

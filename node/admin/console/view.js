@@ -203,6 +203,9 @@ export function render(cluster) {
   const listed = problems(nodes);
   const databases = cluster.databases.map((database) => databaseRow(cluster, database));
   byId("problems-card").hidden = listed.length === 0;
+  const advice = (cluster.advice ?? []).map((one) => element("li", "", ...explain(one)));
+  byId("advice-card").hidden = advice.length === 0;
+  update("advice", advice);
   update("totals", totals(cluster));
   update("problems", listed);
   update("repartition", repartitionCard(cluster.repartition));
