@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 use hyper::Method;
+use std::collections::BTreeMap;
+use tim_wire::extension::login::INVITATION_CODE;
 use tim_wire::frame::client_frame;
-use tim_wire::{Command, Encoding, ErrorCode, ServerFrame, TimAck, Token, WireStruct};
+use tim_wire::{Command, Encoding, ErrorCode, ServerFrame, TimAck, TimAuth, Token, WireStruct};
 
 use crate::{AccountError, Address, Credentials, Rejection, Server, http};
 
@@ -27,7 +29,31 @@ pub async fn register(
     credentials: &Credentials,
     encoding: Encoding,
 ) -> Result<String, AccountError> {
-    let (ack, address) = request(server, Command::Register, credentials, encoding).await?;
+    create(server, &credentials.auth(), encoding).await
+}
+
+/// Like [`register`], with an invitation code. A server with open registration ignores the code.
+///
+/// # Errors
+/// As [`register`], and [`AccountError::Refused`] with 4105 if the code is not valid.
+pub async fn register_with_code(
+    server: &Server,
+    credentials: &Credentials,
+    invitation_code: &str,
+    encoding: Encoding,
+) -> Result<String, AccountError> {
+    let auth = TimAuth {
+        extend: Some(BTreeMap::from([(
+            INVITATION_CODE.to_owned(),
+            invitation_code.to_owned(),
+        )])),
+        ..credentials.auth()
+    };
+    create(server, &auth, encoding).await
+}
+
+async fn create(server: &Server, auth: &TimAuth, encoding: Encoding) -> Result<String, AccountError> {
+    let (ack, address) = request(server, Command::Register, auth, encoding).await?;
     ack.n.ok_or(AccountError::NotTim {
         address,
         reason: "the response has no account ID".to_owned(),
@@ -43,7 +69,7 @@ pub async fn token(
     credentials: &Credentials,
     encoding: Encoding,
 ) -> Result<IssuedToken, AccountError> {
-    let (ack, _) = request(server, Command::Token, credentials, encoding).await?;
+    let (ack, _) = request(server, Command::Token, &credentials.auth(), encoding).await?;
     Ok(IssuedToken {
         number: ack.t.map(Token::Number),
         text: ack.n.map(Token::Text),
@@ -69,10 +95,10 @@ pub async fn ensure_account(
 async fn request(
     server: &Server,
     command: Command,
-    credentials: &Credentials,
+    auth: &TimAuth,
     encoding: Encoding,
 ) -> Result<(TimAck, Address), AccountError> {
-    let frame = client_frame(command, encoding, &credentials.auth().encode_payload(encoding));
+    let frame = client_frame(command, encoding, &auth.encode_payload(encoding));
     let (body, address) = http::request(server, Method::POST, PATH, frame).await?;
     let ack = read_ack(&address, body, encoding)?;
     if ack.ok {

@@ -123,7 +123,7 @@ impl ConnectError {
     }
 }
 
-/// A registration or a token request that failed.
+/// A registration, a token request or a fetch that failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AccountError {
     /// No connection; nothing was changed. May be retried.

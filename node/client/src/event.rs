@@ -105,7 +105,12 @@ impl Event {
                 && code.and_then(ErrorCode::from_number) == Some(ErrorCode::Repeated)
         };
         let notice = |message: &TimMessage| message.bn_type == Some(business::FRIEND);
-        matches!(self, Self::Ack(ack) if repeated(ack)) || self.messages().iter().any(notice)
+        match self {
+            Self::Ack(ack) => repeated(ack),
+            // The account that accepts gets the notice as an echo.
+            Self::Echo(message) => notice(message),
+            _ => self.messages().iter().any(notice),
+        }
     }
 }
 
@@ -171,6 +176,7 @@ mod tests {
         };
         assert_eq!((live.messages().len(), late.messages().len()), (1, 2));
         assert!(live.is_friendship() && late.is_friendship());
+        assert!(Event::Echo(notice(business::FRIEND)).is_friendship());
         assert!(refusal(Command::Business, ErrorCode::Repeated).is_friendship());
         assert!(!refusal(Command::Business, ErrorCode::Blocked).is_friendship());
         assert!(!refusal(Command::Message, ErrorCode::Repeated).is_friendship());

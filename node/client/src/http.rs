@@ -7,13 +7,14 @@ use hyper::http::request::Builder;
 use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use tim_catalogue::chain;
+use tim_wire::extension::TimFetch;
 use tokio::time::timeout;
 
 use crate::transport::Transport;
 use crate::{AccountError, Address, ConnectError, Server};
 
-/// Responses are small; a larger one is not from a tim server.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
+/// A fetch has the largest response. A larger one is not from a tim server.
+const RESPONSE_BYTES_MAX: usize = TimFetch::RESPONSE_BYTES_MAX;
 
 /// Sends a request to the first reachable address. Returns the response body and that address.
 pub(crate) async fn request(

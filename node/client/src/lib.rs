@@ -40,7 +40,7 @@ mod telemetry;
 mod transport;
 mod trust;
 
-pub use account::{IssuedToken, ensure_account, register, token};
+pub use account::{IssuedToken, ensure_account, register, register_with_code, token};
 pub use address::Address;
 pub use address::AddressError;
 pub use client::{Client, Receipt, new_message_id};

@@ -21,6 +21,20 @@ pub struct UploadedFile {
     pub(super) attachment: Attachment,
 }
 
+impl UploadedFile {
+    /// Restores an upload from the result of [`Self::into_parts`].
+    #[must_use]
+    pub const fn from_parts(id: String, attachment: Attachment) -> Self {
+        Self { id, attachment }
+    }
+
+    /// Returns the upload's ID, and the file's name and key. Save them to resend the message after a restart.
+    #[must_use]
+    pub fn into_parts(self) -> (String, Attachment) {
+        (self.id, self.attachment)
+    }
+}
+
 impl Encryption {
     /// Like [`Client::upload`](crate::Client::upload), but encrypts the file with a new key.
     ///

@@ -11,9 +11,10 @@ use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::Mutex;
 
-use super::store::StateFile;
+use super::store::Storage;
+use crate::messenger::Fetcher;
 use crate::private::Pool;
-use crate::{Advice, Client, RequestError};
+use crate::{AccountError, Advice, Client, RequestError};
 
 /// How long an operation is retried after transient failures.
 const RETRY_MAX: Duration = Duration::from_secs(60);
@@ -80,7 +81,7 @@ pub(super) async fn call(
 #[derive(Debug)]
 pub struct ClientHost {
     client: Client,
-    file: Option<Arc<StateFile>>,
+    storage: Option<Storage>,
     requests: Arc<AtomicU64>,
     retry_max: Duration,
     /// Set while the repair after a rewind holds the device.
@@ -89,10 +90,10 @@ pub struct ClientHost {
 }
 
 impl ClientHost {
-    pub(super) fn new(client: Client, file: Option<Arc<StateFile>>, requests: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(client: Client, storage: Option<Storage>, requests: Arc<AtomicU64>) -> Self {
         Self {
             client,
-            file,
+            storage,
             requests,
             retry_max: RETRY_MAX,
             is_repairing: AtomicBool::new(false),
@@ -121,16 +122,41 @@ impl Host for ClientHost {
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
-        if let Some(file) = &self.file {
-            file.save(state).await?;
+        if let Some(storage) = &self.storage {
+            storage.save(state).await?;
         }
         Ok(())
     }
 
     fn now_ms(&self) -> u64 {
-        let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        elapsed.as_millis().try_into().unwrap_or(u64::MAX)
+        wall_ms()
     }
+}
+
+/// A host that only reads. It saves nothing, because the state belongs to the app's process.
+impl Host for Fetcher {
+    async fn call(&self, request: String) -> Result<String, HostError> {
+        let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
+        // This names the inherent method.
+        match Box::pin(Fetcher::call(self, request)).await {
+            Ok(response) => to_json(Ok(response)),
+            Err(AccountError::Refused(rejection)) => to_json(Err(RequestError::Rejected(rejection))),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn save(&self, _state: Vec<u8>) -> Result<(), HostError> {
+        Ok(())
+    }
+
+    fn now_ms(&self) -> u64 {
+        wall_ms()
+    }
+}
+
+fn wall_ms() -> u64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    elapsed.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 impl MailboxHost for ClientHost {

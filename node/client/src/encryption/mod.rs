@@ -169,8 +169,8 @@ impl Encryption {
     /// The store belongs to another account.
     pub fn new(client: Client, store: DeviceStore) -> Result<Self, Error> {
         let requests = Arc::<AtomicU64>::default();
-        let (state, file) = store.into_parts();
-        let host = ClientHost::new(client.clone(), file, Arc::clone(&requests));
+        let (state, storage) = store.into_parts();
+        let host = ClientHost::new(client.clone(), storage, Arc::clone(&requests));
         let mailboxes = Arc::clone(&host.mailboxes);
         let device = Mutex::new(Device::new(host, client.node(), state)?);
         let encryption = Self(Arc::new(Shared {

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use tim_e2ee::{Decrypted, Incoming, Kind};
+use tim_e2ee::{Decrypted, Device, Incoming, Kind, State};
 use tim_wire::TimMessage;
 use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
 
 use super::{Encryption, Error, host, message};
-use crate::messenger::{Chat, HistoryPage};
+use crate::messenger::{Chat, Fetcher, HistoryPage};
 
 /// A decrypted message, or why this device cannot decrypt it.
 type Outcome = Result<Decrypted, String>;
@@ -71,28 +71,9 @@ impl Encryption {
         chat: &Chat,
         mut messages: Vec<TimHistoryItem>,
     ) -> Result<Vec<TimHistoryItem>, Error> {
-        let mut batch = Vec::new();
-        messages.retain_mut(|item| {
-            // History holds only ordinary messages. Anything else would bypass the checks.
-            let incoming = message::incoming(&mut item.message, self.client().node());
-            let Some(incoming) = incoming.filter(|incoming| matches!(incoming.kind, Kind::Message)) else {
-                return false;
-            };
-            let mid = incoming.mid;
-            batch.push(incoming);
-            let reactions = item.reactions.iter().flatten();
-            batch.extend(reactions.map(|reaction| incoming_reaction(reaction, mid)));
-            true
-        });
-        let mut outcomes = self.decrypt(chat, &batch, false).await?.into_iter();
-        for item in &mut messages {
-            if let Some(outcome) = outcomes.next() {
-                message::apply(&mut item.message, outcome);
-            }
-            if let Some(reactions) = &mut item.reactions {
-                reactions.retain_mut(|reaction| apply_reaction(reaction, outcomes.next()));
-            }
-        }
+        let batch = history_batch(&mut messages, self.client().node());
+        let outcomes = self.decrypt(chat, &batch, false).await?;
+        apply_history(&mut messages, outcomes);
         Ok(messages)
     }
 
@@ -136,17 +117,79 @@ impl Encryption {
     /// Returns one outcome per input, and fails only if a retry may succeed.
     async fn decrypt(&self, chat: &Chat, batch: &[Incoming], live: bool) -> Result<Vec<Outcome>, Error> {
         let (mut device, chat) = (self.device().await, chat.into());
-        match Box::pin(device.decrypt(&chat, batch, live)).await {
-            Ok(results) => Ok(results.into_iter().map(Ok).collect()),
-            Err(error) if error.is_transient() => Err(error.into()),
-            Err(error) => {
-                let is_plain = !device.known_encrypted(&chat);
-                let outcome = |incoming: &Incoming| match incoming.data {
-                    None if is_plain => Ok(Decrypted::Plain),
-                    _ => Err(error.to_string()),
-                };
-                Ok(batch.iter().map(outcome).collect())
-            }
+        let result = Box::pin(device.decrypt(&chat, batch, live)).await;
+        outcomes_of(batch, result, !device.known_encrypted(&chat))
+    }
+}
+
+impl Fetcher {
+    /// Decrypts history as [`Encryption::history_page`] does. `state` is the device's saved [`State`], such as the content of
+    /// a [`DeviceStore`](super::DeviceStore)'s file. Neither it nor the server's keys are changed.
+    ///
+    /// # Errors
+    /// The state is damaged or of another account, or a request fails. An unreadable message is not an error.
+    pub async fn decrypt(
+        &self,
+        account: &str,
+        state: &[u8],
+        chat: &Chat,
+        mut messages: Vec<TimHistoryItem>,
+    ) -> Result<Vec<TimHistoryItem>, Error> {
+        let mut device = Box::new(Device::new(self.clone(), account, State::parse(state)?)?);
+        let (batch, chat) = (history_batch(&mut messages, account), tim_e2ee::Chat::from(chat));
+        let result = Box::pin(device.decrypt(&chat, &batch, false)).await;
+        let outcomes = outcomes_of(&batch, result, !device.known_encrypted(&chat))?;
+        apply_history(&mut messages, outcomes);
+        Ok(messages)
+    }
+}
+
+/// Turns a permanent error into one outcome per input.
+fn outcomes_of(
+    batch: &[Incoming],
+    result: Result<Vec<Decrypted>, tim_e2ee::Error>,
+    is_plain: bool,
+) -> Result<Vec<Outcome>, Error> {
+    match result {
+        Ok(results) => Ok(results.into_iter().map(Ok).collect()),
+        Err(error) if error.is_transient() => Err(error.into()),
+        Err(error) => {
+            let outcome = |incoming: &Incoming| match incoming.data {
+                None if is_plain => Ok(Decrypted::Plain),
+                _ => Err(error.to_string()),
+            };
+            Ok(batch.iter().map(outcome).collect())
+        }
+    }
+}
+
+/// Returns each message of a page, followed by its reactions.
+fn history_batch(messages: &mut Vec<TimHistoryItem>, me: &str) -> Vec<Incoming> {
+    let mut batch = Vec::new();
+    messages.retain_mut(|item| {
+        // History holds only ordinary messages. Anything else would bypass the checks.
+        let incoming = message::incoming(&mut item.message, me);
+        let Some(incoming) = incoming.filter(|incoming| matches!(incoming.kind, Kind::Message)) else {
+            return false;
+        };
+        let mid = incoming.mid;
+        batch.push(incoming);
+        let reactions = item.reactions.iter().flatten();
+        batch.extend(reactions.map(|reaction| incoming_reaction(reaction, mid)));
+        true
+    });
+    batch
+}
+
+/// Applies the outcomes of a [`history_batch`].
+fn apply_history(messages: &mut [TimHistoryItem], outcomes: Vec<Outcome>) {
+    let mut outcomes = outcomes.into_iter();
+    for item in messages {
+        if let Some(outcome) = outcomes.next() {
+            message::apply(&mut item.message, outcome);
+        }
+        if let Some(reactions) = &mut item.reactions {
+            reactions.retain_mut(|reaction| apply_reaction(reaction, outcomes.next()));
         }
     }
 }

@@ -5,9 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tim_e2ee::{Content, Encrypted, Kind, Member};
-use tim_wire::TimMessage;
 use tim_wire::extension::message as keys;
 use tim_wire::structs::operation;
+use tim_wire::{ErrorCode, TimMessage};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::host::Retries;
@@ -87,13 +87,22 @@ impl Encryption {
     /// # Errors
     /// As [`Self::send`].
     pub async fn edit(&self, chat: &Chat, original: &TimMessage, text: &str) -> Result<EncryptedSent, Error> {
+        self.send(chat, Self::edit_content(original, text)?).await
+    }
+
+    /// Returns the content that [`Self::edit`] sends, for [`Self::send_with_id`].
+    ///
+    /// # Errors
+    /// The original is not a decrypted message.
+    pub fn edit_content(original: &TimMessage, text: &str) -> Result<Content, Error> {
         if !Protection::of(original).is_decrypted() {
             return Err(Error::NotDecrypted("content"));
         }
-        self.send(chat, message::edit(original, text)).await
+        Ok(message::edit(original, text))
     }
 
-    /// Sets this account's reaction to the message `mid`. An empty text removes it.
+    /// Sets this account's reaction to the message `mid`. An empty text removes it. If this account may not send, the removal
+    /// is not encrypted.
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -103,7 +112,26 @@ impl Encryption {
             target: Some(mid),
             ..Content::text(text)
         };
-        self.send(chat, content).await
+        let error = match self.send(chat, content).await {
+            Ok(sent) => return Ok(sent),
+            Err(error) => error,
+        };
+        let forbidden = [ErrorCode::PermissionDenied, ErrorCode::Blocked].map(ErrorCode::number);
+        if !text.is_empty()
+            || error
+                .rejection()
+                .is_none_or(|why| !forbidden.contains(&why.number))
+        {
+            return Err(error);
+        }
+        Ok(EncryptedSent {
+            sent: Box::pin(self.client().react(chat, mid, ""))
+                .await
+                .map_err(|_| error)?,
+            excluded: Vec::new(),
+            ciphertext_bytes: 0,
+            frame_bytes: 0,
+        })
     }
 
     pub(super) async fn send_with_upload(

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tim_e2ee::{RecoveryKey, State};
+use tim_e2ee::{HostError, RecoveryKey, State};
 
 /// A key file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -19,14 +19,14 @@ pub struct StoreError {
 /// The state of one device: its ID and private keys.
 pub struct DeviceStore {
     state: State,
-    file: Option<Arc<StateFile>>,
+    storage: Option<Storage>,
     is_shared: bool,
 }
 
 impl fmt::Debug for DeviceStore {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = formatter.debug_struct("DeviceStore");
-        fields.field("file", &self.file).finish_non_exhaustive()
+        fields.field("storage", &self.storage).finish_non_exhaustive()
     }
 }
 
@@ -61,7 +61,7 @@ impl DeviceStore {
         };
         Ok(Self {
             state,
-            file: (!is_shared).then(|| Arc::new(file)),
+            storage: (!is_shared).then(|| Storage::File(Arc::new(file))),
             is_shared,
         })
     }
@@ -71,7 +71,21 @@ impl DeviceStore {
     pub fn in_memory() -> Self {
         Self {
             state: new_state(),
-            file: None,
+            storage: None,
+            is_shared: false,
+        }
+    }
+
+    /// A device whose state the application keeps, for example in its database. `save` may block, and must replace the
+    /// stored [`State::to_bytes`] durably before it returns. Store a new state before the first login.
+    #[must_use]
+    pub fn with_storage(
+        state: State,
+        save: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            state,
+            storage: Some(Storage::Application(Arc::new(save))),
             is_shared: false,
         }
     }
@@ -105,19 +119,48 @@ impl DeviceStore {
 
     /// Saves a new device, so that a failed setup does not register another ID with each attempt.
     pub(super) async fn keep_device_id(&self) -> Result<(), StoreError> {
-        match &self.file {
-            Some(file) if !file.path.exists() => file.save(self.state.to_bytes()).await,
+        match &self.storage {
+            Some(Storage::File(file)) if !file.path.exists() => file.save(self.state.to_bytes()).await,
             _ => Ok(()),
         }
     }
 
-    pub(super) fn into_parts(self) -> (State, Option<Arc<StateFile>>) {
-        (self.state, self.file)
+    pub(super) fn into_parts(self) -> (State, Option<Storage>) {
+        (self.state, self.storage)
     }
 }
 
 fn new_state() -> State {
     State::new(&format!("{:032x}", rand::random::<u128>()))
+}
+
+type Save = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
+
+/// The place where a device saves its state.
+pub(super) enum Storage {
+    File(Arc<StateFile>),
+    Application(Arc<Save>),
+}
+
+impl fmt::Debug for Storage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(file) => file.fmt(formatter),
+            Self::Application(_) => formatter.write_str("Application"),
+        }
+    }
+}
+
+impl Storage {
+    pub(super) async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
+        match self {
+            Self::File(file) => Ok(file.save(state).await?),
+            Self::Application(save) => {
+                let save = Arc::clone(save);
+                Ok(tokio::task::spawn_blocking(move || save(&state)).await??)
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -128,7 +171,7 @@ pub(super) struct StateFile {
 }
 
 impl StateFile {
-    pub(super) async fn save(self: &Arc<Self>, state: Vec<u8>) -> Result<(), StoreError> {
+    async fn save(self: &Arc<Self>, state: Vec<u8>) -> Result<(), StoreError> {
         let file = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || file.replace(&state)).await;
         let written = written.unwrap_or_else(|error| Err(error.into()));

@@ -16,7 +16,7 @@ pub struct HistoryPage {
 }
 
 impl HistoryPage {
-    fn of(response: TimResponse) -> Self {
+    pub(super) fn of(response: TimResponse) -> Self {
         Self {
             messages: response.messages.unwrap_or_default(),
             more: response.more == Some(true),

@@ -34,10 +34,12 @@
 
 mod account;
 mod attachments;
+mod fetch;
 mod forward;
 mod growing;
 mod history;
 mod list;
+mod markers;
 mod mentions;
 mod messages;
 mod requests;
@@ -59,12 +61,15 @@ use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, Reque
 
 pub use attachments::TransferError;
 pub(crate) use attachments::shorten_name;
+pub use fetch::Fetcher;
 pub use forward::ForwardError;
 pub(crate) use forward::{forwarded, forwarded_keys};
 pub use growing::{GrowingMessage, GrowingMessages};
 pub use history::HistoryPage;
 pub use list::ConversationList;
+pub use markers::{Markers, Revision};
 pub use mentions::Mentions;
+pub use rooms::Invitation;
 pub use search::Search;
 pub use update::{MessageKey, Update};
 pub use writer::MessageWriter;
@@ -185,6 +190,7 @@ pub struct MessengerOptions {
     device: Option<String>,
     credential: Option<String>,
     failover: bool,
+    local_store: bool,
     address: Option<Box<AddressLogin>>,
 }
 
@@ -193,6 +199,7 @@ impl fmt::Debug for MessengerOptions {
         (formatter.debug_struct("MessengerOptions"))
             .field("device", &self.device)
             .field("failover", &self.failover)
+            .field("local_store", &self.local_store)
             .field("address", &self.address)
             .finish_non_exhaustive()
     }
@@ -214,6 +221,16 @@ impl MessengerOptions {
     pub fn credential(self, token: impl Into<String>) -> Self {
         Self {
             credential: Some(token.into()),
+            ..self
+        }
+    }
+
+    /// Declares that the [device](Self::device) stores messages, as `docs/clients/local-store.md` specifies. Its list items
+    /// then have [`Markers`], and messages from the account's other devices need a confirmation like any delivery.
+    #[must_use]
+    pub fn local_store(self) -> Self {
+        Self {
+            local_store: true,
             ..self
         }
     }
@@ -248,6 +265,9 @@ impl Client {
     ) -> Result<(Self, Events), ConnectError> {
         let mut keys = BTreeMap::from([(login::EXTENSIONS.to_owned(), "1".to_owned())]);
         keys.extend(messenger.device.map(|id| (login::DEVICE.to_owned(), id)));
+        if messenger.local_store {
+            keys.insert(login::STORE.to_owned(), "1".to_owned());
+        }
         if let Some(credential) = messenger.credential {
             keys.insert(login::CREDENTIAL.to_owned(), credential);
             options.credentials = Credentials::none();

@@ -7,6 +7,21 @@ use tim_wire::extension::{TimRequest, op};
 use super::{ExpiringToken, request, required};
 use crate::{Client, RequestError};
 
+/// The invitations that one request asks for.
+const INVITATIONS_PER_PAGE: i32 = 1_000;
+
+/// An open invitation to a room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Invitation {
+    /// The invitee.
+    pub account: String,
+    /// The inviter, unless the server no longer knows it.
+    pub invited_by: Option<String>,
+    /// When it was made, in Unix nanoseconds; 0 if that is unknown.
+    pub timestamp: i64,
+}
+
 impl Client {
     /// Stops a member from sending to a room, for a duration rounded up to seconds. Zero ends the mute.
     ///
@@ -89,6 +104,32 @@ impl Client {
     /// As [`Self::accept_invitation`].
     pub async fn decline_invitation(&self, room: &str) -> Result<(), RequestError> {
         self.change(of_room(op::DECLINE_INVITATION, room)).await
+    }
+
+    /// Returns the open invitations to a room that this account leads. Removing an invitee withdraws its invitation.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn invitations(&self, room: &str) -> Result<Vec<Invitation>, RequestError> {
+        let (mut all, mut token) = (Vec::new(), None);
+        loop {
+            let request = TimRequest {
+                limit: Some(INVITATIONS_PER_PAGE),
+                token,
+                ..of_room(op::INVITATIONS, room)
+            };
+            let response = self.call(request).await?;
+            let page = response.conversations.unwrap_or_default();
+            token = response.token.filter(|_| !page.is_empty());
+            all.extend(page.into_iter().map(|one| Invitation {
+                account: one.peer.unwrap_or_default(),
+                invited_by: one.invited_by,
+                timestamp: one.timestamp,
+            }));
+            if token.is_none() {
+                return Ok(all);
+            }
+        }
     }
 
     /// Returns a token that admits its holders to a plain room that this account leads, for up to 30 days.
