@@ -1,0 +1,443 @@
+//! Keeps one connection to the server.
+//!
+//! The client does not reconnect by itself. It would resend its messages before the store has seen a rewind, and an
+//! edit could then change another message. Every connection starts from the store instead.
+
+mod deliveries;
+mod history;
+mod list_sync;
+mod outbox;
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustls_platform_verifier::BuilderVerifierExt as _;
+use tim_client::encryption::e2ee::State as DeviceState;
+use tim_client::encryption::{DeviceStore, Encryption};
+use tim_client::messenger::MessengerOptions;
+use tim_client::wire::Encoding;
+use tim_client::{Client, Confirm, Credentials, Events, Options, Server};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use self::deliveries::Exchange;
+use crate::state::{Shared, State};
+use crate::store::{Kind, Scope};
+use crate::{Config, ConversationId, Error, Event, ItemState, Result, Status};
+
+pub(crate) const ENCODING: Encoding = Encoding::Thrift;
+const BACKOFF_MIN: Duration = Duration::from_millis(200);
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
+const REWIND_SETTLING: Duration = Duration::from_secs(10);
+/// The most jobs at once. A job that waits for its retry does not count.
+const JOBS_MAX: usize = 16;
+
+/// One account's store and its way to the server.
+pub(crate) struct Core {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) config: Config,
+    pub(crate) server: Server,
+    pub(crate) status: watch::Sender<Status>,
+    /// The password or token of this run. It is used while there is no valid device credential.
+    pub(crate) secret: Mutex<Option<Credentials>>,
+    pub(crate) link: Mutex<Option<Arc<Link>>>,
+}
+
+/// One connection.
+pub(crate) struct Link {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) encryption: Encryption,
+    /// The requests whose responses arrive as events, oldest first.
+    exchanges: Mutex<VecDeque<Exchange>>,
+    /// Held while such a request is sent.
+    exchanging: tokio::sync::Mutex<()>,
+    /// Set after the first attempt to sync the list, and after the last missed message.
+    is_listed: watch::Sender<bool>,
+    is_caught_up: watch::Sender<bool>,
+}
+
+pub(crate) type Session = (Arc<Link>, Events);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Job {
+    Send,
+    Verify,
+    Reload,
+    MarkRead,
+}
+
+pub(crate) fn server(config: &Config) -> Result<Server> {
+    let mut server: Server = config.server.parse().map_err(Error::invalid)?;
+    if let Some(authorities) = &config.certificate_authorities {
+        return server.trusting(authorities.as_bytes()).map_err(Error::invalid);
+    }
+    if server
+        .addresses
+        .iter()
+        .any(|address| address.to_string().starts_with("wss:"))
+    {
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let builder =
+            rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let builder = builder
+            .and_then(|builder| builder.with_platform_verifier())
+            .map_err(|error| {
+                Error::invalid(format!(
+                    "cannot use the platform's certificates ({error}); set certificate_authorities"
+                ))
+            })?;
+        server.tls = Some(Arc::new(builder.with_no_client_auth()));
+    }
+    Ok(server)
+}
+
+fn backoff(failures: u32) -> Duration {
+    let limit = BACKOFF_MAX.min(BACKOFF_MIN * (1 << failures.min(8)));
+    limit.mul_f64(rand::random_range(0.5..=1.0))
+}
+
+/// Returns the device's stored keys, or those of a new device.
+pub(crate) fn device_state(state: &State) -> Result<DeviceState> {
+    if let Some(saved) = state.store.get::<String>(Kind::Device, Scope::default())? {
+        return DeviceState::parse(saved.as_bytes()).map_err(Error::damaged);
+    }
+    let device = DeviceState::new(&format!("{:032x}", rand::random::<u128>()));
+    save_device(state, &device.to_bytes())?;
+    Ok(device)
+}
+
+fn save_device(state: &State, json: &[u8]) -> Result<()> {
+    let json = str::from_utf8(json).map_err(Error::invalid)?;
+    state.store.put(Kind::Device, Scope::default(), 0, &json)
+}
+
+impl Core {
+    pub(crate) fn set_status(&self, status: Status) {
+        if self.status.send_replace(status.clone()) != status {
+            let _ = self.shared.events.send(Event::Status { status });
+        }
+    }
+
+    pub(crate) fn link(&self) -> Result<Arc<Link>> {
+        let link = self.link.lock().clone();
+        link.ok_or_else(|| match *self.status.borrow() {
+            Status::LoginRequired => Error::LoginRequired,
+            _ => Error::unavailable("not connected"),
+        })
+    }
+
+    /// Reconnects until a login is refused.
+    pub(crate) async fn run(self: Arc<Self>, mut first: Option<Session>) {
+        let mut failures = 0;
+        for attempt in 0.. {
+            let started = Instant::now();
+            let session = match first.take() {
+                Some(session) => Ok(session),
+                None => Box::pin(self.reconnect(attempt)).await,
+            };
+            let error = match session {
+                Ok(session) => Box::pin(self.serve(session)).await,
+                Err(Error::Rejected { .. }) => Error::LoginRequired,
+                Err(error) => error,
+            };
+            let reason = error.to_string();
+            match error {
+                Error::LoginRequired | Error::Closed => return self.set_status(Status::LoginRequired),
+                error if error.is_of_store() => self.set_status(Status::StoreFailed { reason }),
+                _ => self.set_status(Status::Offline { reason }),
+            }
+            failures = if started.elapsed() > BACKOFF_MAX * 3 {
+                0
+            } else {
+                failures + 1
+            };
+            sleep(backoff(failures)).await;
+        }
+    }
+
+    async fn reconnect(&self, attempt: usize) -> Result<Session> {
+        let credential = self
+            .shared
+            .with(|state| Ok(state.account.credential.clone()))
+            .await?;
+        let secret = self.secret.lock().clone();
+        if credential.is_some() {
+            match self.connect(Credentials::none(), credential, attempt).await {
+                Err(Error::Rejected { .. }) => {}
+                outcome => return outcome,
+            }
+        }
+        self.connect(secret.ok_or(Error::LoginRequired)?, None, attempt)
+            .await
+    }
+
+    /// Logs in, and brings the store to the server's rewind epoch.
+    pub(crate) async fn connect(
+        &self,
+        secret: Credentials,
+        credential: Option<String>,
+        attempt: usize,
+    ) -> Result<Session> {
+        let needs_credential = credential.is_none() && matches!(secret, Credentials::Password { .. });
+        let mut options = Options::new(self.server.clone(), secret);
+        options
+            .server
+            .addresses
+            .rotate_left(attempt % self.server.addresses.len());
+        options.resource.clone_from(&self.config.device_name);
+        (options.encoding, options.reconnect, options.confirm) = (ENCODING, None, Confirm::ByApplication);
+        // The client's filter would confirm a duplicate whose first copy is not stored yet.
+        options.limits.remembered_max = 0;
+        let messenger = MessengerOptions::default().local_store();
+        let messenger = credential
+            .into_iter()
+            .fold(messenger, MessengerOptions::credential);
+        let (encryption, events) =
+            Box::pin(Encryption::connect(options, messenger, self.device().await?)).await?;
+        let (account, epoch) = (
+            encryption.client().node().to_owned(),
+            encryption.client().rewind_epoch(),
+        );
+        self.shared
+            .write(move |state| log_in(state, account, epoch))
+            .await?;
+        if needs_credential {
+            let credential = match encryption
+                .client()
+                .create_device_credential()
+                .await
+                .map_err(Error::from)
+            {
+                Err(Error::Rejected { .. }) => None,
+                created => Some(created?.token),
+            };
+            let store = |state: &mut State| {
+                state.account.credential = credential;
+                Ok(())
+            };
+            self.shared.write(store).await?;
+        }
+        let link = Link {
+            shared: Arc::clone(&self.shared),
+            encryption,
+            exchanges: Mutex::default(),
+            exchanging: tokio::sync::Mutex::default(),
+            is_listed: watch::Sender::default(),
+            is_caught_up: watch::Sender::default(),
+        };
+        Ok((Arc::new(link), events))
+    }
+
+    async fn device(&self) -> Result<DeviceStore> {
+        let load = |state: &mut State| {
+            state.logins += 1;
+            Ok((device_state(state)?, state.logins))
+        };
+        let ((device, login), state) = (self.shared.with(load).await?, Arc::downgrade(&self.shared.state));
+        Ok(DeviceStore::with_storage(device, move |json| {
+            let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
+            let state = state.blocking_lock();
+            let current = state
+                .as_ref()
+                .filter(|state| state.logins == login)
+                .ok_or(Error::Closed);
+            current
+                .and_then(|state| save_device(state, json))
+                .map_err(io::Error::other)
+        }))
+    }
+
+    /// Returns why the connection has ended.
+    async fn serve(&self, (link, events): Session) -> Error {
+        *self.link.lock() = Some(Arc::clone(&link));
+        self.set_status(Status::Connecting);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&link).receive(events));
+        tasks.spawn(Arc::clone(&link).keep_list_synced());
+        tasks.spawn(Arc::clone(&link).work());
+        tasks.spawn(Arc::clone(&link).renew());
+        tasks.spawn(verify_after_rewind(Arc::clone(&self.shared)));
+        let error = loop {
+            let is_connecting = *self.status.borrow() == Status::Connecting;
+            tokio::select! {
+                () = link.caught_up(), if is_connecting => self.set_status(Status::Online),
+                Some(ended) = tasks.join_next() => {
+                    if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
+                        break error;
+                    }
+                }
+            }
+        };
+        tasks.shutdown().await;
+        if error == Error::LoginRequired {
+            // The password would undo the removal of this device.
+            self.secret.lock().take();
+        }
+        self.disconnect().await;
+        error
+    }
+
+    pub(crate) async fn disconnect(&self) {
+        let link = self.link.lock().take();
+        if let Some(link) = link {
+            link.client().clone().close().await;
+            link.exchanges.lock().clear();
+        }
+        let distrust = |state: &mut State| {
+            state.distrust_all();
+            Ok(())
+        };
+        let _ = self.shared.with(distrust).await;
+    }
+}
+
+fn log_in(state: &mut State, account: String, epoch: i64) -> Result<()> {
+    if state.account.id.is_empty() {
+        state.account.id = account;
+    } else if state.account.id != account {
+        return Err(Error::invalid(
+            "this store belongs to another account; use one store per account",
+        ));
+    } else if state.account.rewind_epoch != epoch {
+        state.rewind()?;
+    }
+    state.account.rewind_epoch = epoch;
+    Ok(())
+}
+
+/// The nodes notice a rewind one by one, so lost entries can still be delivered after its announcement.
+async fn verify_after_rewind(shared: Arc<Shared>) -> Result<()> {
+    if !shared.with(|state| Ok(state.is_rewind_recent)).await? {
+        return Ok(());
+    }
+    sleep(REWIND_SETTLING).await;
+    let verify = |state: &mut State| {
+        state.is_rewind_recent = false;
+        state.verify_again()
+    };
+    shared.write(verify).await
+}
+
+/// Calls `attempt` until it ends with anything but [`Error::Unavailable`].
+async fn retry<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
+    let mut failures = 0;
+    loop {
+        match attempt().await {
+            Err(Error::Unavailable { .. }) => sleep(backoff(failures)).await,
+            outcome => return outcome,
+        }
+        failures = failures.saturating_add(1);
+    }
+}
+
+impl Link {
+    pub(crate) fn client(&self) -> &Client {
+        self.encryption.client()
+    }
+
+    async fn caught_up(&self) {
+        let _ = self.is_listed.subscribe().wait_for(|is_set| *is_set).await;
+        let _ = self.is_caught_up.subscribe().wait_for(|is_set| *is_set).await;
+    }
+
+    /// Exchanges pins with the account's other devices, and restores the keys that a rewind has lost.
+    pub(crate) async fn sync_keys(&self) -> Result<()> {
+        let mut device = self.encryption.device().await;
+        if device.fingerprint().is_some() {
+            Box::pin(device.sync()).await?;
+        }
+        Ok(())
+    }
+
+    /// Repeats what the server expects after each login.
+    async fn renew(self: Arc<Self>) -> Result<()> {
+        let push = self.shared.with(|state| Ok(state.account.push.clone())).await?;
+        let register = || async {
+            if let Some((provider, address)) = &push {
+                self.client().register_push(provider, address).await?;
+            }
+            Ok(())
+        };
+        if let Err(error) = tokio::try_join!(retry(register), async {
+            Ok(retry(|| self.sync_keys()).await.ok())
+        }) {
+            tracing::warn!(%error, "cannot renew the push registration");
+        }
+        Ok(())
+    }
+
+    /// Runs one job of each kind per conversation, and retries failed ones. Only a store error ends it.
+    async fn work(self: Arc<Self>) -> Result<()> {
+        let (mut running, mut waiting) = (JoinSet::new(), JoinSet::new());
+        let (mut busy, mut failures) = (HashSet::new(), HashMap::<_, u32>::new());
+        loop {
+            for key in self.shared.with(jobs).await? {
+                if running.len() < JOBS_MAX && busy.insert(key.clone()) {
+                    let link = Arc::clone(&self);
+                    running.spawn(async move { (link.run_job(&key.0, key.1).await, key) });
+                }
+            }
+            tokio::select! {
+                () = self.shared.work.notified() => {}
+                Some(key) = waiting.join_next() => drop(busy.remove(&key?)),
+                Some(ended) = running.join_next() => match ended? {
+                    (Ok(()), key) => drop((busy.remove(&key), failures.remove(&key))),
+                    (Err(error), _) if error.is_of_store() => return Err(error),
+                    (Err(error), key) => {
+                        tracing::debug!(%error, job = ?key.1, "retrying");
+                        let count = failures.entry(key.clone()).or_default();
+                        let delay = backoff(std::mem::replace(count, count.saturating_add(1)));
+                        waiting.spawn(async move {
+                            sleep(delay).await;
+                            key
+                        });
+                    }
+                },
+            }
+        }
+    }
+
+    async fn run_job(&self, id: &ConversationId, job: Job) -> Result<()> {
+        match job {
+            Job::Send => Box::pin(self.send_next(id)).await,
+            Job::Verify => Box::pin(self.verify(id)).await,
+            Job::Reload => Box::pin(self.reload(id)).await,
+            Job::MarkRead => self.mark_read(id).await,
+        }
+    }
+}
+
+fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
+    let mut jobs = Vec::new();
+    for (id, live) in &state.live {
+        let has_gaps = state
+            .local
+            .get(id)
+            .is_none_or(|local| !local.timeline.gaps.is_empty());
+        if let Some(count) = live.window().filter(|_| has_gaps)
+            && state.window(id, count)?.gap_end.is_some()
+        {
+            jobs.push((id.clone(), Job::Verify));
+        }
+    }
+    for (id, local) in &state.local {
+        if (local.timeline.unsent.iter()).any(|unsent| unsent.item.state == ItemState::Sending) {
+            jobs.push((id.clone(), Job::Send));
+        }
+        if local
+            .listed
+            .as_ref()
+            .is_some_and(|listed| listed.unsent_read_mid.is_some())
+        {
+            jobs.push((id.clone(), Job::MarkRead));
+        }
+        if local.listed.as_ref().is_some_and(|listed| listed.must_reload) {
+            jobs.push((id.clone(), Job::Reload));
+        }
+    }
+    Ok(jobs)
+}

@@ -1,0 +1,324 @@
+//! Keeps the stored conversation list, read positions and profiles equal to the server's.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tim_client::Event;
+use tim_client::messenger::{Chat, Markers, Revision};
+use tim_client::wire::ErrorCode;
+use tim_client::wire::extension::{TimConversation, TimRequest, TimResponse, op};
+use tokio::time::{sleep, timeout};
+
+use super::{Link, backoff};
+use crate::state::{Listed, State};
+use crate::store::{Kind, Scope};
+use crate::timeline_state::{END, Input, Messages as _};
+use crate::{ConversationId, Error, Profile, Result, convert};
+
+const PAGE_SIZE: i32 = 100;
+const PROFILES_PER_REQUEST: usize = 100;
+/// Events can be lost, and retention sends none.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The pause after a sync, in which further reasons for one accumulate.
+const PAUSE: Duration = Duration::from_millis(200);
+
+impl Link {
+    pub(super) async fn keep_list_synced(self: Arc<Self>) -> Result<()> {
+        let mut failures = 0_u32;
+        loop {
+            // This sync covers the earlier reasons.
+            let _ = futures::poll!(std::pin::pin!(self.shared.list_stale.notified()));
+            let synced = self.sync_list().await;
+            self.is_listed.send_replace(true);
+            let synced = match synced {
+                Ok(()) => self.load_titles().await,
+                failed => failed,
+            };
+            match synced {
+                Err(error) if error.is_of_store() => return Err(error),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot sync the conversation list");
+                    sleep(backoff(failures)).await;
+                    failures = failures.saturating_add(1);
+                }
+                Ok(()) => {
+                    failures = 0;
+                    sleep(PAUSE).await;
+                    let _ = timeout(INTERVAL, self.shared.list_stale.notified()).await;
+                }
+            }
+        }
+    }
+
+    async fn sync_list(&self) -> Result<()> {
+        loop {
+            let load = |state: &mut State| {
+                state.delivered_since_sync.clear();
+                state.store.get::<String>(Kind::SyncToken, Scope::default())
+            };
+            let token = self.shared.with(load).await?;
+            let (is_first, limit, op) = (token.is_none(), Some(PAGE_SIZE), op::CONVERSATIONS.to_owned());
+            let request = TimRequest {
+                op,
+                token,
+                limit,
+                ..TimRequest::default()
+            };
+            let page = match self.client().call(request).await.map_err(Error::from) {
+                Err(error) if !is_first && error.is_rejection(&[ErrorCode::Parameters]) => {
+                    self.shared.write(discard_list).await?;
+                    continue;
+                }
+                page => page?,
+            };
+            let more = page.more == Some(true);
+            self.shared.write(|state| apply_page(state, page)).await?;
+            if !more {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn load_titles(self: &Arc<Self>) -> Result<()> {
+        let untitled = |state: &mut State| {
+            let untitled = state.local.iter().filter_map(|(id, local)| match id {
+                ConversationId::Direct { account } if !local.listed.as_ref()?.has_title => {
+                    Some(account.clone())
+                }
+                _ => None,
+            });
+            Ok(untitled.collect::<Vec<_>>())
+        };
+        self.load_profiles(&self.shared.with(untitled).await?).await
+    }
+
+    /// Fetches and stores profiles. An account that does not exist gets an empty one.
+    pub(crate) async fn load_profiles(self: &Arc<Self>, accounts: &[String]) -> Result<()> {
+        for accounts in accounts.chunks(PROFILES_PER_REQUEST) {
+            let (accounts, requested) = (accounts.to_vec(), accounts.to_vec());
+            let responses = self.exchange(|client| async move {
+                let accounts: Vec<&str> = requested.iter().map(String::as_str).collect();
+                client.request_profiles(&accounts).await
+            });
+            let responses = responses.await?;
+            let store = move |state: &mut State| {
+                for account in accounts {
+                    let name = responses.iter().find_map(|event| match event {
+                        Event::Nodes(nodes) => nodes.usermap.as_ref()?.get(&account)?.nick_name.clone(),
+                        _ => None,
+                    });
+                    store_profile(
+                        state,
+                        Profile {
+                            account,
+                            name: name.unwrap_or_default(),
+                        },
+                    )?;
+                }
+                Ok(())
+            };
+            self.shared.write(store).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
+        let name = id.clone();
+        let pending = move |state: &mut State| {
+            let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
+            Ok(listed.and_then(|listed| listed.unsent_read_mid))
+        };
+        let Some(mid) = self.shared.with(pending).await? else {
+            return Ok(());
+        };
+        match self
+            .client()
+            .mark_read(&id.chat()?, mid)
+            .await
+            .map_err(Error::from)
+        {
+            Ok(()) | Err(Error::Rejected { .. }) => {}
+            failed => return failed,
+        }
+        let id = id.clone();
+        let done = move |state: &mut State| {
+            if let Some(listed) = &mut state.edit(&id)?.listed {
+                listed.unsent_read_mid.take_if(|pending| *pending == mid);
+            }
+            Ok(())
+        };
+        self.shared.write(done).await
+    }
+}
+
+fn store_profile(state: &mut State, profile: Profile) -> Result<()> {
+    state
+        .store
+        .put(Kind::Profile, state.store.scope(&profile.account), 0, &profile)?;
+    let id = ConversationId::Direct {
+        account: profile.account,
+    };
+    if state.local.contains_key(&id)
+        && let Some(listed) = &mut state.edit(&id)?.listed
+    {
+        (listed.conversation.title, listed.has_title) = (profile.name, true);
+    }
+    Ok(())
+}
+
+/// Starts over after the server has refused the token.
+fn discard_list(state: &mut State) -> Result<()> {
+    state.store.clear(Kind::SyncToken)?;
+    state
+        .server_conversations()
+        .iter()
+        .try_for_each(|id| unlist(state, id))
+}
+
+fn unlist(state: &mut State, id: &ConversationId) -> Result<()> {
+    state.edit(id)?.listed = None;
+    state.apply(id, Input::Reset)
+}
+
+fn key<'a>(state: &'a State, id: &ConversationId) -> Option<&'a str> {
+    Some(&state.local.get(id)?.listed.as_ref()?.key)
+}
+
+fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
+    let removed: HashSet<String> = page.removed.into_iter().flatten().collect();
+    for id in state
+        .server_conversations()
+        .iter()
+        .filter(|_| !removed.is_empty())
+    {
+        if key(state, id).is_some_and(|key| removed.contains(key)) {
+            unlist(state, id)?;
+        }
+    }
+    for entry in page.conversations.iter().flatten() {
+        if let Some(chat) = Chat::of_item(entry) {
+            apply_entry(state, &chat.into(), entry)?;
+        }
+    }
+    // The server reports no removal of a conversation that it has never listed to this device.
+    for id in state
+        .server_conversations()
+        .iter()
+        .filter(|_| page.more != Some(true))
+    {
+        if key(state, id) == Some("") && !state.delivered_since_sync.contains(id) {
+            unlist(state, id)?;
+        }
+    }
+    let known: Option<String> = state.store.get(Kind::SyncToken, Scope::default())?;
+    match page.token {
+        Some(token) if known.as_ref() != Some(&token) => {
+            state.store.put(Kind::SyncToken, Scope::default(), 0, &token)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) -> Result<()> {
+    // The page may predate a delivery, whose prediction it then replaces.
+    state.is_list_stale |= state.delivered_since_sync.contains(id);
+    let (markers, mut old) = (
+        Markers::of(entry),
+        state.edit(id)?.listed.take().unwrap_or_default(),
+    );
+    let is_outdated = match markers.revision {
+        Revision::Known(revision) => old.revision.replace(revision.clone()) != Some(revision),
+        Revision::Empty => {
+            old.revision = None;
+            true
+        }
+        Revision::Unknown => false,
+    };
+    if is_outdated {
+        old.must_reload = !state.messages(id).range(1..=END, 1)?.is_empty();
+        state.apply(id, Input::Stale(0))?;
+    }
+    let mut conversation = convert::conversation(id.clone(), entry);
+    if let ConversationId::Direct { .. } = id {
+        conversation.title = old.conversation.title;
+    }
+    let newest = conversation.preview.as_ref().and_then(|preview| preview.mid);
+    if old.unsent_read_mid.is_some() && old.unsent_read_mid >= newest {
+        (conversation.unread, conversation.mentions) = (0, 0);
+        conversation.read_mid = old.conversation.read_mid;
+    }
+    state.edit(id)?.listed = Some(Listed {
+        key: entry.key.clone(),
+        conversation,
+        peer_read_mid: entry.peer_read_mid,
+        ..old
+    });
+    state.apply(id, Input::Floor(markers.floor_mid))
+}
+
+#[cfg(test)]
+mod tests {
+    use tim_client::wire::TimMessage;
+    use tim_client::wire::extension::message::{EXPIRED_MID, REVISION};
+
+    use super::*;
+    use crate::Item;
+    use crate::timeline_state::Message;
+
+    #[test]
+    fn markers_delete_expired_messages_and_start_a_reload() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let id = ConversationId::Room {
+            room: "room".to_owned(),
+        };
+        let list = |state: &mut State, keys: &[(&str, &str)]| {
+            let extend = Some(
+                keys.iter()
+                    .map(|&(key, value)| (key.into(), value.into()))
+                    .collect(),
+            );
+            let preview = Some(TimMessage {
+                extend,
+                ..TimMessage::default()
+            });
+            apply_entry(
+                state,
+                &id,
+                &TimConversation {
+                    preview,
+                    ..TimConversation::default()
+                },
+            )
+            .unwrap();
+            let must_reload =
+                std::mem::take(&mut state.edit(&id).unwrap().listed.as_mut().unwrap().must_reload);
+            (state.window(&id, 9).unwrap().items.len(), must_reload)
+        };
+        assert_eq!(list(&mut state, &[(REVISION, "a")]), (0, false));
+        for mid in 1..=3 {
+            let item = Item {
+                id: mid,
+                mid: Some(mid),
+                ..Item::default()
+            };
+            state
+                .deliver(
+                    &id,
+                    Message {
+                        mid,
+                        item,
+                        is_hidden: false,
+                    },
+                )
+                .unwrap();
+        }
+        assert_eq!(list(&mut state, &[]), (3, false));
+        assert_eq!(
+            list(&mut state, &[(REVISION, "a"), (EXPIRED_MID, "2")]),
+            (1, false)
+        );
+        assert_eq!(list(&mut state, &[(REVISION, "b")]), (1, true));
+    }
+}

@@ -1,0 +1,283 @@
+//! Sends the outbox, one entry per conversation at a time. An entry leaves it in the transaction that stores its echo.
+
+use std::collections::BTreeMap;
+
+use tim_catalogue::protocol::ENCRYPTION_REQUIRED;
+use tim_client::Sent;
+use tim_client::encryption::{Content, Encryption, Kind, UploadedFile};
+use tim_client::messenger::Chat;
+use tim_client::wire::extension::message as keys;
+use tim_client::wire::structs::operation;
+use tim_client::wire::{ErrorCode, TimMessage};
+
+use super::Link;
+use super::history::PAGE_SIZE;
+use crate::state::State;
+use crate::timeline_state::{Action, Attempt, Input, Message, Unsent, reaction_of};
+use crate::{ConversationId, Error, Item, ItemState, Protection, Result};
+
+/// How far back history is searched for a message that cannot be resent unchanged.
+const SEARCHED_PAGES_MAX: usize = 20;
+
+impl Link {
+    /// Sends the first queued entry. It stays queued after a transient error, and fails after any other.
+    pub(super) async fn send_next(&self, id: &ConversationId) -> Result<()> {
+        // The list shows whether the conversation has become encrypted.
+        let _ = self.is_listed.subscribe().wait_for(|is_set| *is_set).await;
+        let name = id.clone();
+        let first = move |state: &mut State| {
+            let local = state.edit(&name)?;
+            let queue = &local.timeline.unsent;
+            let mut first = queue
+                .iter()
+                .find(|unsent| unsent.item.state == ItemState::Sending)
+                .cloned();
+            if let (Some(first), Some(listed)) = (&mut first, &local.listed) {
+                first.must_encrypt |= listed.conversation.is_encrypted;
+            }
+            Ok(first.map(|first| (first, local.timeline.newest)))
+        };
+        let Some((unsent, newest)) = self.shared.write(first).await? else {
+            return Ok(());
+        };
+        let (message_id, had_upload) = (
+            unsent.item.id,
+            unsent.attempt.as_ref().is_some_and(|it| it.upload.is_some()),
+        );
+        let is_encrypted = unsent.must_encrypt;
+        match Box::pin(self.send(id, unsent, newest)).await {
+            Err(error @ (Error::Unavailable { .. } | Error::DiskFull | Error::StoreDamaged { .. })) => {
+                Err(error)
+            }
+            Err(Error::Rejected { reason, .. })
+                if !is_encrypted && reason.starts_with(ENCRYPTION_REQUIRED.code) =>
+            {
+                let encrypt = |unsent: &mut Unsent| (unsent.must_encrypt, unsent.attempt) = (true, None);
+                self.change(id, message_id, encrypt).await.map(drop)
+            }
+            // The upload has expired. The server would have recognised a stored message first.
+            Err(error) if had_upload && error.is_rejection(&[ErrorCode::NotExist]) => self
+                .change(id, message_id, |unsent| unsent.attempt = None)
+                .await
+                .map(drop),
+            Err(error) => {
+                self.shared
+                    .apply(id, Input::Fail(message_id, error.to_string()))
+                    .await
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+
+    async fn send(&self, id: &ConversationId, mut unsent: Unsent, newest: i64) -> Result<()> {
+        let chat = id.chat()?;
+        let is_encrypted =
+            unsent.must_encrypt || self.encryption.device().await.known_encrypted(&(&chat).into());
+        let is_resend = unsent.attempt.is_some();
+        let attempt = match unsent.attempt.take() {
+            Some(attempt)
+                if (attempt.is_encrypted, attempt.reply_to) == (is_encrypted, unsent.item.reply_to) =>
+            {
+                attempt
+            }
+            earlier => {
+                if let Some(earlier) = earlier.filter(|_| unsent.action == Action::Message)
+                    && let Some(stored) = self.find(id, &unsent.item, earlier.after).await?
+                {
+                    return self.shared.apply(id, Input::Message(stored)).await;
+                }
+                let mut attempt = Attempt {
+                    is_encrypted,
+                    reply_to: unsent.item.reply_to,
+                    after: newest,
+                    ..Attempt::default()
+                };
+                Box::pin(self.upload(&chat, &unsent, &mut attempt)).await?;
+                attempt
+            }
+        };
+        Box::pin(self.submit(id, unsent, attempt, is_resend)).await
+    }
+
+    /// Stores the attempt, sends it, and stores the echo.
+    async fn submit(
+        &self,
+        id: &ConversationId,
+        unsent: Unsent,
+        attempt: Attempt,
+        is_resend: bool,
+    ) -> Result<()> {
+        let (chat, is_encrypted) = (id.chat()?, attempt.is_encrypted);
+        let _requesting = self.lock_request(id).await?;
+        let (saved, reply_to) = (Some(attempt.clone()), attempt.reply_to);
+        let current = self
+            .change(id, unsent.item.id, |unsent| unsent.attempt = saved)
+            .await?;
+        // The user or a rewind may have changed it during the upload.
+        if current.is_none_or(|item| item.state != ItemState::Sending || item.reply_to != reply_to) {
+            return Ok(());
+        }
+        self.shared.apply(id, Input::Request).await?;
+        let sent = match unsent.action {
+            Action::Revoke(_) => self.send_plain(&chat, &unsent, attempt).await?,
+            _ if is_encrypted => Box::pin(self.send_encrypted(&chat, &unsent, attempt)).await?,
+            _ => self.send_plain(&chat, &unsent, attempt).await?,
+        };
+        let mid = (unsent.action.target().or(sent.mid))
+            .ok_or_else(|| Error::invalid("the server stores no messages"))?;
+        // The echo of a duplicate lacks what has happened to the message since.
+        let page = match is_resend {
+            true => Some(self.page(id, Some(mid.saturating_add(1)), 1).await?),
+            false => None,
+        };
+        let (id, mut item) = (id.clone(), unsent.item);
+        (item.state, item.mid, item.edit_of) = (ItemState::Sent, Some(mid), None);
+        item.timestamp = sent.timestamp.unwrap_or(item.timestamp);
+        item.protection = if is_encrypted {
+            Protection::Verified
+        } else {
+            Protection::Plain
+        };
+        let finish = move |state: &mut State| {
+            state.apply(&id, Input::Cancel(item.id))?;
+            state.is_list_stale |= is_resend || matches!(unsent.action, Action::Revoke(_));
+            match (page, unsent.action) {
+                (Some(page), _) => state.apply(&id, Input::Page(page))?,
+                (None, Action::Message) => state.deliver(
+                    &id,
+                    Message {
+                        mid,
+                        item,
+                        is_hidden: false,
+                    },
+                )?,
+                (None, Action::Edit(_)) => state.apply(&id, Input::Edit(mid, item))?,
+                (None, Action::React(_)) => state.apply(&id, Input::Reaction(mid, reaction_of(&item)))?,
+                (None, Action::Revoke(_)) => state.apply(&id, Input::Erase(mid))?,
+            }
+            state.apply(&id, Input::Replay)
+        };
+        self.shared.write(finish).await
+    }
+
+    /// Changes an entry of the outbox, and returns its item unless it has left.
+    async fn change(
+        &self,
+        id: &ConversationId,
+        message_id: i64,
+        change: impl FnOnce(&mut Unsent) + Send + 'static,
+    ) -> Result<Option<Item>> {
+        let id = id.clone();
+        let change = move |state: &mut State| {
+            let mut queue = state.edit(&id)?.timeline.unsent.iter_mut();
+            Ok(queue.find(|unsent| unsent.item.id == message_id).map(|unsent| {
+                change(unsent);
+                unsent.item.clone()
+            }))
+        };
+        self.shared.write(change).await
+    }
+
+    /// Looks for an earlier attempt in history. The server would not recognise changed content as its duplicate.
+    async fn find(&self, id: &ConversationId, item: &Item, after: i64) -> Result<Option<Message>> {
+        let mut before = None;
+        for _ in 0..SEARCHED_PAGES_MAX {
+            let page = self.page(id, before, PAGE_SIZE).await?;
+            before = page.messages.last().map(|message| message.mid);
+            let is_it = |message: &Message| message.item.id == item.id && message.item.sender == item.sender;
+            let found = page.messages.into_iter().find(is_it);
+            if found.is_some() || !page.more || before <= Some(after) {
+                return Ok(found);
+            }
+        }
+        Err(Error::invalid(
+            "the server may have stored this message; check the history, and send it anew if not",
+        ))
+    }
+
+    async fn upload(&self, chat: &Chat, unsent: &Unsent, attempt: &mut Attempt) -> Result<()> {
+        let (Some(path), Some(file)) = (&unsent.path, &unsent.item.attachment) else {
+            return Ok(());
+        };
+        let content = tokio::fs::File::open(path).await?;
+        if content.metadata().await?.len() != file.size {
+            return Err(Error::invalid(
+                "the file has changed since it was queued; send it again",
+            ));
+        }
+        if attempt.is_encrypted {
+            let upload = self
+                .encryption
+                .upload(chat, &file.name, &file.media_type, file.size, content);
+            let (id, key) = Box::pin(upload).await?.into_parts();
+            (attempt.upload, attempt.file_key) = (Some(id), Some(key));
+        } else {
+            let upload = self
+                .client()
+                .upload(chat, &file.name, &file.media_type, file.size, content);
+            attempt.upload = Some(Box::pin(upload).await?.id);
+        }
+        Ok(())
+    }
+
+    async fn send_plain(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Sent> {
+        let (mut extend, item) = (BTreeMap::new(), &unsent.item);
+        if unsent.action == Action::Message {
+            extend = mentions(item);
+            extend.extend(
+                item.reply_to
+                    .map(|mid| (keys::REPLY_TO.to_owned(), mid.to_string())),
+            );
+            extend.extend(attempt.upload.map(|id| (keys::ATTACHMENT.to_owned(), id)));
+        }
+        let message = TimMessage {
+            id: Some(item.id),
+            mid: unsent.action.target(),
+            data_string: item.text.clone(),
+            extend: Some(extend).filter(|extend| !extend.is_empty()),
+            ..chat.message(match unsent.action {
+                Action::Message => operation::NORMAL,
+                Action::Edit(_) => keys::EDIT,
+                Action::React(_) => keys::REACTION,
+                Action::Revoke(_) => operation::REVOKE,
+            })
+        };
+        Ok(self.client().send_message(message).await?)
+    }
+
+    async fn send_encrypted(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Sent> {
+        let (item, text) = (&unsent.item, unsent.item.text.as_deref().unwrap_or_default());
+        let content = match unsent.action {
+            Action::Edit(mid) => {
+                let original = self.encryption.fetch_message(chat, mid).await?;
+                let original =
+                    original.ok_or_else(|| Error::invalid("the edited message no longer exists"))?;
+                Encryption::edit_content(&original.message, text)?
+            }
+            Action::React(mid) => Content {
+                kind: Kind::Reaction,
+                target: Some(mid),
+                ..Content::text(text)
+            },
+            _ => Content {
+                reply_to: item.reply_to,
+                extend: mentions(item),
+                ..Content::text(text)
+            },
+        };
+        let file = attempt
+            .upload
+            .zip(attempt.file_key)
+            .map(|(id, key)| UploadedFile::from_parts(id, key));
+        Ok(self
+            .encryption
+            .send_with_id(chat, item.id, content, file.as_ref())
+            .await?
+            .sent)
+    }
+}
+
+fn mentions(item: &Item) -> BTreeMap<String, String> {
+    let entry = (!item.mentions.is_empty()).then(|| (keys::MENTIONS.to_owned(), item.mentions.join(",")));
+    entry.into_iter().collect()
+}

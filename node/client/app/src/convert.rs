@@ -1,0 +1,153 @@
+//! Converts the protocol's structs into records.
+
+use tim_client::encryption::Protection as Mark;
+use tim_client::messenger::{Chat, HistoryPage};
+use tim_client::wire::TimMessage;
+use tim_client::wire::extension::{TimConversation, contact, message as keys};
+use tim_client::wire::structs::operation;
+
+use crate::timeline_state::{Message, Page};
+use crate::{Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, Result};
+
+const PREVIEW_BYTES_MAX: usize = 256;
+
+impl From<Chat> for ConversationId {
+    fn from(chat: Chat) -> Self {
+        match chat {
+            Chat::Peer(account) => Self::Direct { account },
+            Chat::Room(room) => Self::Room { room },
+        }
+    }
+}
+
+impl ConversationId {
+    pub(crate) fn chat(&self) -> Result<Chat> {
+        match self {
+            Self::Direct { account } => Ok(Chat::Peer(account.clone())),
+            Self::Room { room } => Ok(Chat::Room(room.clone())),
+            Self::System => Err(Error::invalid("the system conversation is read-only")),
+        }
+    }
+}
+
+/// Converts a message that has passed through decryption.
+pub(crate) fn item(message: &TimMessage) -> Item {
+    let key = |key: &str| message.extend.as_ref()?.get(key);
+    let attachment = key(keys::ATTACHMENT_NAME).map(|name| Attachment {
+        name: name.clone(),
+        media_type: key(keys::ATTACHMENT_TYPE).cloned().unwrap_or_default(),
+        size: key(keys::ATTACHMENT_SIZE)
+            .and_then(|size| size.parse().ok())
+            .unwrap_or(0),
+    });
+    let mentions = key(keys::MENTIONS)
+        .into_iter()
+        .flat_map(|accounts| accounts.split(','));
+    Item {
+        sender: message.from_node().unwrap_or_default().to_owned(),
+        id: message.id.unwrap_or(0),
+        mid: message.mid,
+        timestamp: message.timestamp.unwrap_or(0),
+        text: message.data_string.clone(),
+        reply_to: key(keys::REPLY_TO).and_then(|mid| mid.parse().ok()),
+        mentions: mentions.map(str::to_owned).collect(),
+        attachment,
+        protection: match Mark::of(message) {
+            Mark::Plain => Protection::Plain,
+            Mark::Verified => Protection::Verified,
+            Mark::Retired => Protection::Retired,
+            Mark::Unreadable { reason } => Protection::Unreadable {
+                reason: reason.to_owned(),
+            },
+            _ => Protection::Unverified,
+        },
+        is_forwarded: key(keys::FORWARDED).is_some(),
+        is_incomplete: key(keys::INCOMPLETE).is_some(),
+        ..Item::default()
+    }
+}
+
+pub(crate) fn message(message: &TimMessage) -> Option<Message> {
+    Some(Message {
+        mid: message.mid.filter(|mid| *mid > 0)?,
+        item: item(message),
+        is_hidden: message.od_type != operation::NORMAL,
+    })
+}
+
+pub(crate) fn page(page: HistoryPage, before: Option<i64>) -> Page {
+    let messages = page.messages.into_iter().filter_map(|entry| {
+        let mut message = message(&entry.message)?;
+        let reactions = entry.reactions.into_iter().flatten().map(|reaction| Reaction {
+            account: reaction.account,
+            text: reaction.text,
+            timestamp: reaction.timestamp,
+        });
+        (message.item.edited_at, message.item.reactions) = (entry.edited_at, reactions.collect());
+        message
+            .item
+            .reactions
+            .sort_by(|one, other| one.account.cmp(&other.account));
+        Some(message)
+    });
+    Page {
+        before,
+        after: None,
+        more: page.more,
+        messages: messages.collect(),
+    }
+}
+
+pub(crate) fn preview(mut item: Item) -> Item {
+    if let Some(text) = &mut item.text {
+        text.truncate(text.floor_char_boundary(PREVIEW_BYTES_MAX));
+    }
+    item.reactions.clear();
+    item
+}
+
+/// The server's preview has not passed through decryption, so it is either plain or without content.
+pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conversation {
+    let is_encrypted = entry.encrypted == Some(true);
+    let preview = entry.preview.as_ref().map(item).map(|item| match is_encrypted {
+        true => Item {
+            sender: item.sender,
+            id: item.id,
+            mid: item.mid,
+            timestamp: item.timestamp,
+            protection: Protection::Unreadable {
+                reason: "this message has not been fetched yet".to_owned(),
+            },
+            ..Item::default()
+        },
+        false => Item {
+            protection: Protection::Plain,
+            ..item
+        },
+    });
+    let count = |count: Option<i32>| count.and_then(|count| count.try_into().ok()).unwrap_or(0);
+    Conversation {
+        id,
+        title: entry.topic.clone().unwrap_or_default(),
+        timestamp: entry.timestamp,
+        preview,
+        unread: count(Some(entry.unread)),
+        mentions: count(entry.mentions),
+        read_mid: entry.read_mid.unwrap_or(0),
+        contact: match entry.contact.as_deref() {
+            Some(contact::FRIEND) => Contact::Friend,
+            Some(contact::INCOMING) => Contact::Incoming,
+            Some(contact::OUTGOING) => Contact::Outgoing,
+            Some(contact::BLOCKED) => Contact::Blocked,
+            Some(contact::SELF) => Contact::Own,
+            _ => Contact::Unrelated,
+        },
+        members: count(entry.members),
+        is_moderator: entry.moderator == Some(true),
+        is_invited: entry.invited == Some(true),
+        is_pinned: entry.pinned,
+        is_muted: entry.muted,
+        is_encrypted,
+        ..Conversation::default()
+    }
+}

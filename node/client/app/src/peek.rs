@@ -1,0 +1,73 @@
+//! Reads new messages from a second process, without a session.
+
+use std::path::Path;
+
+use tim_client::messenger::{Chat, Fetcher};
+use tokio::task::spawn_blocking;
+
+use crate::state::State;
+use crate::store::{Kind, Scope, Store};
+use crate::{Config, Conversation, ConversationId, Error, Result, connection, convert};
+
+/// The number of recent conversations that are checked, beside the pinned ones.
+const CONVERSATIONS_MAX: u32 = 10;
+
+/// Returns the recent conversations whose newest message is unread and not stored yet, with decrypted previews.
+///
+/// It is meant for a notification extension: it changes nothing, and works while a [`Messenger`](crate::Messenger) has the
+/// store open. After any error, show a generic notification.
+pub async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
+    let limit = std::time::Duration::from_millis(timeout_millis.into());
+    let peeked = tokio::time::timeout(limit, Box::pin(unread(config))).await;
+    peeked.map_err(Error::unavailable)?
+}
+
+async fn unread(config: Config) -> Result<Vec<Conversation>> {
+    let load = move || {
+        let state = State::load(Store::open_read_only(
+            Path::new(&config.store_path),
+            &config.store_key,
+        )?)?;
+        let keys: Option<String> = state.store.get(Kind::Device, Scope::default())?;
+        let (credential, keys) = state
+            .account
+            .credential
+            .clone()
+            .zip(keys)
+            .ok_or(Error::LoginRequired)?;
+        let device = connection::device_state(&state)?;
+        let fetcher = Fetcher::with_credential(connection::server(&config)?, device.device_id(), &credential);
+        Ok::<_, Error>((fetcher, state.account.id, keys, state.local))
+    };
+    let (fetcher, account, keys, mut local) = spawn_blocking(load).await??;
+    let mut unread = Vec::new();
+    for entry in Box::pin(fetcher.conversations(CONVERSATIONS_MAX)).await? {
+        let Some(chat) = Chat::of_item(&entry).filter(|_| entry.unread > 0) else {
+            continue;
+        };
+        let mut conversation = convert::conversation(chat.clone().into(), &entry);
+        let stored = local
+            .remove(&conversation.id)
+            .and_then(|local| local.listed)
+            .unwrap_or_default()
+            .conversation;
+        let newest =
+            |conversation: &Conversation| conversation.preview.as_ref().map(|item| (item.mid, item.id));
+        if newest(&conversation) == newest(&stored) {
+            continue;
+        }
+        if let ConversationId::Direct { .. } = conversation.id {
+            conversation.title = stored.title;
+        }
+        if conversation.is_encrypted || stored.is_encrypted {
+            let page = Box::pin(fetcher.history_page(&chat, None, 1)).await?;
+            let decrypted =
+                Box::pin(fetcher.decrypt(&account, keys.as_bytes(), &chat, page.messages)).await?;
+            conversation.preview = decrypted
+                .first()
+                .map(|entry| convert::preview(convert::item(&entry.message)));
+        }
+        unread.push(conversation);
+    }
+    Ok(unread)
+}

@@ -1,0 +1,318 @@
+//! One account's SQLite file. Each value is encrypted with AES-256-GCM, and conversations are named by keyed hashes.
+
+#[cfg(test)]
+mod tests;
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::hmac;
+use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Row, params};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::timeline_state::Messages;
+use crate::{Error, Item, Repair, Result};
+
+pub(crate) const KEY_BYTES: usize = 32;
+const VERSION: i64 = 1;
+/// The journal is truncated and deleted content is overwritten, so that an erased message leaves both files.
+const SETTINGS: &str =
+    "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON;";
+const COLUMNS: &str =
+    "(kind INTEGER NOT NULL, scope BLOB NOT NULL, number INTEGER NOT NULL, value BLOB NOT NULL,
+    UNIQUE (kind, scope, number))";
+
+/// The kind of a row. The numbers are stored.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Kind {
+    Account = 1,
+    Device = 2,
+    Unsent = 3,
+    Draft = 4,
+    SystemMessage = 5,
+    SyncToken = 64,
+    Conversation = 65,
+    Message = 66,
+    Profile = 67,
+}
+
+impl Kind {
+    /// Rows that the server cannot replace have their own table, so that damage to the large one spares them.
+    const fn table(self) -> &'static str {
+        if (self as u8) < 64 { "own" } else { "cache" }
+    }
+}
+
+/// The keyed hash of a row's conversation or account.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Scope([u8; 16]);
+
+struct Keys {
+    values: RandomizedNonceKey,
+    names: hmac::Key,
+    /// Stored in the clear, to tell a wrong key from damage.
+    check: hmac::Tag,
+}
+
+impl Keys {
+    fn derive(key: &[u8]) -> Result<Self> {
+        let invalid =
+            || Error::invalid("the store key must have 32 bytes; create one with generate_store_key");
+        if key.len() != KEY_BYTES {
+            return Err(invalid());
+        }
+        let derive = |purpose: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), purpose.as_bytes());
+        Ok(Self {
+            values: RandomizedNonceKey::new(&AES_256_GCM, derive("tim-app values").as_ref())
+                .map_err(|_| invalid())?,
+            names: hmac::Key::new(hmac::HMAC_SHA256, derive("tim-app names").as_ref()),
+            check: derive("tim-app check"),
+        })
+    }
+
+    /// Decrypts a row of `kind, scope, number, value`.
+    fn decrypt(&self, row: &Row<'_>) -> Result<Vec<u8>> {
+        let mut value: Vec<u8> = row.get(3)?;
+        let context = context(row.get(0)?, Scope(row.get(1)?), row.get(2)?);
+        let nonce = value.split_off(value.len().saturating_sub(NONCE_LEN));
+        let length = Nonce::try_assume_unique_for_key(&nonce)
+            .and_then(|nonce| self.values.open_in_place(nonce, context, &mut value))
+            .map_err(|_| Error::damaged("a row fails authentication"))?
+            .len();
+        value.truncate(length);
+        Ok(value)
+    }
+}
+
+/// Binds a value to its row.
+fn context(kind: u8, scope: Scope, number: i64) -> Aad<Vec<u8>> {
+    Aad::from([&[kind][..], &scope.0, &number.to_be_bytes()].concat())
+}
+
+pub(crate) struct Store {
+    database: Connection,
+    keys: Keys,
+    _lock: Option<File>,
+}
+
+impl Store {
+    pub(crate) fn open(path: &Path, key: &[u8]) -> Result<Self> {
+        let (keys, lock) = (Keys::derive(key)?, lock(path)?);
+        // SQLite gives the journal the permissions of this file.
+        private_file(path)?;
+        let database = Connection::open(path)?;
+        match database.pragma_query_value(None, "user_version", |row| row.get(0))? {
+            0 => database.execute_batch(&format!(
+                "{SETTINGS} BEGIN; CREATE TABLE own {COLUMNS}; CREATE TABLE cache {COLUMNS};
+                 CREATE TABLE key_check (value BLOB NOT NULL); INSERT INTO key_check VALUES (x'{}');
+                 PRAGMA user_version = {VERSION}; COMMIT",
+                (keys.check.as_ref().iter()).fold(String::new(), |hex, byte| format!("{hex}{byte:02x}")),
+            ))?,
+            VERSION if has_other_key(&database, &keys)? => return Err(Error::WrongKey),
+            VERSION => database.execute_batch(SETTINGS)?,
+            _ => {
+                return Err(Error::invalid(
+                    "a newer version has written this store; upgrade the app",
+                ));
+            }
+        }
+        Ok(Self {
+            database,
+            keys,
+            _lock: Some(lock),
+        })
+    }
+
+    /// Opens a store that a messenger may be using.
+    pub(crate) fn open_read_only(path: &Path, key: &[u8]) -> Result<Self> {
+        let (keys, database) = (
+            Keys::derive(key)?,
+            Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?,
+        );
+        if has_other_key(&database, &keys)? {
+            return Err(Error::WrongKey);
+        }
+        Ok(Self {
+            database,
+            keys,
+            _lock: None,
+        })
+    }
+
+    /// Runs a statement without parameters, such as `BEGIN`.
+    pub(crate) fn execute(&self, statement: &str) -> Result<()> {
+        Ok(self.database.execute_batch(statement)?)
+    }
+
+    pub(crate) fn scope(&self, name: &impl Serialize) -> Scope {
+        let hash = hmac::sign(&self.keys.names, &serde_json::to_vec(name).unwrap_or_default());
+        Scope(std::array::from_fn(|index| hash.as_ref()[index]))
+    }
+
+    pub(crate) fn put(&self, kind: Kind, scope: Scope, number: i64, value: &impl Serialize) -> Result<()> {
+        let mut value = serde_json::to_vec(value).map_err(Error::invalid)?;
+        let context = context(kind as u8, scope, number);
+        let nonce = self.keys.values.seal_in_place_append_tag(context, &mut value);
+        value.extend(nonce.map_err(Error::invalid)?.as_ref());
+        let sql = format!("REPLACE INTO {} VALUES (?, ?, ?, ?)", kind.table());
+        let mut statement = self.database.prepare_cached(&sql)?;
+        statement.execute(params![kind as u8, scope.0, number, value])?;
+        Ok(())
+    }
+
+    pub(crate) fn remove(&self, kind: Kind, scope: Scope, numbers: RangeInclusive<i64>) -> Result<()> {
+        let table = kind.table();
+        let sql = format!("DELETE FROM {table} WHERE kind = ? AND scope = ? AND number BETWEEN ? AND ?");
+        let mut statement = self.database.prepare_cached(&sql)?;
+        statement.execute(params![kind as u8, scope.0, numbers.start(), numbers.end()])?;
+        Ok(())
+    }
+
+    pub(crate) fn clear(&self, kind: Kind) -> Result<()> {
+        self.execute(&format!(
+            "DELETE FROM {} WHERE kind = {}",
+            kind.table(),
+            kind as u8
+        ))
+    }
+
+    pub(crate) fn get<T: DeserializeOwned>(&self, kind: Kind, scope: Scope) -> Result<Option<T>> {
+        Ok(self.select(kind, "AND scope = ?", params![scope.0])?.pop())
+    }
+
+    pub(crate) fn all<T: DeserializeOwned>(&self, kind: Kind) -> Result<Vec<T>> {
+        self.select(kind, "ORDER BY scope, number", [])
+    }
+
+    fn select<T: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        rest: &str,
+        values: impl rusqlite::Params,
+    ) -> Result<Vec<T>> {
+        let sql = format!(
+            "SELECT * FROM {} WHERE kind = {} {rest}",
+            kind.table(),
+            kind as u8
+        );
+        let mut statement = self.database.prepare_cached(&sql)?;
+        let decode = |row: &Row<'_>| serde_json::from_slice(&self.keys.decrypt(row)?).map_err(Error::damaged);
+        statement.query_and_then(values, decode)?.collect()
+    }
+}
+
+/// The messages of one conversation.
+pub(crate) struct StoredMessages<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) kind: Kind,
+    pub(crate) scope: Scope,
+}
+
+impl Messages for StoredMessages<'_> {
+    fn range(&self, mids: RangeInclusive<i64>, limit: usize) -> Result<Vec<Item>> {
+        let rest = "AND scope = ? AND number BETWEEN ? AND ? ORDER BY number DESC LIMIT ?";
+        let values = params![
+            self.scope.0,
+            mids.start(),
+            mids.end(),
+            i64::try_from(limit).unwrap_or(-1)
+        ];
+        let mut items: Vec<Item> = self.store.select(self.kind, rest, values)?;
+        items.reverse();
+        Ok(items)
+    }
+
+    fn put(&mut self, mid: i64, item: &Item) -> Result<()> {
+        self.store.put(self.kind, self.scope, mid, item)
+    }
+
+    fn remove(&mut self, mids: RangeInclusive<i64>) -> Result<()> {
+        self.store.remove(self.kind, self.scope, mids)
+    }
+}
+
+/// A row that the key decrypts shows that the check value itself is damaged.
+fn has_other_key(database: &Connection, keys: &Keys) -> Result<bool> {
+    let check: Vec<u8> = database.query_row("SELECT value FROM key_check", [], |row| row.get(0))?;
+    if check == keys.check.as_ref() {
+        return Ok(false);
+    }
+    let first = database.query_row("SELECT * FROM own LIMIT 1", [], |row| {
+        Ok(keys.decrypt(row).is_ok())
+    });
+    Ok(first.optional()? != Some(true))
+}
+
+/// Replaces a store with one that holds its readable rows of the table `own`.
+pub(crate) fn repair(path: &Path, key: &[u8]) -> Result<Repair> {
+    let (_lock, new_path) = (lock(path)?, path.with_added_extension("new"));
+    fs::metadata(path)?;
+    let old = Connection::open(path)?;
+    if has_other_key(&old, &Keys::derive(key)?) == Ok(true) {
+        return Err(Error::WrongKey);
+    }
+    File::create(&new_path)?;
+    fs::remove_file(&new_path)?;
+    let new = Store::open(&new_path, key)?;
+    new.execute("BEGIN")?;
+    // This lets SQLite read a truncated file. A scan stops at a damaged page, so the second starts at the other end.
+    let _ = old.execute_batch("PRAGMA writable_schema = ON");
+    let mut is_complete = true;
+    for order in ["rowid", "rowid DESC", "kind, scope, number"] {
+        match copy_rows(&old, &new, order) {
+            Err(Error::StoreDamaged { .. }) => is_complete = false,
+            copied => is_complete &= copied?,
+        }
+    }
+    new.execute("COMMIT")?;
+    let unsent_kept = new.all::<serde::de::IgnoredAny>(Kind::Unsent)?.len() as u32;
+    drop((old, new));
+    if !is_complete {
+        fs::copy(path, path.with_added_extension("damaged"))?;
+    }
+    fs::rename(&new_path, path)?;
+    let _ = fs::remove_file(new_path.with_added_extension("lock"));
+    let _ = fs::remove_file(new_path.with_extension("new-journal"));
+    Ok(Repair {
+        unsent_kept,
+        is_complete,
+    })
+}
+
+/// Returns whether every row was intact.
+fn copy_rows(old: &Connection, new: &Store, order: &str) -> Result<bool> {
+    let mut statement = old.prepare(&format!("SELECT * FROM own ORDER BY {order}"))?;
+    let (mut rows, mut is_intact) = (statement.query([])?, true);
+    while let Some(row) = rows.next()? {
+        if new.keys.decrypt(row).is_ok() {
+            let values: (u8, Vec<u8>, i64, Vec<u8>) = row.try_into()?;
+            new.database
+                .execute("REPLACE INTO own VALUES (?, ?, ?, ?)", values)?;
+        } else {
+            is_intact = false;
+        }
+    }
+    Ok(is_intact)
+}
+
+fn lock(path: &Path) -> Result<File> {
+    let file = private_file(&path.with_added_extension("lock"))?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(Error::StoreInUse),
+        Err(TryLockError::Error(error)) if error.kind() != std::io::ErrorKind::Unsupported => {
+            Err(error.into())
+        }
+        _ => Ok(file),
+    }
+}
+
+fn private_file(path: &Path) -> Result<File> {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let opened = options.write(true).create(true).truncate(false).open(path);
+    Ok(opened.map_err(|error| std::io::Error::new(error.kind(), format!("{}: {error}", path.display())))?)
+}

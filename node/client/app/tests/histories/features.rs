@@ -1,0 +1,261 @@
+//! What a random history does not check.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tim_app::{
+    Contact, ConversationId, Error, Event, Item, ItemState, Messenger, Outgoing, Protection, Status,
+    TimelineSnapshot,
+};
+
+use super::World;
+use super::device::{Device, PASSWORD, View, eventually};
+use super::network::{Mode, Network};
+
+async fn until(view: &View, holds: impl Fn(&TimelineSnapshot) -> bool) -> TimelineSnapshot {
+    eventually(async || {
+        Some(view.screen())
+            .filter(&holds)
+            .ok_or_else(|| format!("{:#?}", view.screen()))
+    })
+    .await
+}
+
+/// Waits until the last item has this state and text.
+async fn last(view: &View, state: &ItemState, text: &str) -> Item {
+    let is_it = |item: &Item| item.state == *state && item.text.as_deref() == Some(text);
+    until(view, |screen| screen.items.last().is_some_and(is_it))
+        .await
+        .items
+        .pop()
+        .unwrap()
+}
+
+pub(crate) async fn everyday_use(ports: &[u16]) {
+    let mut world = Box::pin(World::new(ports, "everyday")).await;
+    Box::pin(files_receipts_and_streams(&world)).await;
+    Box::pin(contacts_and_failures(&world)).await;
+    let bob = Box::pin(fetch_and_repair(world.devices.remove(1), &world.devices[0])).await;
+    let ConversationId::Room { room } = bob.views[0].id.clone() else {
+        unreachable!()
+    };
+    bob.messenger.leave_room(room).await.unwrap();
+    bob.messenger
+        .delete_conversation(bob.views[1].id.clone())
+        .await
+        .unwrap();
+    for view in &bob.views {
+        until(view, |screen| screen.items.is_empty()).await;
+    }
+}
+
+async fn files_receipts_and_streams(world: &World) {
+    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    for (index, protection) in [Protection::Plain, Protection::Unverified]
+        .into_iter()
+        .enumerate()
+    {
+        let (writer, reader, file) = (&alice.views[index], &bob.views[index], Some(world.file()));
+        writer
+            .timeline
+            .send(Outgoing {
+                file,
+                ..Outgoing::text("cat")
+            })
+            .await
+            .unwrap();
+        let item = last(reader, &ItemState::Sent, "cat").await;
+        assert_eq!(item.protection, protection);
+        let path = world.directory.path().join("download");
+        Box::pin(
+            reader
+                .timeline
+                .download(item.mid.unwrap(), path.to_str().unwrap().to_owned()),
+        )
+        .await
+        .unwrap();
+        assert_eq!(std::fs::read(path).unwrap(), [7; 5000]);
+
+        reader.timeline.mark_read().await.unwrap();
+        until(writer, |screen| {
+            screen
+                .details
+                .receipts
+                .iter()
+                .any(|receipt| Some(receipt.mid) == item.mid)
+        })
+        .await;
+    }
+    let (writer, reader) = (&alice.views[0], &bob.views[0]);
+    writer.timeline.send_typing().await.unwrap();
+    until(reader, |screen| screen.details.typing == [alice.account.clone()]).await;
+    let stream = writer.timeline.start_stream().await.unwrap();
+    stream.write("one ".into()).await.unwrap();
+    last(reader, &ItemState::Growing, "one ").await;
+    stream.write("two".into()).await.unwrap();
+    stream.finish().await.unwrap();
+    last(reader, &ItemState::Sent, "one two").await;
+    assert!(reader.screen().details.typing.is_empty());
+    assert!(alice.views[1].timeline.start_stream().await.is_err());
+}
+
+async fn contacts_and_failures(world: &World) {
+    let network = Network::start(&world.ports, Duration::ZERO).await;
+    let mut carol = Box::pin(Device::new(
+        "carol",
+        &world.directory.path().join("carol"),
+        network,
+    ))
+    .await;
+    let alice = &world.devices[0];
+    assert_eq!(
+        carol.messenger.find_account(alice.name.clone()).await,
+        Ok(Some(alice.account.clone()))
+    );
+    carol.show(vec![alice.direct()]).await;
+    let view = &carol.views[0];
+    let id = view.timeline.send(Outgoing::text("too early")).await.unwrap();
+    until(view, |screen| {
+        matches!(
+            screen.items[..],
+            [Item {
+                state: ItemState::Failed { .. },
+                ..
+            }]
+        )
+    })
+    .await;
+
+    carol.messenger.set_name("Carol".into()).await.unwrap();
+    carol
+        .messenger
+        .add_friend(alice.account.clone(), String::new())
+        .await
+        .unwrap();
+    eventually(async || {
+        let is_shown = alice
+            .list()
+            .iter()
+            .any(|entry| entry.title == "Carol" && entry.contact == Contact::Incoming);
+        is_shown
+            .then_some(())
+            .ok_or_else(|| format!("{:#?}", alice.list()))
+    })
+    .await;
+    alice
+        .messenger
+        .add_friend(carol.account.clone(), String::new())
+        .await
+        .unwrap();
+    view.timeline.retry(id).await.unwrap();
+    assert_eq!(last(view, &ItemState::Sent, "too early").await.id, id);
+    Box::pin(join_requests_and_foreign_logins(alice, &carol)).await;
+}
+
+async fn join_requests_and_foreign_logins(alice: &Device, carol: &Device) {
+    let ConversationId::Room { room } = alice.views[0].id.clone() else {
+        unreachable!()
+    };
+    assert!(matches!(
+        carol.messenger.members(room.clone()).await,
+        Err(Error::Rejected { .. })
+    ));
+    carol.messenger.join_room(room.clone()).await.unwrap();
+    let system = alice.messenger.timeline(ConversationId::System).await.unwrap();
+    let request = eventually(async || {
+        system
+            .snapshot()
+            .await
+            .unwrap()
+            .items
+            .pop()
+            .ok_or("no request".to_owned())
+    })
+    .await;
+    alice
+        .messenger
+        .add_member(request.join_request.unwrap(), request.sender)
+        .await
+        .unwrap();
+    assert_eq!(carol.messenger.members(room).await.unwrap().len(), 3);
+
+    let foreign = carol.messenger.login(alice.name.clone(), PASSWORD.into()).await;
+    assert!(matches!(foreign, Err(Error::InvalidInput { .. })));
+    carol.online().await;
+}
+
+async fn fetch_and_repair(bob: Device, alice: &Device) -> Device {
+    bob.messenger.suspend().await;
+    alice.views[1]
+        .timeline
+        .send(Outgoing::text("pushed"))
+        .await
+        .unwrap();
+    last(&alice.views[1], &ItemState::Sent, "pushed").await;
+    let peeked = tim_app::peek(bob.config.clone(), u32::MAX).await.unwrap();
+    let previews: Vec<_> = peeked
+        .into_iter()
+        .filter_map(|entry| entry.preview?.text)
+        .collect();
+    assert!(previews.contains(&"pushed".to_owned()), "{previews:?}");
+    bob.network.set(Mode::Down);
+    assert_eq!(bob.messenger.fetch(100).await, Ok(false));
+    bob.network.set(Mode::Up);
+    assert_eq!(bob.messenger.fetch(u32::MAX).await, Ok(true));
+    assert_eq!(bob.messenger.status(), Status::Suspended);
+    let is_pushed =
+        |event| matches!(event, Event::Message { item, .. } if item.text.as_deref() == Some("pushed"));
+    while !is_pushed(bob.messenger.next_event().await.unwrap()) {}
+
+    // The repaired store still has the login, the keys and the outbox.
+    bob.views[1].timeline.send(Outgoing::text("kept")).await.unwrap();
+    bob.messenger.close().await;
+    assert_eq!(
+        tim_app::repair_store(bob.config.clone())
+            .await
+            .unwrap()
+            .unsent_kept,
+        1
+    );
+    let bob = Box::pin(bob.kill()).await;
+    last(&alice.views[1], &ItemState::Sent, "kept").await;
+    until(&bob.views[1], |screen| {
+        screen.items.iter().filter(|item| item.text.is_some()).count() == 3
+    })
+    .await;
+    bob
+}
+
+/// Returns the round trips after the login until a device with keys and an open timeline is up to date.
+pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
+    /// Those of the WebSocket upgrade and the login.
+    const LOGIN: u32 = 2;
+    let mut world = Box::pin(World::new(ports, "reconnect")).await;
+    for view in &world.devices[0].views {
+        view.timeline.send(Outgoing::text("hello")).await.unwrap();
+    }
+    Box::pin(world.converge()).await;
+    let bob = world.devices.remove(1);
+    bob.messenger.close().await;
+    let (network, mut config) = (
+        Network::start(ports, Duration::from_millis(200)).await,
+        bob.config,
+    );
+    config.server.clone_from(&network.server);
+    let mut round_trips = 0;
+    // The first logins may find changes of the list that the device has only predicted.
+    for _ in 0..3 {
+        let messenger = Messenger::open(config.clone()).await.unwrap();
+        let timeline = messenger.timeline(bob.views[0].id.clone()).await.unwrap();
+        let online = Event::Status {
+            status: Status::Online,
+        };
+        while messenger.next_event().await.unwrap() != online {}
+        while !timeline.snapshot().await.unwrap().details.is_synced {
+            timeline.next().await.unwrap();
+        }
+        round_trips = network.round_trips.load(Ordering::Relaxed) - LOGIN;
+        messenger.close().await;
+    }
+    round_trips
+}
