@@ -18,7 +18,6 @@ spec:
       clientUrl: wss://chat.example:443/tim
   config:
     inline:
+      security: {profile: public} # Invitation codes, storage limits and lower rate limits.
+      accounts: {ids: keyed} # Only for a new host: it cannot be changed once an account exists.
       sessions: {per_account_max: 10}
-      rooms: {invitations_need_consent: true}
-      mailboxes: {tokens_per_day: 16, bytes_max: 4194304} # An account can add their product each day.
-      limits: {registrations_per_address_per_minute: 10}

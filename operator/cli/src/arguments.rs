@@ -1,6 +1,7 @@
 //! The clap definition of the command line. Help begins with examples. Options shared by all subcommands are in
 //! [`Global`].
 
+mod admin;
 mod backup;
 mod bench;
 mod chat;
@@ -8,6 +9,9 @@ mod network;
 mod repartition;
 mod verbs;
 
+pub use admin::{
+    AdminOptions, InvitationsAction, InvitationsArguments, NewInvitationArguments, RevokeInvitationArguments,
+};
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,
 };

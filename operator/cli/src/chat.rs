@@ -40,6 +40,7 @@ struct Place {
     accounts: Option<PathBuf>,
     /// The password that the user supplied.
     password: Option<String>,
+    invitation_code: Option<String>,
     /// The name of a local cluster.
     cluster: Option<String>,
     shown: String,
@@ -114,6 +115,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
             accounts: None,
             cluster: None,
             password,
+            invitation_code: arguments.invitation_code.clone(),
             shown: arguments.url.join(", "),
         });
     }
@@ -122,6 +124,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         server: found.trusting(authorities)?,
         accounts: Some(found.accounts_file("chat-accounts.json")?),
         password,
+        invitation_code: arguments.invitation_code.clone(),
         shown: format!("local cluster {}", found.cluster),
         cluster: Some(found.cluster),
     })

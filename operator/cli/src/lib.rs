@@ -6,6 +6,7 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
+mod admin_api;
 pub mod arguments;
 pub mod bench;
 pub mod chat;
@@ -183,6 +184,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Import(import) => Box::pin(chat::import(terminal, global, &import)).await,
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,
+        Verb::Invitations(codes) => Box::pin(verbs::invitations::run(terminal, global, &codes.action)).await,
         Verb::Bench(bench) => Box::pin(bench::run(terminal, global, &bench)).await,
         // The subcommands that need no runtime have been handled earlier.
         Verb::Up(_)

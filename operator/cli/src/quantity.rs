@@ -85,9 +85,34 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a number followed by ms, s, m or h, such as 250ms, 30s or 1h30m".to_owned())
 }
 
+/// Parses a duration that may have days and weeks, and returns its seconds.
+///
+/// # Errors
+/// The text is invalid, or shorter than a second.
+pub fn parse_lifetime(text: &str) -> Result<u64, String> {
+    let span = jiff::fmt::friendly::SpanParser::new().parse_span(text.trim());
+    let duration = span.and_then(|span| span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()));
+    let seconds = duration
+        .ok()
+        .and_then(|duration| u64::try_from(duration.as_secs()).ok());
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .ok_or_else(|| "expected a number followed by s, m, h, d or w, such as 12h or 30d".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lifetime_has_days_and_weeks() {
+        for (text, hours) in [("90m", 1.5), ("7d", 168.0), ("1d12h", 36.0), (" 2 weeks", 336.0)] {
+            assert_eq!(parse_lifetime(text).unwrap() as f64 / 3_600.0, hours, "{text}");
+        }
+        for text in ["7", "0s", "-1d", "1 month", "1M", ""] {
+            assert!(parse_lifetime(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn quantities_are_formatted_for_humans() {

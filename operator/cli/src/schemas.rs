@@ -6,6 +6,7 @@ use crate::status::StatusDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::backup::list::BackupListDocument;
 use crate::verbs::explain::ExplainDocument;
+use crate::verbs::invitations::InvitationsDocument;
 use crate::verbs::repartition::RepartitionDocument;
 use crate::verbs::url::UrlDocument;
 use crate::verbs::version::VersionDocument;
@@ -18,6 +19,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("backups.schema.json", schemars::schema_for!(BackupListDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),
+        (
+            "invitations.schema.json",
+            schemars::schema_for!(InvitationsDocument),
+        ),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         (
             "repartition.schema.json",

@@ -5,6 +5,7 @@
 
 pub mod data_centers;
 pub mod document;
+pub mod exposure;
 pub mod federation;
 pub mod observation;
 pub mod rewind;

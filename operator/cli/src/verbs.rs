@@ -8,6 +8,7 @@ pub mod database;
 pub mod down;
 pub mod explain;
 pub mod help;
+pub mod invitations;
 pub mod logs;
 pub mod man;
 pub mod recover;

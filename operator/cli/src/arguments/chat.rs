@@ -18,6 +18,9 @@ pub struct LoginArguments {
     /// Read the password from the first line of FILE; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Invitation code, if the account is new and the server needs one to register it
+    #[arg(long, value_name = "CODE")]
+    pub invitation_code: Option<String>,
     /// File with the account's recovery key, which adds this device (default: NAME.recovery)
     #[arg(long, value_name = "FILE")]
     pub recovery_file: Option<PathBuf>,

@@ -1,5 +1,6 @@
 //! The subcommands and their arguments.
 
+use super::admin::{AdminOptions, InvitationsArguments};
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
@@ -201,6 +202,14 @@ Examples
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
   tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
+    /// Create, list and revoke the invitation codes with which users register
+    #[command(before_help = "\
+Examples
+  tim invitations create               print a code that admits one account within 7 days
+  tim invitations list                 list the valid codes and their uses
+  tim invitations revoke ID            revoke a code; its accounts stay
+Clients need a code if accounts.registration is invitation, as with security.profile = public.")]
+    Invitations(InvitationsArguments),
     /// Show the logs of nodes
     #[command(before_help = "\
 Examples
@@ -497,18 +506,9 @@ pub struct AccountsArguments {
     /// Input file with one account per line; use - for standard input
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Admin API URL (default: a node of the local cluster)
-    #[arg(long, value_name = "URL")]
-    pub url: Option<String>,
-    /// File containing a token with the admin role (default: the local cluster's generated token)
-    #[arg(long, value_name = "FILE")]
-    pub token_file: Option<PathBuf>,
-    /// CA certificates to trust for https URLs (default: the system CAs, or the local cluster's own)
-    #[arg(long, value_name = "FILE")]
-    pub ca_file: Option<PathBuf>,
-    /// Local cluster name; required if there is more than one
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
     /// Validate the input without contacting a server
     #[arg(long)]
     pub dry_run: bool,

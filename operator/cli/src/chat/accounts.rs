@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
-use tim_catalogue::command_line;
+use tim_catalogue::{command_line, protocol};
 use tim_client::wire::{Encoding, ErrorCode};
-use tim_client::{AccountError, Credentials, Server, register};
+use tim_client::{AccountError, Credentials, Rejection, Server, register, register_with_code};
 use tim_local::file::{FileError, Readers, create_folder, read_optional, write_atomically};
 
 /// Length of a generated password, in alphanumeric characters.
@@ -81,29 +81,30 @@ impl Accounts {
         self.accounts.get(&key(&self.server, name))
     }
 
-    /// Registers the account, reusing its stored password if the server has lost it. Returns `None` if another user has
-    /// the name or accounts are managed externally.
+    /// Registers the account, reusing its stored password if the server has lost it. Returns the refusal if the
+    /// account may exist with another password.
     ///
     /// # Errors
     /// The server does not respond, or rejects the name.
-    pub async fn register(&mut self, server: &Server, name: &str) -> Outcome<Option<Account>> {
+    pub async fn register(
+        &mut self,
+        server: &Server,
+        name: &str,
+        code: Option<&str>,
+    ) -> Outcome<Result<Account, Rejection>> {
         let password = self
             .get(name)
             .map_or_else(new_password, |known| known.password.clone());
-        let credentials = Credentials::password(name, &password, DOMAIN);
-        let node = match register(server, &credentials, Encoding::Thrift).await {
+        let node = match sign_up(server, name, &password, code).await {
             Ok(node) => node,
-            Err(AccountError::Refused(rejection)) if is_of_others(rejection.code()) => return Ok(None),
-            Err(AccountError::Refused(rejection)) => {
-                let observed = format!("\"{name}\": {rejection}");
-                return Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed));
-            }
+            Err(AccountError::Refused(rejection)) if may_exist(&rejection) => return Ok(Err(rejection)),
+            Err(AccountError::Refused(rejection)) => return Err(not_registered(name, &rejection)),
             Err(error) => return Err(Failure::new(&command_line::SERVER_UNREACHABLE, error.to_string())),
         };
         let account = Account { password, node };
         self.accounts.insert(key(&self.server, name), account.clone());
         self.save()?;
-        Ok(Some(account))
+        Ok(Ok(account))
     }
 
     fn save(&self) -> Outcome<()> {
@@ -136,9 +137,47 @@ fn key(server: &str, name: &str) -> String {
     }
 }
 
-/// Returns whether a registration was refused because the name is taken or accounts are managed externally.
-fn is_of_others(code: Option<ErrorCode>) -> bool {
-    matches!(code, Some(ErrorCode::HasExist | ErrorCode::Interface))
+/// Registers an account, with an invitation code if there is one.
+pub(super) async fn sign_up(
+    server: &Server,
+    name: &str,
+    password: &str,
+    code: Option<&str>,
+) -> Result<String, AccountError> {
+    let credentials = Credentials::password(name, password, DOMAIN);
+    match code {
+        Some(code) => Box::pin(register_with_code(server, &credentials, code, Encoding::Thrift)).await,
+        None => Box::pin(register(server, &credentials, Encoding::Thrift)).await,
+    }
+}
+
+/// Returns whether the refusal of a registration leaves a login to try.
+fn may_exist(rejection: &Rejection) -> bool {
+    matches!(rejection.code(), Some(ErrorCode::HasExist | ErrorCode::Interface))
+        || rejection
+            .info
+            .starts_with(protocol::INVITATION_CODE_REQUIRED.code)
+}
+
+/// Returns whether `accounts.registration` caused the refusal, which then says nothing about the name.
+pub(super) fn is_restricted(rejection: &Rejection) -> bool {
+    let causes = [
+        &protocol::INVITATION_CODE_REQUIRED,
+        &protocol::INVITATION_CODE_INVALID,
+        &protocol::INVITATION_CODE_BUSY,
+        &protocol::REGISTRATION_CLOSED,
+    ];
+    causes.iter().any(|cause| rejection.info.starts_with(cause.code))
+}
+
+pub(super) fn not_registered(name: &str, rejection: &Rejection) -> Failure {
+    let failure = Failure::new(&command_line::ACCOUNT_REFUSED, format!("\"{name}\": {rejection}"));
+    match is_restricted(rejection) {
+        true => failure.remedy(
+            "follow that advice; if the account exists, supply its correct password in TIM_PASSWORD or with --password-file",
+        ),
+        false => failure,
+    }
 }
 
 fn new_password() -> String {

@@ -1,6 +1,6 @@
 //! Finds an account's password and logs in.
 
-use super::accounts::{Accounts, DOMAIN};
+use super::accounts::{Accounts, DOMAIN, is_restricted, not_registered, sign_up};
 use super::keys::{self, KeyFiles};
 use super::{Place, password};
 use crate::failure::{Failure, Outcome};
@@ -8,9 +8,9 @@ use crate::terminal::Terminal;
 use tim_catalogue::{command_line, protocol};
 use tim_client::encryption::{DeviceStore, Encryption, Error};
 use tim_client::messenger::MessengerOptions;
-use tim_client::wire::{Encoding, ErrorCode};
+use tim_client::wire::ErrorCode;
 use tim_client::{
-    AccountError, Client, Confirm, ConnectError, Credentials, Events, Options, Rejection, Server, register,
+    AccountError, Client, Confirm, ConnectError, Credentials, Events, Options, Rejection, Server,
 };
 
 /// What a login is for.
@@ -49,6 +49,7 @@ pub(super) struct Login {
 struct Attempt<'a> {
     server: &'a Server,
     name: &'a str,
+    invitation_code: Option<&'a str>,
     purpose: Purpose<'a>,
 }
 
@@ -64,15 +65,19 @@ pub(super) async fn open(
     let attempt = Attempt {
         server,
         name,
+        invitation_code: place.invitation_code.as_deref(),
         purpose,
     };
     if let Some(password) = &place.password {
         return attempt.with_password(password).await;
     }
-    if let Some(login) = attempt.with_own_account(place).await? {
-        return Ok(login);
-    }
-    attempt.with_password(&password::ask(terminal, name).await?).await
+    let refusal = match attempt.with_own_account(place).await? {
+        Ok(login) => return Ok(login),
+        Err(refusal) => refusal.filter(is_restricted),
+    };
+    let typed = password::ask(terminal, name).await;
+    let typed = typed.map_err(|failure| refusal.map_or(failure, |refusal| not_registered(name, &refusal)))?;
+    attempt.with_password(&typed).await
 }
 
 impl Attempt<'_> {
@@ -80,25 +85,30 @@ impl Attempt<'_> {
         !matches!(self.purpose, Purpose::Export | Purpose::Owner)
     }
 
-    /// Logs in with a generated password. Returns `None` if the CLI does not own the account and cannot register it.
-    async fn with_own_account(&self, place: &Place) -> Outcome<Option<Login>> {
+    /// Logs in with a generated password. The inner error means that the CLI does not own the account, and holds the
+    /// server's refusal if the CLI has tried to register it.
+    async fn with_own_account(&self, place: &Place) -> Outcome<Result<Login, Option<Rejection>>> {
         let (file, server) = place.accounts_file();
         let mut accounts = Accounts::open(&file, &server)?;
         if let Some(account) = accounts.get(self.name) {
             match self.connect(account.password(), true).await {
                 // The server's data was reset, or another user has taken the name since.
                 Err(Error::Connect(ConnectError::LoginRefused(rejection))) if is_unknown(&rejection) => {}
-                outcome => return outcome.map(Some).map_err(|error| self.failure(&error)),
+                outcome => return outcome.map(Ok).map_err(|error| self.failure(&error)),
             }
         }
         if !self.may_register() {
-            return Ok(None);
+            return Ok(Err(None));
         }
-        let Some(account) = accounts.register(self.server, self.name).await? else {
-            return Ok(None);
+        let account = match accounts
+            .register(self.server, self.name, self.invitation_code)
+            .await?
+        {
+            Ok(account) => account,
+            Err(refusal) => return Ok(Err(Some(refusal))),
         };
         let login = self.connect(account.password(), true).await;
-        login.map(Some).map_err(|error| self.failure(&error))
+        login.map(Ok).map_err(|error| self.failure(&error))
     }
 
     /// Logs in with the user's password, registering the name if it is free.
@@ -112,11 +122,13 @@ impl Attempt<'_> {
             }
             outcome => return outcome.map_err(|error| self.failure(&error)),
         };
-        let credentials = Credentials::password(name, password, DOMAIN);
-        match register(self.server, &credentials, Encoding::Thrift).await {
+        match sign_up(self.server, name, password, self.invitation_code).await {
             Ok(_) => {
                 let login = self.connect(password, false).await;
                 login.map_err(|error| self.failure(&error))
+            }
+            Err(AccountError::Refused(refusal)) if is_restricted(&refusal) => {
+                Err(not_registered(name, &refusal))
             }
             Err(AccountError::Refused(_)) => {
                 let observed = format!("\"{name}\" is registered with a different password ({refused})");

@@ -155,11 +155,15 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
         }
         keys = Some(Keys::new(encryption, arguments.encrypt));
     }
-    let people = NameResolver::seen_from(&place, account, login.client.node());
+    let mut people = NameResolver::seen_from(&place, account, login.client.node());
+    let peer_node = match peer {
+        Some(peer) => people.find(&login.client, peer).await,
+        None => String::new(),
+    };
     let start = Start {
         name: account,
         peer: peer.unwrap_or_default().to_owned(),
-        peer_node: peer.map(|peer| people.id(peer)).unwrap_or_default(),
+        peer_node,
         login,
         key_files,
         keys,
@@ -338,7 +342,7 @@ impl Session<'_> {
             return self.outbox.try_again();
         }
         if is_missing {
-            self.peer_node = self.people.id(&self.peer);
+            self.peer_node = self.people.find(&self.client, &self.peer).await;
             self.accounts.learn(&self.peer_node, &self.peer);
         } else if !self.outbox.waits_for_friend() {
             return;
@@ -358,7 +362,7 @@ impl Session<'_> {
             self.note(&format!("the hosts of {peer} do not know that address"));
         } else if self.people.names_tell_nothing() {
             self.note(&format!(
-                "\"{peer}\" is not a known address, and this server has no lookup by name; your address is {}",
+                "\"{peer}\" is not a known address or name; your address is {}",
                 self.client.node()
             ));
         } else {
@@ -415,10 +419,10 @@ impl Session<'_> {
     }
 
     /// Returns the ID of an account that the user has named.
-    fn resolve(&mut self, name: &str) -> String {
+    async fn resolve(&mut self, name: &str) -> String {
         let node = match self.accounts.node(name) {
             known if known != name => known.to_owned(),
-            _ => self.people.id(name),
+            _ => self.people.find(&self.client, name).await,
         };
         if node != name {
             self.accounts.learn(&node, name);

@@ -1,6 +1,7 @@
 //! The machine-readable status document. Within a schema version, fields are only added.
 
 use super::data_centers::{self, DataCenterRow};
+use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
 use super::observation::{NodeObservation, Observation};
 use super::rewind::{self, RewindRow};
@@ -66,6 +67,8 @@ pub struct StatusDocument {
     pub federation: Option<FederationRow>,
     /// The latest restore, or failover that may have lost commits; null if no node reports one.
     pub rewind: Option<RewindRow>,
+    /// Unsafe settings; null unless the cluster is exposed and a node reports them. They do not affect the verdict.
+    pub exposure: Option<ExposureRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -257,6 +260,7 @@ impl StatusDocument {
             data_centers: data_centers::rows(observation),
             federation: federation::row(observation),
             rewind: rewind::row(observation),
+            exposure: exposure::row(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

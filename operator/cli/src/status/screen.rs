@@ -31,6 +31,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }
+    lines.extend(status.exposure.iter().flat_map(super::exposure::lines));
     if detail.verbose || status.verdict == Verdict::Unknown && !status.conditions.is_empty() {
         lines.extend(conditions(status));
     }

@@ -28,6 +28,22 @@ pub(super) struct AdminStatus {
     data_center: Option<DataCenter>,
     federation: Option<Federation>,
     rewind: Option<Rewind>,
+    security: Option<Security>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Security {
+    exposed_by: Option<String>,
+    advice: Vec<Advice>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Advice {
+    code: String,
+    detail: String,
+    remedy: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -238,7 +254,22 @@ impl AdminStatus {
             }),
             federation: self.federation.map(Federation::reply),
             rewind: self.rewind.map(Rewind::reply),
+            security: self.security.map(Security::reply),
             ..control::StatusReply::default()
+        }
+    }
+}
+
+impl Security {
+    fn reply(self) -> control::SecurityStatus {
+        let advice = self.advice.into_iter().map(|advice| control::Advice {
+            code: advice.code,
+            detail: advice.detail,
+            remedy: advice.remedy,
+        });
+        control::SecurityStatus {
+            exposed_by: self.exposed_by.unwrap_or_default(),
+            advice: advice.collect(),
         }
     }
 }
@@ -362,6 +393,7 @@ mod tests {
             "control": {"raftId": "1", "isLeader": true, "leaderRaftId": 1, "voters": ["chat-0"],
                 "appliedIndex": 7, "lastLogIndex": 9},
             "databases": [{"name": "d0", "sizeBytes": 4096, "commitP99Milliseconds": 3.5, "schema": 1, "standbysUnknown": true}],
+            "security": {"exposedBy": null, "advice": [{"code": "TIM-N194", "detail": "open", "remedy": "close it"}]},
             "drain": {"sessionsRemaining": 7, "done": false},
             "dataCenter": {"name": "west", "peers": [
                 {"name": "east", "number": 1, "state": "Behind", "owed": 2, "oldestOwedSeconds": 14, "cause": null}
@@ -394,6 +426,7 @@ mod tests {
             (east.state(), east.owed, east.oldest_owed_seconds),
             (control::DataCenterState::Behind, 2, 14)
         );
+        assert_eq!(reply.security.unwrap().advice[0].remedy, "close it");
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);
     }
 }

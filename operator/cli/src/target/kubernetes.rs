@@ -602,6 +602,7 @@ fn observation(
             Controller::Behind
         },
         image: cluster.spec.image.clone(),
+        exposed_by: crate::status::exposure::of_spec(&cluster.spec),
     }
 }
 

@@ -376,6 +376,7 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller,
         image: None,
+        exposed_by: None,
     }
 }
 

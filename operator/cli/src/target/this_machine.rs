@@ -2,7 +2,7 @@
 //! equivalent command, rather than act on a local cluster by accident.
 
 use super::means_kubernetes;
-use crate::arguments::{Global, LoginArguments, NetworkAction, Verb};
+use crate::arguments::{AdminOptions, Global, LoginArguments, NetworkAction, Verb};
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 use tim_plan::names;
@@ -49,6 +49,11 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     };
     let without_url =
         |name, login: &LoginArguments| login.url.is_empty().then(|| (name, to_clients(&login.cluster)));
+    let without_admin_url = |name, admin: &AdminOptions| {
+        let service = names::admin_service(&or_placeholder(&admin.cluster));
+        let how = forwarded(&service, 5082, "http://127.0.0.1:5082");
+        admin.url.is_none().then_some((name, how))
+    };
     match verb {
         Verb::Up(up) => Some(("tim up", format!("{kubectl} apply{}", files(&up.files)))),
         Verb::Down(down) => {
@@ -85,11 +90,8 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
         Verb::Export(export) => without_url("tim export", &export.login),
         Verb::Import(import) => without_url("tim import", &import.login),
         Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),
-        Verb::Accounts(accounts) if accounts.url.is_none() && !accounts.dry_run => {
-            let service = names::admin_service(&or_placeholder(&accounts.cluster));
-            let how = forwarded(&service, 5082, "http://127.0.0.1:5082");
-            Some(("tim accounts", how))
-        }
+        Verb::Accounts(accounts) if !accounts.dry_run => without_admin_url("tim accounts", &accounts.admin),
+        Verb::Invitations(invitations) => without_admin_url("tim invitations", invitations.action.admin()),
         _ => None,
     }
 }
@@ -129,6 +131,7 @@ mod tests {
                 "tim chat --as alice bob --cluster chat",
                 "port-forward service/chat 5080",
             ),
+            ("tim invitations list --cluster chat", "service/chat-admin 5082"),
             ("tim bench", "--url ws://127.0.0.1:5080/tim"),
             (
                 "tim accounts import a --token-file t --cluster chat",

@@ -4,23 +4,19 @@
 //! node. A rejected line is reported by its number, and the import continues.
 
 mod batch;
-mod endpoint;
 
+use crate::admin_api::{Call, Endpoint};
 use crate::arguments::{AccountsAction, AccountsArguments, Global};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
-use crate::servers::trusting_shown;
-use crate::target::{LocalTarget, Target, find_cluster};
 use crate::terminal::Terminal;
 use batch::{Batch, Batches};
-use endpoint::{Endpoint, Trust};
+use hyper::Method;
 use schemars::JsonSchema;
-use serde::Serialize;
-use std::path::{Path, PathBuf};
+use serde::{Deserialize, Serialize};
+use std::path::Path;
 use tim_catalogue::command_line;
-use tim_crds::cluster::ListenerName;
-use tim_plan::trust::AUTHORITY_FILE;
 use tokio::io::AsyncRead;
 
 const SCHEMA_VERSION: u32 = 1;
@@ -61,6 +57,21 @@ pub struct RefusedLine {
     pub remedy: String,
 }
 
+/// The result of a batch.
+#[derive(Debug, Deserialize)]
+struct Imported {
+    created: u64,
+    existing: u64,
+    refused: Vec<Refused>,
+}
+
+/// A rejected line, by its number in the batch.
+#[derive(Debug, Deserialize)]
+struct Refused {
+    line: u64,
+    reason: String,
+}
+
 impl AccountsDocument {
     fn refuse(&mut self, terminal: &Terminal, line: u64, reason: String) {
         self.refused_count += 1;
@@ -84,7 +95,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
     let AccountsAction::Import = arguments.action;
     let endpoint = match arguments.dry_run {
         true => None,
-        false => Some(endpoint(global, arguments).await?),
+        false => Some(Endpoint::open(global, &arguments.admin).await?),
     };
     let told = import(terminal, open(&arguments.file).await?, endpoint.as_ref()).await?;
     if global.output.is_document() {
@@ -164,7 +175,14 @@ async fn hand_over(
     batch: &Batch,
     told: &mut AccountsDocument,
 ) -> Outcome<Vec<(u64, String)>> {
-    let imported = endpoint.import(&batch.body).await.map_err(|reason| {
+    let call = Call {
+        method: Method::POST,
+        path: "/accounts/import",
+        content_type: "application/x-ndjson",
+        body: &batch.body,
+    };
+    // Retries are safe, because existing accounts are not changed.
+    let imported: Imported = endpoint.retrying(&call).await.map_err(|reason| {
         let first = batch.numbers.first().copied().unwrap_or_default();
         Failure::new(
             &command_line::IMPORT_STOPPED,
@@ -195,59 +213,4 @@ async fn open(file: &Path) -> Outcome<Box<dyn AsyncRead + Send + Unpin>> {
         Err(error) => Err(Failure::usage(format!("{}: {error}", file.display()))
             .remedy("specify a readable file, or - for standard input")),
     }
-}
-
-/// The admin API's address and credentials.
-struct Place {
-    url: String,
-    token_file: PathBuf,
-    trust: Trust,
-}
-
-/// Returns a client for the selected node's admin API.
-async fn endpoint(global: &Global, arguments: &AccountsArguments) -> Outcome<Endpoint> {
-    let place = match &arguments.url {
-        None => local_place(global, arguments).await?,
-        Some(url) => Place {
-            url: url.clone(),
-            token_file: arguments.token_file.clone().ok_or_else(|| {
-                Failure::usage("--token-file is missing").remedy("pass --token-file FILE when using --url")
-            })?,
-            trust: match &arguments.ca_file {
-                Some(file) => Trust::Authorities(file.clone()),
-                None => Trust::System,
-            },
-        },
-    };
-    let file = &place.token_file;
-    let token = tim_config::text::read(file)
-        .map_err(|error| Failure::usage(format!("--token-file {}: {error}", file.display())))?;
-    Endpoint::new(&place.url, token.trim(), place.trust)
-}
-
-/// Selects a node of the local cluster, and reads the token and TLS trust from the cluster's files.
-async fn local_place(global: &Global, arguments: &AccountsArguments) -> Outcome<Place> {
-    let target = LocalTarget::open(global)?;
-    let cluster = find_cluster(&target, arguments.cluster.as_deref()).await?;
-    let seen = target.observe(&cluster).await?;
-    let running = seen.nodes.iter().filter(|node| node.pid.is_some());
-    let mut urls = running.filter_map(|node| node.admin_url.clone());
-    let url = urls.next().ok_or_else(|| {
-        let observed = format!("local cluster {cluster} has no running nodes");
-        Failure::new(&command_line::SERVER_UNREACHABLE, observed).remedy("tim up")
-    })?;
-    let directory = target.directory().cluster(&cluster);
-    let token_file = arguments.token_file.clone();
-    let trust = match &arguments.ca_file {
-        Some(file) => Trust::Authorities(file.clone()),
-        None => match trusting_shown(&directory, ListenerName::Admin)? {
-            Some(found) => Trust::Found(found),
-            None => Trust::Authorities(directory.tls().join(AUTHORITY_FILE)),
-        },
-    };
-    Ok(Place {
-        url,
-        token_file: token_file.unwrap_or_else(|| directory.administrator_token()),
-        trust,
-    })
 }

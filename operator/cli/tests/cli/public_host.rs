@@ -239,11 +239,13 @@ fn run_two_hosts() {
     }
 
     // Each user sits at the other machine.
-    let users = [("alice", a.domain, &b), ("bob", b.domain, &a)];
-    let [alice_address, bob_address] = users.map(|(name, domain, machine)| {
-        let join = documented("Install")[1]
+    let users = [("alice", &a, &b), ("bob", &b, &a)];
+    let [alice_address, bob_address] = users.map(|(name, host, machine)| {
+        let code = host.run(&documented("Install")[1]);
+        let join = documented("Install")[2]
             .replace("alice", name)
-            .replace("chat.example", domain);
+            .replace("chat.example", host.domain)
+            .replace("CODE", code.trim());
         machine.run(&format!("{} --output name", join.trim_end()))
     });
     let mut alice = b.start(&format!(

@@ -133,7 +133,7 @@ impl Session<'_> {
             return names.for_each(|(id, name)| self.note(&format!("{name}: {}", display_address(id))));
         };
         let id = match account {
-            Some(account) => self.resolve(&account),
+            Some(account) => self.resolve(&account).await,
             None => self.peer_node.clone(),
         };
         // The ID of an address's room starts with its founder's address.

@@ -68,7 +68,7 @@ impl Session<'_> {
     }
 
     async fn block(&mut self, name: &str) -> Result<(), Error> {
-        let account = self.resolve(name);
+        let account = self.resolve(name).await;
         self.client.block(&account).await?;
         // A refusal arrives as an acknowledgement.
         if self.is_any_of(&account, &[contact::BLOCKED]).await? {
@@ -80,7 +80,7 @@ impl Session<'_> {
 
     /// Removes a request or a block. The same operation would end a friendship, so the state is checked first.
     async fn remove(&mut self, name: &str, states: &[&str], what: &str) -> Result<(), Error> {
-        let account = self.resolve(name);
+        let account = self.resolve(name).await;
         // Lines can also wait for a request that the other side has declined.
         if states.contains(&contact::OUTGOING) && !self.is_any_of(&account, &[contact::FRIEND]).await? {
             self.stop_writing_to(&account);
@@ -118,7 +118,7 @@ impl Session<'_> {
             shown = self.accounts.of(&address);
             address
         } else {
-            self.resolve(name)
+            self.resolve(name).await
         };
         if account == self.client.node() {
             return self.note("that is your own account");

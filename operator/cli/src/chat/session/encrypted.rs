@@ -272,7 +272,7 @@ impl Session<'_> {
 
     async fn show_fingerprints(&mut self, keys: &mut Keys, name: Option<String>) -> Result<(), e2ee::Error> {
         let name = name.unwrap_or_else(|| self.peer.clone());
-        let account = self.resolve(&name);
+        let account = self.resolve(&name).await;
         let mut device = keys.encryption.device().await;
         let contact = Box::pin(device.contact(&account)).await?;
         self.note(&format!(
@@ -300,7 +300,7 @@ impl Session<'_> {
         is_verified: bool,
     ) -> Result<(), e2ee::Error> {
         let name = name.unwrap_or_else(|| self.peer.clone());
-        let account = self.resolve(&name);
+        let account = self.resolve(&name).await;
         let Some(fingerprint) = keys.shown.get(&account) else {
             return self.show_fingerprints(keys, Some(name)).await;
         };

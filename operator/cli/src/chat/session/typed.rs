@@ -108,7 +108,7 @@ impl Session<'_> {
     }
 
     async fn change_member(&mut self, room: &str, name: &str, is_added: bool) {
-        let account = self.resolve(name);
+        let account = self.resolve(name).await;
         let change = async {
             let encryption = match &self.keys {
                 Some(keys) if keys.encryption.is_encrypted(&Chat::Room(room.to_owned())).await? => {

@@ -55,6 +55,7 @@ fn document() -> StatusDocument {
         data_centers: Vec::new(),
         federation: None,
         rewind: None,
+        exposure: None,
         room_to_lose_a_node: false,
         no_room_because: Some("needs 3 serving".into()),
         certificates_not_after: Some("2027-01-20T00:00:00Z".into()),

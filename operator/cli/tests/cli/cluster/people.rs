@@ -1,7 +1,7 @@
 //! `tim chat` with generated accounts, and with accounts that were registered elsewhere.
 
 use super::place;
-use crate::common::{PATIENCE, Place, Running, await_that};
+use crate::common::{PATIENCE, Place, Running, await_that, schema};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::process::Output;
@@ -197,6 +197,55 @@ fn local_accounts_resolve_with_secret_id_scheme() {
     for chat in [&mut alice, &mut bob] {
         assert_eq!(chat.finish().code(), Some(0));
     }
+    assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
+    let place = place();
+    let file = std::fs::read_to_string(place.file()).unwrap();
+    let public = "      security: {profile: public}\n      accounts: {ids: keyed}\n";
+    std::fs::write(place.file(), file + public).unwrap();
+    one_node(&place);
+    let status = place.await_healthy(1);
+    let advice = status["exposure"]["advice"].as_array().unwrap();
+    assert!(advice.len() == 1 && advice[0]["code"] == "TIM-N197", "{status}");
+
+    let errors = |arguments: &[&str]| String::from_utf8(place.run(arguments).stderr).unwrap();
+    let output = |arguments: &[&str]| String::from_utf8(place.run(arguments).stdout).unwrap();
+    let refusal = errors(&["chat", "--as", "alice", "bob"]);
+    assert!(
+        refusal.contains("TIM-P156") && refusal.contains("--invitation-code"),
+        "{refusal}"
+    );
+    let code = output(&["invitations", "create", "--uses", "3", "--expires-in", "2d"]);
+    // The CLI does not record accounts with a chosen password, so each has to look the other up.
+    std::fs::write(place.folder.path().join("password"), "secret\n").unwrap();
+    let login = ["--password-file", "password", "--invitation-code", code.trim()];
+    let chat =
+        |name: &str, peer: &str| place.start(&[&["chat", "--as", name, peer][..], &login[..]].concat());
+    let mut alice = chat("alice", "bob");
+    alice.type_line("one");
+    await_that("told", || alice.errors().contains("is not a known address"));
+    let mut bob = chat("bob", "alice");
+    bob.await_output("alice: one");
+    for chat in [&mut alice, &mut bob] {
+        assert_eq!(chat.finish().code(), Some(0));
+    }
+
+    assert!(output(&["invitations", "list"]).contains("2 of 3"));
+    let listed: serde_json::Value =
+        serde_json::from_str(&output(&["invitations", "list", "--output", "json"])).unwrap();
+    let violations = schema::violations(&schema::committed("invitations.schema.json"), &listed);
+    assert!(violations.is_empty(), "{violations:?}");
+    let revoke = [
+        "invitations",
+        "revoke",
+        listed["codes"][0]["id"].as_str().unwrap(),
+    ];
+    assert_eq!(place.exit_code(&revoke), 0);
+    assert!(errors(&revoke).contains("TIM-A123"));
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 

@@ -1,0 +1,271 @@
+//! Client for the admin API of a node.
+
+use crate::arguments::{AdminOptions, Global};
+use crate::failure::{Failure, Outcome, chain};
+use crate::servers::trusting_shown;
+use crate::target::{LocalTarget, Target, find_cluster};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Bytes;
+use hyper::{Method, Request, StatusCode, Uri};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, command_line};
+use tim_crds::cluster::ListenerName;
+use tim_plan::trust::AUTHORITY_FILE;
+
+/// Timeout of one call; longer than the node's own.
+const CALL_LIMIT: Duration = Duration::from_secs(60);
+/// Attempts at a call that fails with a transient error.
+const ATTEMPTS: u32 = 4;
+const PAUSE: Duration = Duration::from_secs(1);
+/// Maximum response size; enough for an import whose lines are all rejected, and for all invitation codes.
+const ANSWER_BYTES_MAX: usize = 2 << 20;
+
+/// A request.
+pub(crate) struct Call<'a> {
+    pub(crate) method: Method,
+    /// Below `/api/v1`.
+    pub(crate) path: &'a str,
+    pub(crate) content_type: &'a str,
+    pub(crate) body: &'a [u8],
+}
+
+/// The node's error response.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Problem {
+    code: String,
+    detail: String,
+    remedy: String,
+}
+
+/// The CAs to trust for an https URL.
+enum Trust {
+    /// The system's CAs.
+    System,
+    /// The CAs in a file.
+    Authorities(PathBuf),
+    /// A configuration built from a local cluster's files.
+    Found(Arc<rustls::ClientConfig>),
+}
+
+/// A node's admin API.
+pub(crate) struct Endpoint {
+    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    /// The URL of `/api/v1`.
+    base: String,
+    authorization: String,
+}
+
+/// Why a call failed, and whether a retry may succeed.
+struct Failed {
+    reason: String,
+    passes: bool,
+    /// The node's error, if it has a known code.
+    report: Option<Report>,
+}
+
+fn fails(reason: String, passes: bool) -> Failed {
+    Failed {
+        reason,
+        passes,
+        report: None,
+    }
+}
+
+impl Endpoint {
+    /// Returns a client for the selected node's admin API.
+    pub(crate) async fn open(global: &Global, arguments: &AdminOptions) -> Outcome<Self> {
+        let place = match &arguments.url {
+            None => local_place(global, arguments).await?,
+            Some(url) => Place {
+                url: url.clone(),
+                token_file: arguments.token_file.clone().ok_or_else(|| {
+                    Failure::usage("--token-file is missing")
+                        .remedy("pass --token-file FILE when using --url")
+                })?,
+                trust: match &arguments.ca_file {
+                    Some(file) => Trust::Authorities(file.clone()),
+                    None => Trust::System,
+                },
+            },
+        };
+        let file = &place.token_file;
+        let token = tim_config::text::read(file)
+            .map_err(|error| Failure::usage(format!("--token-file {}: {error}", file.display())))?;
+        Self::new(&place.url, token.trim(), place.trust)
+    }
+
+    /// Creates a client.
+    ///
+    /// # Errors
+    /// The URL, the token or the CA file is invalid.
+    fn new(url: &str, token: &str, trust: Trust) -> Outcome<Self> {
+        let wrong = |what: &str| {
+            Failure::usage(format!("--url: {what}"))
+                .remedy("--url https://HOST:PORT, the node's admin listener")
+        };
+        if !(url.starts_with("http://") || url.starts_with("https://")) || url.contains(['@', '?', '#']) {
+            return Err(wrong("expected a URL of the form http://HOST:PORT"));
+        }
+        let base = format!("{}/api/v1", url.trim_end_matches('/'));
+        base.parse::<Uri>().map_err(|_| wrong("invalid URL"))?;
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(
+                Failure::usage("--token-file: the file contains no valid token").remedy(
+                    "use the cluster's generated token file, or create a token with tim-node admin-token",
+                ),
+            );
+        }
+        Ok(Self {
+            client: Client::builder(TokioExecutor::new()).build(connector(trust)?),
+            base,
+            authorization: format!("Bearer {token}"),
+        })
+    }
+
+    /// Makes a call that is safe to repeat, retrying transient errors.
+    ///
+    /// # Errors
+    /// The reason for the last failure.
+    pub(crate) async fn retrying<T: DeserializeOwned>(&self, call: &Call<'_>) -> Result<T, String> {
+        let mut attempt = 1;
+        loop {
+            let failed = match self.within_limit(call).await {
+                Ok(response) => return Ok(response),
+                Err(failed) => failed,
+            };
+            if !failed.passes || attempt == ATTEMPTS {
+                return Err(failed.reason);
+            }
+            attempt += 1;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Makes a call once.
+    ///
+    /// # Errors
+    /// The node's error under its own code, or the node is unreachable.
+    pub(crate) async fn once<T: DeserializeOwned>(&self, call: &Call<'_>) -> Outcome<T> {
+        self.within_limit(call)
+            .await
+            .map_err(|failed| match failed.report {
+                Some(report) => Failure::from_report(report),
+                None => Failure::new(
+                    &command_line::SERVER_UNREACHABLE,
+                    format!("{}: {}", self.base, failed.reason),
+                ),
+            })
+    }
+
+    async fn within_limit<T: DeserializeOwned>(&self, call: &Call<'_>) -> Result<T, Failed> {
+        let late = |_| fails(format!("no response within {} s", CALL_LIMIT.as_secs()), true);
+        let body = tokio::time::timeout(CALL_LIMIT, self.send(call))
+            .await
+            .map_err(late)??;
+        serde_json::from_slice(&body).map_err(|error| fails(format!("invalid response: {error}"), false))
+    }
+
+    async fn send(&self, call: &Call<'_>) -> Result<Bytes, Failed> {
+        let request = Request::builder()
+            .method(call.method.clone())
+            .uri(format!("{}{}", self.base, call.path))
+            .header("authorization", &self.authorization)
+            .header("content-type", call.content_type)
+            .body(Full::new(Bytes::copy_from_slice(call.body)));
+        let request = request.map_err(|error| fails(chain(&error), false))?;
+        let answer = self.client.request(request).await;
+        let answer = answer.map_err(|error| fails(chain(&error), true))?;
+        let status = answer.status();
+        let read = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+        let read = read.map_err(|error| fails(chain(&*error), true))?.to_bytes();
+        if status.is_success() {
+            return Ok(read);
+        }
+        let problem: Problem = serde_json::from_slice(&read).unwrap_or_default();
+        let reason = match problem.code.as_str() {
+            "" => format!("the server returned {status}"),
+            code => format!("{code} {}. try: {}", problem.detail, problem.remedy),
+        };
+        let cause = tim_catalogue::find(&problem.code);
+        let passes = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+        Err(Failed {
+            reason,
+            passes,
+            report: cause.map(|cause| Report::new(cause, problem.detail).with_remedy(problem.remedy)),
+        })
+    }
+}
+
+/// The admin API's address and credentials.
+struct Place {
+    url: String,
+    token_file: PathBuf,
+    trust: Trust,
+}
+
+/// Selects a node of the local cluster, and reads the token and TLS trust from the cluster's files.
+async fn local_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place> {
+    let target = LocalTarget::open(global)?;
+    let cluster = find_cluster(&target, arguments.cluster.as_deref()).await?;
+    let seen = target.observe(&cluster).await?;
+    let running = seen.nodes.iter().filter(|node| node.pid.is_some());
+    let mut urls = running.filter_map(|node| node.admin_url.clone());
+    let url = urls.next().ok_or_else(|| {
+        let observed = format!("local cluster {cluster} has no running nodes");
+        Failure::new(&command_line::SERVER_UNREACHABLE, observed).remedy("tim up")
+    })?;
+    let directory = target.directory().cluster(&cluster);
+    let token_file = arguments.token_file.clone();
+    let trust = match &arguments.ca_file {
+        Some(file) => Trust::Authorities(file.clone()),
+        None => match trusting_shown(&directory, ListenerName::Admin)? {
+            Some(found) => Trust::Found(found),
+            None => Trust::Authorities(directory.tls().join(AUTHORITY_FILE)),
+        },
+    };
+    Ok(Place {
+        url,
+        token_file: token_file.unwrap_or_else(|| directory.administrator_token()),
+        trust,
+    })
+}
+
+fn connector(trust: Trust) -> Outcome<HttpsConnector<HttpConnector>> {
+    let builder = HttpsConnectorBuilder::new();
+    let builder = match trust {
+        Trust::System => builder
+            .with_native_roots()
+            .map_err(|error| Failure::unexpected(&error))?,
+        Trust::Authorities(file) => builder.with_tls_config(trusting(&file)?),
+        Trust::Found(config) => builder.with_tls_config(Arc::unwrap_or_clone(config)),
+    };
+    Ok(builder.https_or_http().enable_http1().build())
+}
+
+fn trusting(file: &Path) -> Outcome<rustls::ClientConfig> {
+    let unusable = |reason: String| Failure::usage(format!("--ca-file {}: {reason}", file.display()));
+    let mut roots = rustls::RootCertStore::empty();
+    let read = CertificateDer::pem_file_iter(file).map_err(|error| unusable(error.to_string()))?;
+    for certificate in read {
+        let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
+        roots
+            .add(certificate)
+            .map_err(|error| unusable(error.to_string()))?;
+    }
+    if roots.is_empty() {
+        return Err(unusable("no certificate found in the file".to_owned()));
+    }
+    let config = rustls::ClientConfig::builder().with_root_certificates(roots);
+    Ok(config.with_no_client_auth())
+}

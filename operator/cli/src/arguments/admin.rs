@@ -1,0 +1,92 @@
+//! The options that select an admin API, and the arguments of `tim invitations`.
+
+use crate::quantity::parse_lifetime;
+use clap::{Args, Subcommand};
+use std::path::PathBuf;
+
+/// A node's admin API.
+#[derive(Debug, Clone, Args)]
+pub struct AdminOptions {
+    /// Admin API URL (default: a node of the local cluster)
+    #[arg(long, value_name = "URL")]
+    pub url: Option<String>,
+    /// File containing a token with the admin role (default: the local cluster's generated token)
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// CA certificates to trust for https URLs (default: the system CAs, or the local cluster's own)
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+    /// Local cluster name; required if there is more than one
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+}
+
+/// `tim invitations`.
+#[derive(Debug, Clone, Args)]
+pub struct InvitationsArguments {
+    #[command(subcommand)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub action: InvitationsAction,
+}
+
+/// The subcommands of `tim invitations`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum InvitationsAction {
+    /// Create a code and print it; it cannot be shown again
+    #[command(before_help = "\
+Examples
+  tim invitations create
+  tim invitations create --uses 20 --expires-in 30d --note workshop
+  tim invitations create --url https://chat.example:5082 --token-file admin.token")]
+    Create(NewInvitationArguments),
+    /// List the codes that are not expired, revoked or used up
+    #[command(before_help = "\
+Examples
+  tim invitations list
+  tim invitations list --output json")]
+    List(AdminOptions),
+    /// Revoke a code; the accounts that it has created stay
+    #[command(before_help = "\
+Examples
+  tim invitations revoke 3f9a1c07be42
+  tim invitations revoke 7KQ2M-X9D4T-0B6WN-RF3HC")]
+    Revoke(RevokeInvitationArguments),
+}
+
+impl InvitationsAction {
+    pub fn admin(&self) -> &AdminOptions {
+        match self {
+            Self::Create(create) => &create.admin,
+            Self::List(admin) => admin,
+            Self::Revoke(revoke) => &revoke.admin,
+        }
+    }
+}
+
+/// `tim invitations create`.
+#[derive(Debug, Clone, Args)]
+pub struct NewInvitationArguments {
+    /// Number of accounts that the code can create
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    pub uses: u32,
+    /// Lifetime, such as 12h or 30d; at most 366d
+    #[arg(long = "expires-in", default_value = "7d", value_parser = parse_lifetime, value_name = "DURATION")]
+    pub seconds: u64,
+    /// Text that tim invitations list shows beside the code
+    #[arg(long, value_name = "TEXT")]
+    pub note: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
+}
+
+/// `tim invitations revoke`.
+#[derive(Debug, Clone, Args)]
+pub struct RevokeInvitationArguments {
+    /// ID from tim invitations list, or the code itself
+    #[arg(value_name = "ID")]
+    pub id: String,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
+}
