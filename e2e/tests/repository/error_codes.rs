@@ -88,7 +88,7 @@ const NEED_NONE: [(&str, &str, &str); 47] = [
         "progress; it becomes an error with a code at its deadline",
     ),
     (
-        "operator/cli/src/verbs/accounts/endpoint.rs",
+        "operator/cli/src/admin_api.rs",
         "TOO_MANY_REQUESTS",
         "what a node answered, compared",
     ),

@@ -122,6 +122,7 @@ fn message_alert_counts_every_server_error() {
         "address_unavailable",
         "node_draining",
         "row_too_large",
+        "usage_being_counted",
     ];
     assert_eq!(uncounted, of_logins.into_iter().chain(not_faults).collect());
 }

@@ -176,6 +176,18 @@ groups:
       description: The p99 commit latency of database {{ $labels.tim_database_name }} in {{ $labels.namespace }}/{{ $labels.timcluster }} is {{ $value | humanizeDuration }}.
       runbook: docs/how-to/alerts.md#timcommitlatencyhigh
 
+  - alert: TimStorageCeilingNear
+    expr: |-
+      max by (namespace, timcluster, tim_storage_ceiling) (
+        tim_storage_ceiling_usage_bytes{job="tim-node"} / tim_storage_ceiling_limit_bytes{job="tim-node"}
+      ) > 0.8
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Attachments or mailboxes have almost reached their ceiling.
+      description: 'The {{ $labels.tim_storage_ceiling }} of {{ $labels.namespace }}/{{ $labels.timcluster }} use {{ $value | humanizePercentage }} of their ceiling.'
+      runbook: docs/how-to/alerts.md#timstorageceilingnear
+
   - alert: TimDatabaseRewound
     expr: time() - max by (namespace, timcluster) (tim_rewind_epoch_seconds{job="tim-node"} != 0) < 86400
     labels: {severity: warning}

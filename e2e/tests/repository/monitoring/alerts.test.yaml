@@ -474,6 +474,26 @@ tests:
     - {labels: '{alertname="TimFederationIsolated", namespace="n", timcluster="alone"}', value: 1}
     - {labels: '{alertname="TimFederationUnpublished", namespace="n", timcluster="chat"}', value: 1}
 
+- name: ceilings for attachments and mailboxes
+  interval: 1m
+  input_series:
+  - series: 'tim_storage_ceiling_usage_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_storage_ceiling="attachments"}'
+    values: 81x20
+  - series: 'tim_storage_ceiling_limit_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_storage_ceiling="attachments"}'
+    values: 100x20
+  - series: 'tim_storage_ceiling_usage_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_storage_ceiling="mailboxes"}'
+    values: 80x20
+  - series: 'tim_storage_ceiling_limit_bytes{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_storage_ceiling="mailboxes"}'
+    values: 100x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 14m
+    exp_samples: []
+  - expr: *node
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="TimStorageCeilingNear", namespace="n", timcluster="chat", tim_storage_ceiling="attachments"}', value: 1}
+
 - name: disk quotas between clusters
   interval: 1m
   input_series:

@@ -50,6 +50,7 @@ impl Node {
             "config": {"inline": {
                 "accounts": {"allow_non_friend_messages": true, "passwords": {"memory_kib": 64, "iterations": 1}},
                 "sessions": {"confirm_timeout_millis": 500, "commands_off": [HISTORY_COMMAND]},
+                "mailboxes": {"total_bytes_max": 1_000_000_000},
                 "webhooks": {"url": webhook_url, "secret_file": secret},
                 "push": {"web": {"key_file": vapid_key, "subject": "mailto:admin@chat.test", "hosts": []}},
             }},
