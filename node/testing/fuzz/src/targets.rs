@@ -7,20 +7,26 @@ mod big_data;
 mod client_frame;
 mod cluster_messages;
 mod control_group;
+mod credential;
 mod encryption;
 mod envelope;
 mod extension;
 mod federation;
 mod forwarded;
 mod gossip_datagram;
+mod hook_response;
 mod http_call;
+mod invitation_link;
 mod json_structs;
+mod json_web_token;
 mod login_token;
 mod message_body;
+mod mutation;
 mod peer_messages;
 mod relayed;
 mod replicated_event;
 mod room_bodies;
+mod search_token;
 mod server_api;
 mod server_frame;
 mod shared;
@@ -40,20 +46,25 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("client_frame", client_frame::check),
     ("cluster_messages", cluster_messages::check),
     ("control_group", control_group::check),
+    ("credential", credential::check),
     ("encryption", encryption::check),
     ("envelope", envelope::check),
     ("extension", extension::check),
     ("federation", federation::check),
     ("forwarded", forwarded::check),
     ("gossip_datagram", gossip_datagram::check),
+    ("hook_response", hook_response::check),
     ("http_call", http_call::check),
+    ("invitation_link", invitation_link::check),
     ("json_structs", json_structs::check),
+    ("json_web_token", json_web_token::check),
     ("login_token", login_token::check),
     ("message_body", message_body::check),
     ("peer_messages", peer_messages::check),
     ("relayed", relayed::check),
     ("replicated_event", replicated_event::check),
     ("room_bodies", room_bodies::check),
+    ("search_token", search_token::check),
     ("server_api", server_api::check),
     ("server_frame", server_frame::check),
     ("sync_token", sync_token::check),

@@ -1,10 +1,13 @@
-//! The files of a backup. Random bytes pass no checksum, so the input is also read as a manifest's body and as records.
+//! The files of a backup. Random bytes pass no checksum, so the input is also read as a manifest's body, as records, and as changes
+//! to valid files.
 
-use tim_backup_format::{Cipher, Manifest, ManifestFile, Record, Tally, segment};
+use super::mutation::{bounded, mutated};
+use bytes::Bytes;
+use tim_backup_format::{Cell, Cipher, FORMAT, Key, Manifest, ManifestFile, Record, Tally, segment};
 
 pub(super) fn check(bytes: &[u8]) {
     let cipher = Cipher::new(&[1; 32]).expect("a key");
-    if let Ok(file) = ManifestFile::decode(bytes) {
+    if let Ok(file) = bounded(bytes.len(), || ManifestFile::decode(bytes)) {
         let _ = file.authenticate(&cipher);
     }
     if let Ok(manifest) = serde_json::from_slice::<Manifest>(bytes)
@@ -14,12 +17,52 @@ pub(super) fn check(bytes: &[u8]) {
         assert_eq!(file.manifest, manifest);
     }
     let _ = (segment::check(bytes), cipher.decrypt(0, bytes.to_vec()));
-    let (mut rest, mut tally) = (bytes, Tally::default());
-    while let Ok((record, after)) = Record::decode(rest) {
+    check_records(bytes);
+    check_changed_manifest(&cipher, bytes);
+    check_changed_segment(&cipher, bytes);
+}
+
+fn check_records(mut rest: &[u8]) {
+    let mut tally = Tally::default();
+    while let Ok((record, after)) = bounded(rest.len(), || Record::decode(rest)) {
         let mut encoded = Vec::new();
         record.encode(&mut encoded).expect("plain data");
         let _ = tally.add(&record);
         assert_eq!(Record::decode(&encoded), Ok((record, &[][..])));
         rest = after;
+    }
+}
+
+/// A changed manifest is refused unless it still means the same.
+fn check_changed_manifest(cipher: &Cipher, changes: &[u8]) {
+    let manifest = Manifest {
+        format: FORMAT,
+        id: "a".repeat(32),
+        keys: vec![Key::default()],
+        ..Manifest::default()
+    };
+    let changed = mutated(&manifest.encode(cipher).expect("plain data"), changes);
+    if let Ok(file) = bounded(changed.len(), || ManifestFile::decode(&changed))
+        && file.authenticate(cipher).is_ok()
+    {
+        assert_eq!(file.manifest, manifest);
+    }
+}
+
+/// A changed segment is refused, and its tag protects it even without the checksum.
+fn check_changed_segment(cipher: &Cipher, changes: &[u8]) {
+    let content = Bytes::from_static(b"content");
+    let rows = vec![vec![Cell::Null, Cell::Number(-1), Cell::Bytes(content.clone())]];
+    let file = Record::File { id: [1; 16], size: 7 };
+    let mut plain = Vec::new();
+    for record in [Record::Rows { table: 1, rows }, file, Record::Content(content)] {
+        record.encode(&mut plain).expect("plain data");
+    }
+    check_records(&mutated(&plain, changes));
+    let valid = cipher.encrypt(0, plain.clone()).expect("a segment");
+    let changed = mutated(&valid, changes);
+    if let Ok(decrypted) = cipher.decrypt(0, changed.clone()) {
+        assert_eq!(decrypted, plain);
+        assert_eq!(segment::check(&changed).is_ok(), changed == valid);
     }
 }
