@@ -27,6 +27,7 @@ mod permissions;
 mod promises;
 mod reads;
 mod regressions;
+mod retries;
 mod rewinds;
 mod rows;
 mod rules;
@@ -89,10 +90,13 @@ fn seeds_or(default: &[u64]) -> Vec<u64> {
 
 /// Runs the seeds of each policy on nodes of their own. Federated clusters have one configuration.
 async fn check_seeds(mode: Mode, seeds: Vec<u64>) {
-    let is_plain = |seed: &u64| mode == Mode::Federation || Policy::of(*seed) == Policy::Plain;
-    let (plain, strict): (Vec<_>, Vec<_>) = seeds.into_iter().partition(is_plain);
+    let policy_of = |seed: u64| match mode {
+        Mode::Federation => Policy::Plain,
+        _ => Policy::of(seed),
+    };
     let mut failures = Vec::new();
-    for (policy, seeds) in [(Policy::Plain, plain), (Policy::Strict, strict)] {
+    for policy in [Policy::Plain, Policy::Strict, Policy::Tight] {
+        let seeds = Vec::from_iter(seeds.iter().copied().filter(|seed| policy_of(*seed) == policy));
         if !seeds.is_empty() {
             failures.extend(Box::pin(first_failure(mode, policy, seeds)).await);
         }
@@ -106,7 +110,7 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
     let generate = match mode {
         Mode::CutDataCenters => generator::history_with_wrong_clocks,
         Mode::Federation => generator::federated_history,
-        _ => generator::history,
+        _ => generator::history_with_retries,
     };
     let (mut first, mut cached_syncs) = (None, runner.subject.cached_syncs().await);
     for seed in seeds {

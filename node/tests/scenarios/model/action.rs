@@ -43,15 +43,13 @@ pub(crate) enum Policy {
     Plain,
     /// Invitations need consent, and a send hook moderates texts.
     Strict,
+    /// As [`Self::Strict`], and the limits on rooms, members, invitations and friend requests are very low.
+    Tight,
 }
 
 impl Policy {
     pub(crate) fn of(seed: u64) -> Self {
-        if seed.is_multiple_of(2) {
-            Self::Plain
-        } else {
-            Self::Strict
-        }
+        [Self::Plain, Self::Strict, Self::Plain, Self::Tight][seed as usize % 4]
     }
 }
 
@@ -130,8 +128,18 @@ pub(crate) enum Action {
     /// Connects the device first if necessary.
     As(User, Device, Request),
     Api(Role, Call),
+    /// Sends an earlier step's message, edit, reaction or erasure again, with its ID and content.
+    Retry(Marker, Path),
     /// Only in the histories that check convergence.
     Fault(Fault),
+}
+
+/// How a retry is sent. [`Call::Repost`] is the third way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Path {
+    Frame(Device),
+    /// As a streamed message, through the admin API.
+    Stream,
 }
 
 /// A site is a data centre or a federated cluster.
@@ -153,6 +161,7 @@ impl Action {
                 _,
                 Request::Edit(target)
                 | Request::React(target)
+                | Request::Unreact(target)
                 | Request::RemoveReaction(target, _)
                 | Request::Revoke(target)
                 | Request::Burn(target)
@@ -210,6 +219,8 @@ pub(crate) enum Request {
     Type(Chat),
     Edit(Marker),
     React(Marker),
+    /// Sends an empty reaction.
+    Unreact(Marker),
     RemoveReaction(Marker, User),
     Pin(Marker, bool),
     /// Carries a text, as when a client sends back a copy of the message.
@@ -245,6 +256,8 @@ pub(crate) enum RoomRequest {
     Add(User, Text),
     Accept,
     Decline,
+    /// Lists the open invitations.
+    Invitations,
     CreateLink,
     RevokeLinks,
     /// Joins by a link.
@@ -271,7 +284,7 @@ pub(crate) enum Call {
     Greet(User, User),
     /// Sends a message as a user.
     Post(User, Chat),
-    /// Sends another text with the ID of a posted message.
+    /// Sends another text with the ID of an earlier message.
     Repost(User, Marker),
     /// Sends a streamed message as a user.
     Pipe(User, Chat),

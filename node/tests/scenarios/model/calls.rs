@@ -118,7 +118,7 @@ impl Driver<'_> {
     }
 }
 
-fn escape(value: &Value) -> String {
+pub(crate) fn escape(value: &Value) -> String {
     value
         .to_string()
         .bytes()

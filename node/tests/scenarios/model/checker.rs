@@ -1,10 +1,11 @@
 //! Runs a history on the model and on real nodes, and compares them after every step.
 
 use crate::model::action::{
-    Action, Call, DEVICES, Device, Marker, Request, Role, RoomRequest, Step, USERS, User,
+    Action, Call, Chat, DEVICES, Device, Marker, OPEN, PRIVATE, Request, Role, RoomRequest, Step, USERS, User,
 };
 use crate::model::driver::{Driver, Received, markers};
 use crate::model::lists::syncing_device;
+use crate::model::retries::Accepted;
 use crate::model::rules::Denial;
 use crate::model::signals::{Expected, Signal};
 use crate::model::state::Model;
@@ -62,6 +63,10 @@ pub(crate) struct Checker<'a> {
     pub(crate) model: Model,
     /// The devices' copies of their conversation lists.
     pub(crate) lists: BTreeMap<(User, Device), SyncedList>,
+    /// The users that have ever blocked another.
+    pub(crate) blockers: BTreeSet<User>,
+    /// The steps that can be retried.
+    pub(crate) accepted: BTreeMap<Marker, Accepted>,
     /// Until then, nodes may reuse the permission and the recipients of a transient message or a `typing` event.
     cached_until: Instant,
 }
@@ -72,6 +77,8 @@ impl<'a> Checker<'a> {
             model: Model::new(driver.subject.policy),
             driver,
             lists: BTreeMap::new(),
+            accepted: BTreeMap::new(),
+            blockers: BTreeSet::new(),
             cached_until: Instant::now(),
         }
     }
@@ -143,6 +150,9 @@ impl<'a> Checker<'a> {
     }
 
     async fn step(&mut self, marker: Marker, action: Action) -> Checked {
+        if let Action::Retry(target, path) = action {
+            return Box::pin(self.retry(target, path)).await;
+        }
         let (next, denial) = match self.model.after(marker, action) {
             Ok(next) => (next, None),
             Err(Denial::Skipped) => return Ok(()),
@@ -163,6 +173,9 @@ impl<'a> Checker<'a> {
         expected.of_stream(&self.model, &next, (marker, action));
         let before = std::mem::replace(&mut self.model, next);
         self.perform(marker, action, denial).await?;
+        if denial.is_none() && before != self.model {
+            self.keep_for_retries(&before, marker, action);
+        }
         check!(
             head == self.head(unchanged).await,
             "an action without effect stores nothing",
@@ -171,6 +184,16 @@ impl<'a> Checker<'a> {
         if let Some(chat) = chat {
             self.await_events(chat).await?;
             sleep(POLL_INTERVAL).await;
+        }
+        for room in [PRIVATE, OPEN] {
+            if before.rooms[room].invited.len() > self.model.rooms[room].invited.len() {
+                // The home withdraws invitations after the commit that has ended them.
+                sleep(2 * BATCH_PAUSE).await;
+                self.await_events(Chat::Room(room)).await?;
+            }
+        }
+        if let (Action::As(user, _, Request::Block(_)), None) = (action, denial) {
+            self.blockers.insert(user);
         }
         if denial.is_none() && changes_an_account(action) {
             self.await_replication().await;
@@ -210,7 +233,7 @@ impl<'a> Checker<'a> {
                     "user {found:?} instead of {expected:?}"
                 );
             }
-            Action::Fault(_) => unreachable!("the model skips it"),
+            Action::Retry(..) | Action::Fault(_) => unreachable!("the model skips it"),
         }
         Ok(())
     }
@@ -414,7 +437,7 @@ impl<'a> Checker<'a> {
             "permission of a role",
             "{status} {body}"
         );
-        let expected = denial.map_or_else(|| self.model.returned_by(marker, call), |_| BTreeSet::new());
+        let expected = denial.map_or_else(|| self.model.returned_by(marker, role, call), |_| BTreeSet::new());
         let found = BTreeSet::from_iter(markers(body.to_string().as_bytes()));
         check!(
             found == expected,

@@ -9,10 +9,10 @@ use std::fmt::Debug;
 use std::ops::Range;
 
 pub(crate) const CLUSTER_SEEDS: &[u64] = &[
-    75, 1086, 1097, 795, 348, 1888, 1846, 24, 1766, 1969, 1940, 1992, 35,
+    1952, 1641, 545, 314, 1086, 1672, 55, 1847, 962, 1975, 871, 1925, 1711, 1993, 1967, 1964,
 ];
-pub(crate) const LINKED_SEEDS: &[u64] = &[1767, 1863];
-pub(crate) const CUT_SEEDS: &[u64] = &[1229, 1901, 1397];
+pub(crate) const LINKED_SEEDS: &[u64] = &[1889, 637];
+pub(crate) const CUT_SEEDS: &[u64] = &[1105, 1909, 1717, 1857, 1613];
 
 /// A word of an action, and whether the action is allowed.
 type Case = (String, bool);
@@ -26,6 +26,14 @@ fn cases(seed: u64, first_step: usize) -> BTreeSet<Case> {
             .split(|c: char| !c.is_alphabetic())
             .filter(|_| marker >= first_step);
         seen.extend(words.map(|word| (word.to_owned(), next.is_ok())));
+        let unlimited = Model {
+            policy: Policy::Strict,
+            ..model.clone()
+        };
+        if model.policy == Policy::Tight && next.is_err() && unlimited.after(marker, action).is_ok() {
+            let words = name.split(|c: char| !c.is_alphabetic());
+            seen.extend(words.map(|word| (format!("Limit:{word}"), false)));
+        }
         model = next.unwrap_or(model);
     }
     seen
@@ -70,15 +78,15 @@ const CANDIDATES: Range<u64> = 0..2_000;
 fn default_seeds_cover_every_action_both_ways() {
     let actions = "AddFriend RemoveFriend Block Send Forward Start Finish Stream Type Edit React RemoveReaction Pin Revoke Burn \
         MarkRead MuteChat Clear Hide Download History Newer Search Pins Receipts Find LogIn \
-        Join Add Accept Decline CreateLink RevokeLinks Follow Reject Remove Ban Leave BlockRoom Dissolve Mute Configure Announcement \
+        Join Add Accept Decline Invitations CreateLink RevokeLinks Follow Reject Remove Ban Leave BlockRoom Dissolve Mute Configure Announcement \
         SetManager Transfer Describe Holder Greet Post Repost Pipe AddMember AcceptFor Link HandOver Silence Set ReadMessages SearchFor \
         IssueBot RemoveBot LogOut ResetPassword DeleteMessage DeleteRoom DeleteAccount";
-    let allowed = &wanted(actions, true) | &wanted("Abandon Forget Export", true);
+    let allowed = &wanted(actions, true) | &wanted("Abandon Forget Export Unreact", true);
     require(
         CLUSTER_SEEDS,
         CANDIDATES,
         |seed| cases(seed, 1),
-        &allowed | &wanted(actions, false),
+        &(&allowed | &wanted(actions, false)) | &wanted("Limit:AddFriend Limit:Add Limit:Join", false),
     );
 }
 
@@ -89,7 +97,7 @@ fn linked_seeds_cover_what_is_replicated() {
         "Send Edit React Revoke MarkRead Finish Pin Clear Hide Accept Follow Post LogIn Announcement";
     require(
         LINKED_SEEDS,
-        CANDIDATES.skip(1).step_by(2),
+        CANDIDATES.skip(1).step_by(4),
         |seed| cases(seed, 1),
         wanted(actions, true),
     );
@@ -100,7 +108,7 @@ fn cut_seeds_cover_what_is_merged() {
     let actions = "Send Edit React Revoke Block Mute Pin Clear Hide Add Accept RevokeLinks RemoveReaction Post Announcement";
     require(
         CUT_SEEDS,
-        CANDIDATES.skip(1).step_by(2),
+        CANDIDATES.skip(1).step_by(4),
         |seed| cases(seed, STEPS / 2 + 1),
         wanted(actions, true),
     );

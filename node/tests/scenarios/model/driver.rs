@@ -48,6 +48,8 @@ pub(crate) struct Received {
     pub(crate) signals: BTreeSet<(User, Device, Signal)>,
     /// The `mid` in the acknowledgement of a revoke or burn.
     pub(crate) erased: Option<i64>,
+    /// The IDs of the messages, edits, reactions and erasures.
+    pub(crate) ids: BTreeSet<(User, Device, i64)>,
     /// The pages of command 21.
     pub(crate) pages: Vec<Vec<TimMessage>>,
     /// The frames of command 42.
@@ -65,6 +67,8 @@ pub(crate) struct Driver<'a> {
     pub(crate) epochs: BTreeMap<(User, Device), Option<i64>>,
     /// The `mid` of each message, from its echo.
     pub(crate) mids: BTreeMap<Marker, i64>,
+    /// The frame that the latest step has sent, if it was a message.
+    pub(crate) last_message: Option<(Command, Box<TimMessage>)>,
     /// The links and credentials.
     pub(crate) tokens: BTreeMap<Marker, String>,
     pub(crate) received: Received,
@@ -104,6 +108,7 @@ impl<'a> Driver<'a> {
             online: BTreeMap::new(),
             epochs: BTreeMap::new(),
             mids: BTreeMap::new(),
+            last_message: None,
             tokens: BTreeMap::new(),
             received: Received::default(),
         }
@@ -255,6 +260,7 @@ impl<'a> Driver<'a> {
             },
             Some(Command::Message) => {
                 let message = TimMessage::decode_payload(payload, encoding).unwrap();
+                self.received.ids.extend(message.id.map(|id| (user, device, id)));
                 match message.od_type {
                     operation::NORMAL => {
                         _ = self
@@ -360,7 +366,8 @@ impl<'a> Driver<'a> {
                         .get_or_insert_default()
                         .insert(ATTACHMENT.to_owned(), id);
                 }
-                client.send_struct(command, &*message).await
+                client.send_struct(command, &*message).await;
+                self.last_message = Some((command, message));
             }
             Frame::Request(command, request) => client.send_struct(command, &request).await,
             Frame::Nodes(nodes) => client.send_struct(Command::Nodes, &nodes).await,

@@ -37,7 +37,7 @@ impl Driver<'_> {
     pub(crate) fn content(&self, marker: Marker) -> String {
         match self.subject.policy {
             Policy::Plain => text(marker),
-            Policy::Strict => text(marker) + &text(CENSORED),
+            Policy::Strict | Policy::Tight => text(marker) + &text(CENSORED),
         }
     }
 
@@ -91,7 +91,7 @@ impl Driver<'_> {
         })
     }
 
-    fn message(
+    pub(crate) fn message(
         &self,
         (marker, user, device): (Marker, User, Device),
         od_type: i8,
@@ -144,6 +144,11 @@ impl Driver<'_> {
             }
             Request::Edit(target) => on(Command::Message, EDIT, target),
             Request::React(target) => on(Command::Message, REACTION, target),
+            Request::Unreact(target) => {
+                let mut message = message(REACTION, model.sent[&target]);
+                (message.mid, message.data_string) = (Some(self.mids[&target]), None);
+                Frame::Message(Command::Message, message)
+            }
             Request::Revoke(target) => on(Command::RevokeMessage, operation::REVOKE, target),
             Request::Burn(target) => on(Command::BurnMessage, operation::BURN, target),
             Request::History(chat) if device == Device::Classic => {
@@ -230,6 +235,7 @@ impl Driver<'_> {
             RoomRequest::Dissolve => return membership(business::CANCEL_ROOM, None, None),
             RoomRequest::Accept => return extension(in_room("acceptInvitation", room)),
             RoomRequest::Decline => return extension(in_room("declineInvitation", room)),
+            RoomRequest::Invitations => return extension(in_room("invitations", room)),
             RoomRequest::RevokeLinks => return extension(in_room("revokeLinks", room)),
             RoomRequest::CreateLink => {
                 return extension(TimRequest {

@@ -1,9 +1,10 @@
 //! Generates a history from a seed.
 
 use crate::model::action::{
-    Action, CLUSTERS, Call, Chat, Device, Fault, Marker, PRIVATE, Policy, Request, Role, RoomNumber,
+    Action, CLUSTERS, Call, Chat, Device, Fault, Marker, PRIVATE, Path, Policy, Request, Role, RoomNumber,
     RoomRequest, Setting, Step, Text, USERS, User,
 };
+use crate::model::retries::is_retryable;
 use crate::model::rules::Denial;
 use crate::model::state::{Model, Stream};
 use rand::rngs::StdRng;
@@ -24,7 +25,11 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
     while steps.len() < STEPS {
         let marker = steps.len() + 1;
         // Repeating a request is a rich source of faults.
-        let repeated = steps.last().filter(|_| generator.random.random_bool(0.05));
+        let repeated = match generator.below(100) {
+            0..4 => steps.last(),
+            4..10 => steps.iter().choose(&mut generator.random),
+            _ => None,
+        };
         let ending = generator.ending(marker);
         let action = ending.or(repeated.map(|(_, action)| *action));
         let action = action.unwrap_or_else(|| generator.action(marker));
@@ -41,6 +46,27 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
             Err(_) => continue,
         }
         steps.push((marker, action));
+    }
+    steps
+}
+
+/// Returns a [`history`] with retries between its steps. They prefer the messages that the previous step has changed.
+pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
+    let (mut steps, mut generator) = (Vec::new(), Generator::new(seed));
+    let mut earlier = Vec::new();
+    for (marker, action) in history(seed) {
+        steps.push((marker, action));
+        let Ok(next) = generator.model.after(marker, action) else {
+            continue;
+        };
+        generator.model = next;
+        earlier.extend(is_retryable(action).then_some(marker));
+        let target = match (generator.below(8), action.target()) {
+            (0..4, Some(target)) => target,
+            (4 | 5, _) if !earlier.is_empty() => generator.pick(earlier.clone()),
+            _ => continue,
+        };
+        steps.push((STEPS + marker, generator.retry(target)));
     }
     steps
 }
@@ -202,14 +228,55 @@ impl Generator {
                 Chat::Room(room) => Request::In(room, self.room_request(room)),
                 Chat::Direct(..) => Request::Block(stream.writer.0),
             },
+            (23..40, None) if self.below(4) == 0 && self.has_delegations() => return self.revocation(),
+            (40..44, None) => return self.unreaction(),
             (23..26, None) => Request::Start(self.chat(user), marker + 1 + self.below(3)),
             (26..42, None) => self.messenger_request(user),
             _ => self.request(user),
         };
         match request {
-            Request::Edit(_) | Request::React(_) => Action::As(user, Device::Modern, request),
+            Request::Edit(_) | Request::React(_) | Request::Unreact(_) => {
+                Action::As(user, Device::Modern, request)
+            }
             _ => Action::As(user, device, request),
         }
+    }
+
+    fn has_delegations(&self) -> bool {
+        !self.model.links.is_empty() || self.model.rooms.iter().any(|room| !room.invited.is_empty())
+    }
+
+    /// Takes the permission from the creator of a link or an invitation.
+    fn revocation(&mut self) -> Action {
+        let links = self
+            .model
+            .links
+            .values()
+            .map(|link| (link.room, link.creator, link.creator));
+        let rooms = self.model.rooms.iter().enumerate();
+        let invitations = rooms.flat_map(|(number, room)| {
+            room.invited
+                .iter()
+                .map(move |(invitee, inviter)| (number, *inviter, *invitee))
+        });
+        let (room, creator, invitee) = self.pick(Vec::from_iter(links.chain(invitations)));
+        let founder = self.model.rooms[room].founder;
+        let by_founder = |request| Action::As(founder, Device::Modern, Request::In(room, request));
+        match self.below(7) {
+            0 => by_founder(RoomRequest::Ban(creator)),
+            1 => by_founder(RoomRequest::SetManager(None)),
+            2 => by_founder(RoomRequest::Invitations),
+            3 => Action::Api(Role::Admin, Call::Silence(room, creator, true)),
+            4 => Action::Api(Role::Admin, Call::LogOut(creator)),
+            _ => Action::As(invitee, Device::Classic, Request::Block(creator)),
+        }
+    }
+
+    fn unreaction(&mut self) -> Action {
+        let messages = self.model.messages.values();
+        let reactions = messages.flat_map(|message| message.reactions.keys().map(|user| (message.id, *user)));
+        let (target, author) = self.pick(Vec::from_iter(reactions));
+        Action::As(author, Device::Modern, Request::Unreact(target))
     }
 
     fn credential_action(&mut self, user: User, marker: Marker) -> Action {
@@ -235,11 +302,28 @@ impl Generator {
     }
 
     fn post(&mut self, user: User) -> Call {
-        let posted = self.model.posted.iter().rfind(|(_, author)| **author == user);
-        match (posted.map(|(marker, _)| *marker), self.below(4)) {
+        let own = self
+            .model
+            .authors
+            .iter()
+            .filter(|(_, (author, _))| *author == user);
+        match (own.map(|(marker, _)| *marker).next_back(), self.below(4)) {
             (Some(target), 0 | 1) => Call::Repost(user, target),
             (_, 2) => Call::Pipe(user, self.chat(user)),
             _ => Call::Post(user, self.chat(user)),
+        }
+    }
+
+    fn retry(&mut self, target: Marker) -> Action {
+        let author = self.model.authors.get(&target).map(|(author, _)| *author);
+        let mut credentials = self.model.credentials.iter();
+        let bot = credentials.rfind(|(_, one)| one.is_bot && Some(one.user) == author);
+        let role = bot.map_or(Role::Admin, |(credential, _)| Role::Holder(*credential));
+        match (self.below(5), author) {
+            (0, Some(author)) => Action::Api(role, Call::Repost(author, target)),
+            (1, Some(_)) => Action::Retry(target, Path::Stream),
+            (2, Some(_)) => Action::Retry(target, Path::Frame(Device::Classic)),
+            _ => Action::Retry(target, Path::Frame(Device::Modern)),
         }
     }
 
@@ -320,7 +404,8 @@ impl Generator {
             83..89 => RoomRequest::SetManager((self.below(4) > 0).then_some(other)),
             89..94 => RoomRequest::Transfer(other),
             94..100 => RoomRequest::Describe(self.below(2) == 0),
-            100..108 => RoomRequest::CreateLink,
+            100..106 => RoomRequest::CreateLink,
+            106..108 => RoomRequest::Invitations,
             108..116 if !links.is_empty() => RoomRequest::RevokeLinks,
             116..128 => RoomRequest::Follow(self.pick(links)),
             128..134 if is_inviting => RoomRequest::Decline,

@@ -44,7 +44,8 @@ impl Checker<'_> {
         self.check_list(caller.0, response.conversations.as_deref().unwrap_or_default())?;
         let mut loaded = SyncedList::default();
         loaded.apply(response);
-        let synced = self.sync_list(caller).await;
+        let mut synced = self.sync_list(caller).await;
+        self.refresh_mentions(caller.0, &mut synced);
         check!(
             synced == loaded.conversations,
             "synced list",
@@ -62,7 +63,8 @@ impl Checker<'_> {
             let copy = self.lists.get(&caller);
             let is_current = copy.is_some_and(|copy| self.check_list(user, &copy.conversations).is_ok());
             if !is_current && self.driver.online.contains_key(&caller) {
-                let synced = self.sync_list(caller).await;
+                let mut synced = self.sync_list(caller).await;
+                self.refresh_mentions(user, &mut synced);
                 self.check_list(user, &synced).map_err(|violation| Violation {
                     rule: "synced list",
                     detail: format!("{caller:?}: {}", violation.detail),
@@ -70,6 +72,19 @@ impl Checker<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A block changes no room, so a synced copy keeps its count of mentions until the room's next change.
+    fn refresh_mentions(&self, user: User, copy: &mut [TimConversation]) {
+        let is_stale = |item: &&mut TimConversation| {
+            item.room.is_some() && item.invited.is_none() && self.blockers.contains(&user)
+        };
+        for item in copy.iter_mut().filter(is_stale) {
+            let (_, mentions) = self
+                .model
+                .unread(user, self.driver.chat(user, None, item.room.as_deref()));
+            item.mentions = (mentions > 0).then_some(mentions as i32);
+        }
     }
 
     /// Syncs an online device's copy, and returns it.

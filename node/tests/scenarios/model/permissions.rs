@@ -21,10 +21,14 @@ const NEXT: usize = 5;
 
 type Column = (&'static str, fn(&mut Model, RoomNumber));
 
-const ROOM_COLUMNS: [Column; 9] = [
+const ROOM_COLUMNS: [Column; 10] = [
     ("Founder", |model, room| model.rooms[room].founder = CALLER),
     ("Manager", |model, room| {
         _ = model.rooms[room].managers.insert(CALLER)
+    }),
+    ("Muted manager", |model, room| {
+        model.rooms[room].managers.insert(CALLER);
+        model.rooms[room].muted[CALLER] = Switch::ByLeader;
     }),
     ("Member", |_, _| {}),
     ("Muted member", |model, room| {
@@ -91,6 +95,7 @@ fn room_rows(room: RoomNumber) -> Vec<(&'static str, Request)> {
         ("Decline an invitation", RoomRequest::Decline),
         ("Join by a link", RoomRequest::Follow(LINK)),
         ("Add or invite a member", RoomRequest::Add(1 - room, Text::Short)),
+        ("List the open invitations", RoomRequest::Invitations),
         ("Create a link", RoomRequest::CreateLink),
         ("Revoke the links", RoomRequest::RevokeLinks),
         ("Remove a member", RoomRequest::Remove(OTHER)),
@@ -139,6 +144,8 @@ fn allows(chat: Chat, room: RoomNumber, column: &Column, request: Request) -> bo
             room,
             creator,
             revocations: 0,
+            logout: 0,
+            has_ended: false,
         },
     );
     model

@@ -70,6 +70,11 @@ impl Promised {
                     None => _ = self.erased.insert(marker),
                 }
             }
+            Action::As(user, _, Request::Unreact(target)) => {
+                let texts = self.messages.get_mut(&target);
+                self.erased
+                    .extend(texts.and_then(|texts| texts.remove(&Some(user))));
+            }
             // Only modern devices react.
             Action::As(_, device, Request::RemoveReaction(target, author)) => {
                 let removed = self

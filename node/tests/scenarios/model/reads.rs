@@ -71,6 +71,16 @@ impl Checker<'_> {
                     "{room:?}"
                 );
             }
+            (Request::In(number, RoomRequest::Invitations), Some(response)) => {
+                let user = |account: Option<String>| self.driver.user(&account.unwrap());
+                let items = response.conversations.into_iter().flatten();
+                let found = BTreeMap::from_iter(items.map(|item| (user(item.peer), user(item.invited_by))));
+                check!(
+                    found == self.model.rooms[number].invited,
+                    "invitations",
+                    "{found:?}"
+                );
+            }
             (_, Some(response)) => {
                 self.check_selection(marker, user, request, response.messages.unwrap_or_default())?
             }

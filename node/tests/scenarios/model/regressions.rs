@@ -1,6 +1,6 @@
 //! Short histories that once failed, or that the default seeds need not reach.
 
-use crate::model::action::Action::{Api, As, Disconnect, Fault, LogIn, RegisterPush, Remember};
+use crate::model::action::Action::{Api, As, Disconnect, Fault, LogIn, RegisterPush, Remember, Retry};
 use crate::model::action::Call::{
     AddMember, DeleteAccount, DeleteMessage, DeleteRoom, IssueBot, Post, RemoveBot, Repost, Set, Silence,
 };
@@ -9,15 +9,16 @@ use crate::model::action::Device::{Classic, Modern};
 use crate::model::action::Fault::{Cut, Heal, Skew};
 use crate::model::action::Request::{
     AddFriend, Block, Burn, Clear, Download, Edit, Finish, Forget, Forward, Hide, In, MarkRead, MuteChat,
-    Pin, React, RemoveReaction, Revoke, Send, Start, Stream, Type,
+    Pin, React, RemoveReaction, Revoke, Send, Start, Stream, Type, Unreact,
 };
 use crate::model::action::Role::{Admin, Holder};
 use crate::model::action::RoomRequest::{
-    Ban, Configure, CreateLink, Describe, Follow, Join, Leave, Mute, Remove, RevokeLinks, SetManager,
+    Accept, Add, Ban, Configure, CreateLink, Describe, Follow, Join, Leave, Mute, Remove, RevokeLinks,
+    SetManager,
 };
 use crate::model::action::Setting::{Closed, HistoryHidden};
 use crate::model::action::Text::Short;
-use crate::model::action::{Action, Policy, Step};
+use crate::model::action::{Action, Path, Policy, Step};
 use crate::model::generator::STEPS;
 use crate::model::{Mode, Runner};
 
@@ -97,7 +98,37 @@ const HISTORIES: [&[Action]; 11] = [
 ];
 
 /// These begin in the same way, and do not depend on replication.
-const LOCAL_HISTORIES: [&[Action]; 7] = [
+const LOCAL_HISTORIES: [&[Action]; 11] = [
+    // A setting that the server marks in an edit does not make its retry a new one.
+    &[
+        As(1, Modern, Edit(3)),
+        As(1, Modern, Edit(3)),
+        As(0, Modern, In(0, Configure(HistoryHidden, true))),
+        Retry(4, Path::Frame(Modern)),
+    ],
+    // A retry on any path delivers no replaced text, also to a member that has yet to get the message.
+    &[
+        Disconnect(2, Modern),
+        As(1, Modern, Send(Room(0), None)),
+        As(1, Modern, Edit(5)),
+        Retry(5, Path::Frame(Modern)),
+        Retry(5, Path::Stream),
+        Api(Admin, Repost(1, 5)),
+    ],
+    // A bot does not read what an administrator has posted, and a frame repeats it.
+    &[
+        Api(Admin, IssueBot(1)),
+        Api(Admin, Post(1, Direct(1, 3))),
+        Api(Holder(4), Repost(1, 5)),
+        Retry(5, Path::Frame(Classic)),
+    ],
+    // A retry is acknowledged after the permission has ended.
+    &[
+        As(1, Classic, Send(Direct(1, 2), Some(0))),
+        As(0, Classic, In(0, Remove(1))),
+        Retry(4, Path::Frame(Classic)),
+        Retry(3, Path::Frame(Modern)),
+    ],
     // A private message needs two members, and its recipient can burn it once, also after leaving.
     &[
         As(1, Classic, Send(Direct(1, 3), Some(0))),
@@ -171,13 +202,79 @@ const LOCAL_HISTORIES: [&[Action]; 7] = [
     ],
 ];
 
-async fn check_histories(mode: Mode, histories: &[&[Action]]) {
-    let runner = Runner::start(mode, Policy::Plain).await;
-    let start = [
-        Api(Admin, AddMember(0, 1)),
-        Api(Admin, AddMember(0, 2)),
-        As(1, Modern, Send(Room(0), None)),
-    ];
+/// A right ends with its source, and an administrator's action holds.
+const RIGHTS_HISTORIES: [&[Action]; 5] = [
+    &[
+        As(0, Modern, In(0, SetManager(Some(1)))),
+        As(1, Modern, In(0, CreateLink)),
+        As(0, Modern, In(0, SetManager(None))),
+        As(0, Modern, In(0, SetManager(Some(1)))),
+        As(3, Modern, In(0, Follow(5))),
+    ],
+    &[
+        As(0, Modern, In(0, SetManager(Some(1)))),
+        Api(Admin, Silence(0, 1, true)),
+        As(1, Modern, Pin(3, true)),
+        As(1, Modern, In(0, Describe(true))),
+    ],
+    &[
+        As(2, Modern, React(3)),
+        As(0, Modern, In(0, Mute(2, true))),
+        As(2, Modern, Unreact(3)),
+    ],
+    // Message 7 mentions user 2.
+    &[
+        RegisterPush(2),
+        As(2, Classic, MuteChat(3, true)),
+        As(2, Classic, Block(0)),
+        As(0, Classic, Send(Room(0), None)),
+    ],
+    &[
+        As(1, Classic, AddFriend(2, Short)),
+        As(2, Classic, AddFriend(1, Short)),
+        As(1, Modern, Send(Direct(1, 2), None)),
+        As(1, Modern, Pin(6, true)),
+        As(2, Modern, Block(1)),
+        As(2, Modern, Pin(6, false)),
+    ],
+];
+
+/// These start without members, and run with the lowest limits.
+const TIGHT_HISTORIES: [&[Action]; 4] = [
+    // An invitation ends with its inviter's ban.
+    &[
+        As(0, Modern, In(0, Add(2, Short))),
+        As(2, Modern, In(0, Accept)),
+        As(0, Modern, In(0, SetManager(Some(2)))),
+        As(2, Modern, In(0, Add(3, Short))),
+        As(0, Modern, In(0, Ban(2))),
+        As(3, Modern, In(0, Accept)),
+    ],
+    // A withdrawn invitation, a blocked account's invitation and a refused friend request use up nothing.
+    &[
+        As(0, Modern, In(0, Add(3, Short))),
+        As(0, Modern, In(0, Remove(3))),
+        As(1, Modern, In(1, Add(3, Short))),
+    ],
+    &[
+        As(0, Modern, In(0, Add(3, Short))),
+        As(3, Modern, Block(0)),
+        As(1, Modern, In(1, Add(3, Short))),
+    ],
+    &[
+        As(3, Modern, Block(0)),
+        As(0, Modern, AddFriend(3, Short)),
+        As(1, Modern, AddFriend(3, Short)),
+    ],
+];
+
+const START: [Action; 3] = [
+    Api(Admin, AddMember(0, 1)),
+    Api(Admin, AddMember(0, 2)),
+    As(1, Modern, Send(Room(0), None)),
+];
+
+async fn check_histories(runner: Runner, start: &[Action], histories: &[&[Action]]) {
     let mut violations = Vec::new();
     for actions in histories {
         let history: Vec<Step> = (1..).zip(start.iter().chain(*actions).copied()).collect();
@@ -186,22 +283,31 @@ async fn check_histories(mode: Mode, histories: &[&[Action]]) {
                 .run(&history)
                 .await
                 .err()
-                .map(|violation| (actions, violation)),
+                .map(|violation| format!("{violation:?} in {actions:?}")),
         );
     }
-    assert!(violations.is_empty(), "{violations:?}");
+    assert!(violations.is_empty(), "{violations:#?}");
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn known_histories_hold_in_a_cluster() {
-    check_histories(Mode::Cluster, &[&HISTORIES[..], &LOCAL_HISTORIES].concat()).await;
+    let runner = Runner::start(Mode::Cluster, Policy::Plain).await;
+    let histories = [&HISTORIES[..], &LOCAL_HISTORIES, &RIGHTS_HISTORIES].concat();
+    check_histories(runner, &START, &histories).await;
+}
+
+#[tim_macros::scenario]
+async fn known_histories_hold_at_the_lowest_limits() {
+    let runner = Runner::start(Mode::Cluster, Policy::Tight).await;
+    check_histories(runner, &[], &TIGHT_HISTORIES).await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn known_histories_hold_across_data_centers() {
-    check_histories(Mode::DataCenters, &HISTORIES).await;
+    let runner = Runner::start(Mode::DataCenters, Policy::Plain).await;
+    check_histories(runner, &START, &HISTORIES).await;
 }
 
 /// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.

@@ -1,11 +1,14 @@
 //! The model's permissions, and the effect of each action.
 
 mod admin;
+mod delegation;
+mod limits;
 mod messages;
 mod rewinds;
 mod rooms;
 
 pub(crate) use admin::least_role;
+pub(crate) use limits::{MEMBERS_MAX, PER_ACCOUNT_MAX};
 
 use crate::model::action::{
     Action, Call, Chat, Device, Marker, Policy, Request, RoomRequest, Text, User, is_offensive,
@@ -64,6 +67,11 @@ impl Model {
         only_if(ruling != Err(Skipped))?;
         require(!(is_moderated(action) && self.hook_refuses(marker)))?;
         ruling?;
+        self.check_limits(&next, action)?;
+        if let Action::As(user, _, request) = action {
+            next.close_side_doors(self, marker, user, request)?;
+        }
+        next.end_delegations(marker, action);
         // A streamed message is discarded when its writer loses the permission.
         next.stream = next
             .stream
@@ -90,7 +98,7 @@ impl Model {
     }
 
     fn hook_refuses(&self, marker: Marker) -> bool {
-        self.policy == Policy::Strict && is_offensive(marker)
+        self.policy != Policy::Plain && is_offensive(marker)
     }
 
     /// Only [`Request::Abandon`] closes a writer's connection.
@@ -115,7 +123,8 @@ impl Model {
             }
             Action::As(user, device, request) => self.request(marker, (user, device), request),
             Action::Api(role, call) => self.call_as(marker, role, call),
-            Action::Fault(_) => Err(Skipped),
+            // The checker performs retries, which change no state.
+            Action::Retry(..) | Action::Fault(_) => Err(Skipped),
         }
     }
 
@@ -145,6 +154,7 @@ impl Model {
             }
             Request::Type(chat) => self.may_write(user, chat, None)?,
             Request::Edit(target) | Request::React(target) => self.annotate(marker, user, request, target)?,
+            Request::Unreact(target) => self.unreact(user, device, target)?,
             Request::RemoveReaction(target, author) => self.remove_reaction(user, target, author)?,
             Request::Pin(target, on) => self.pin(user, target, on)?,
             Request::Revoke(target) | Request::Burn(target) => {

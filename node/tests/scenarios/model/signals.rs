@@ -2,7 +2,6 @@
 
 use crate::model::action::{
     Action, Call, Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, Text, USERS, User,
-    mentioned,
 };
 use crate::model::state::{Listing, Model, Relation, Stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,14 +81,21 @@ impl Expected {
         }
         if let Some((chat, _)) = action.destination() {
             // A mention passes a mute.
-            let is_audible =
-                |user: &User| !after.muted_chats.contains(&(*user, chat)) || mentioned(marker).contains(user);
+            let is_audible = |user: &User| {
+                !after.muted_chats.contains(&(*user, chat))
+                    || after.is_mentioned(*user, &after.messages[&marker])
+            };
             let others = &after.participants(chat) - &BTreeSet::from([after.messages[&marker].author]);
             expected.add(
                 (&others & &after.wakeable).into_iter().filter(is_audible),
                 Signal::Wake,
                 true,
             );
+        }
+        for (number, (old, new)) in before.rooms.iter().zip(&after.rooms).enumerate() {
+            if old.invited != new.invited {
+                expected.add(new.leaders(), Signal::Changed(Chat::Room(number)), false);
+            }
         }
         expected.of_views(before, after, action);
         expected
@@ -127,8 +133,9 @@ impl Expected {
                 self.add(after.participants(after.sent[&target].0), erased, true);
                 self.add([user], erased, false);
             }
-            Request::RemoveReaction(target, _) if before != after => {
+            Request::RemoveReaction(target, _) | Request::Unreact(target) if before != after => {
                 let chat = after.sent[&target].0;
+                self.add([user], Signal::Unreacted(mids[&target]), false);
                 for member in after.participants(chat) {
                     self.add(
                         [member],
@@ -145,8 +152,10 @@ impl Expected {
                     after.messages.contains_key(&target),
                 );
             }
-            Request::Clear(target) if before.cleared != after.cleared => {
-                self.add([user], Signal::Changed(after.sent[&target].0), true)
+            // With data centres, a repeat also covers what has arrived from the others since.
+            Request::Clear(target) => {
+                let changed = Signal::Changed(after.sent[&target].0);
+                self.add([user], changed, before.cleared != after.cleared)
             }
             Request::Hide(chat) => self.add([user], Signal::Changed(chat), !before.is_hidden(user, chat)),
             Request::MarkRead(target) => {

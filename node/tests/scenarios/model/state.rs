@@ -127,6 +127,10 @@ pub(crate) struct Link {
     pub(crate) creator: User,
     /// The room's number of revocations when the link was created.
     pub(crate) revocations: usize,
+    /// The creator's entry in [`Model::logouts`] at that time.
+    pub(crate) logout: Marker,
+    /// The creator has lost its rank or been muted since.
+    pub(crate) has_ended: bool,
 }
 
 /// The credential of a user's bot or laptop.
@@ -163,8 +167,8 @@ pub(crate) struct Model {
     /// The conversation of each message, erased or not, and the room that it was private within.
     pub(crate) sent: BTreeMap<Marker, (Chat, Option<RoomNumber>)>,
     pub(crate) texts: BTreeMap<Marker, Stored>,
-    /// The messages that were posted to the admin API, with their authors.
-    pub(crate) posted: BTreeMap<Marker, User>,
+    /// The author of each message, erased or not, and the credential of the bot that has posted it.
+    pub(crate) authors: BTreeMap<Marker, (User, Option<Marker>)>,
     /// A history has at most one open streamed message.
     pub(crate) stream: Option<Stream>,
     pub(crate) pins: BTreeSet<Marker>,
@@ -177,6 +181,8 @@ pub(crate) struct Model {
     pub(crate) asked: BTreeMap<(User, Chat), Marker>,
     pub(crate) links: BTreeMap<Marker, Link>,
     pub(crate) credentials: BTreeMap<Marker, Credential>,
+    /// The step at which an administrator last ended a user's logins.
+    pub(crate) logouts: [Marker; USERS],
     /// The users that have registered for push notifications.
     pub(crate) wakeable: BTreeSet<User>,
     pub(crate) muted_chats: BTreeSet<(User, Chat)>,
@@ -265,10 +271,12 @@ impl Model {
         let since = self.read.get(&(user, chat)).max(self.joined.get(&(user, chat)));
         let is_unread = |message: &&Message| message.author != user && Some(&message.id) > since;
         let unread = Vec::from_iter(self.history(user, chat).take_while(is_unread));
-        let mentions = unread
-            .iter()
-            .filter(|message| mentioned(message.id).contains(&user));
+        let mentions = unread.iter().filter(|message| self.is_mentioned(user, message));
         (unread.len(), mentions.count())
+    }
+
+    pub(crate) fn is_mentioned(&self, user: User, message: &Message) -> bool {
+        mentioned(message.id).contains(&user) && !self.blocks(user, message.author)
     }
 
     /// A hidden conversation stays out of the list until it has a newer message, request, invitation or membership.

@@ -2,6 +2,7 @@
 
 use crate::model::action::{CLUSTERS, PRIVATE, Policy, Role, RoomNumber};
 use crate::model::hook;
+use crate::model::rules::{MEMBERS_MAX, PER_ACCOUNT_MAX};
 use crate::support::administered::make_token;
 use crate::support::caches::{await_trusted, sync_counts};
 use crate::support::databases::Databases;
@@ -181,10 +182,21 @@ impl Subject {
 }
 
 async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
+    let (invitations, limits) = match policy {
+        Policy::Tight => (
+            format!("open_invitations_max = {PER_ACCOUNT_MAX}\n"),
+            format!(
+                "[limits]\nroom_members_max = {MEMBERS_MAX}\nrooms_per_account_max = {PER_ACCOUNT_MAX}\n\
+                 rooms_from_non_friends_max = {PER_ACCOUNT_MAX}\nfriend_requests_max = {PER_ACCOUNT_MAX}\n"
+            ),
+        ),
+        _ => Default::default(),
+    };
     let strict = match policy {
         Policy::Plain => String::new(),
-        Policy::Strict => format!(
-            "[rooms]\ninvitations_need_consent = true\n[send_hook]\nurl = \"http://127.0.0.1:{}/\"\nsecret_file = {secret:?}\n",
+        Policy::Strict | Policy::Tight => format!(
+            "{limits}[rooms]\ninvitations_need_consent = true\n{invitations}\
+             [send_hook]\nurl = \"http://127.0.0.1:{}/\"\nsecret_file = {secret:?}\n",
             hook::start().await
         ),
     };

@@ -17,19 +17,25 @@ impl Model {
                 .call(marker, call)
                 .and_then(|()| require(role >= least_role(call)));
         };
-        let credential = *self.credentials.get(&credential).ok_or(Skipped)?;
+        let bot = *self.credentials.get(&credential).ok_or(Skipped)?;
         self.call(marker, call)?;
-        require(credential.is_bot && credential.is_valid)?;
+        require(bot.is_bot && bot.is_valid)?;
         match call {
-            Call::Post(user, chat) | Call::Pipe(user, chat) if user == credential.user => {
+            Call::Post(user, chat) if user == bot.user => {
+                self.authors.insert(marker, (user, Some(credential)));
                 self.may_write(user, chat, None)
             }
-            _ => require(matches!(call, Call::Repost(user, _) if user == credential.user)),
+            Call::Pipe(user, chat) if user == bot.user => self.may_write(user, chat, None),
+            // The model does not know whether a new credential belongs to the same device.
+            Call::Repost(user, target) if user == bot.user => {
+                only_if(self.authors[&target].1.is_none_or(|poster| poster == credential))
+            }
+            _ => require(false),
         }
     }
 
     /// Returns the texts in the response to an allowed call, in the state after it.
-    pub(crate) fn returned_by(&self, marker: Marker, call: Call) -> BTreeSet<Marker> {
+    pub(crate) fn returned_by(&self, marker: Marker, role: Role, call: Call) -> BTreeSet<Marker> {
         let all = self.messages.values();
         match call {
             Call::ReadMessages(chat @ Chat::Direct(user, _)) => {
@@ -41,29 +47,43 @@ impl Model {
                 .collect(),
             Call::SearchFor(user) => self.history(user, None).flat_map(Message::markers).collect(),
             Call::Post(..) => [marker].into(),
-            Call::Repost(_, target) => all.filter(|one| one.id == target).map(|one| one.text).collect(),
+            // A bot reads only what it has posted.
+            Call::Repost(_, target) if role != Role::Admin && self.authors[&target].1.is_none() => {
+                BTreeSet::new()
+            }
+            Call::Repost(user, target) => {
+                let stored = self.history(user, None).filter(|one| one.id == target);
+                stored.map(|one| one.text).collect()
+            }
             _ => BTreeSet::new(),
         }
     }
 
     /// An administrator's message needs no friendship.
-    fn post(&mut self, marker: Marker, user: User, chat: Chat) -> Ruling {
+    pub(crate) fn may_post(&self, user: User, chat: Chat) -> Ruling {
         match chat.peer_of(user) {
             Some(peer) => {
-                require(!self.blocks(peer, user) && self.participants(chat).is_disjoint(&self.deleted))?
+                require(!self.blocks(peer, user) && self.participants(chat).is_disjoint(&self.deleted))
             }
-            None => self.may_write(user, chat, None)?,
+            None => self.may_write(user, chat, None),
         }
+    }
+
+    fn post(&mut self, marker: Marker, user: User, chat: Chat) -> Ruling {
+        self.may_post(user, chat)?;
         self.append(marker, user, (chat, None));
         Ok(())
     }
 
     /// A repeat succeeds without effect, also after the permission has ended.
     fn repost(&self, user: User, target: Marker) -> Ruling {
-        only_if(self.posted.get(&target) == Some(&user) && !self.deleted.contains(&user))?;
+        let is_own = self
+            .authors
+            .get(&target)
+            .is_some_and(|(author, _)| *author == user);
+        only_if(is_own && !self.deleted.contains(&user))?;
         let (chat, _) = self.sent[&target];
-        only_if(!self.has_ended(chat) && self.participants(chat).is_disjoint(&self.deleted))?;
-        only_if(!self.has_cleared(user, chat, target))
+        only_if(!self.has_ended(chat) && self.participants(chat).is_disjoint(&self.deleted))
     }
 
     fn end_logins(&mut self, user: User) -> Ruling {
@@ -126,11 +146,7 @@ impl Model {
                 (user, Device::Modern),
                 Request::AddFriend(peer, Text::Short),
             )?,
-            Call::Post(user, chat) => {
-                self.post(marker, user, chat)?;
-                self.posted.insert(marker, user);
-            }
-            Call::Pipe(user, chat) => self.post(marker, user, chat)?,
+            Call::Post(user, chat) | Call::Pipe(user, chat) => self.post(marker, user, chat)?,
             Call::Repost(user, target) => self.repost(user, target)?,
             Call::SearchFor(user) => only_if(!self.deleted.contains(&user))?,
             Call::IssueBot(user) => {

@@ -16,6 +16,7 @@ impl Model {
         let witnesses = self.participants(chat);
         self.store(id, author, witnesses.clone());
         self.sent.insert(id, (chat, within));
+        self.authors.insert(id, (author, None));
         let message = Message {
             id,
             chat,
@@ -152,7 +153,12 @@ impl Model {
     pub(super) fn may_erase(&self, user: User, request: Request, target: Marker) -> Ruling {
         let (chat, _) = self.place_of(user, target)?;
         only_if(!self.has_ended(chat))?;
-        let message = self.messages.get(&target).ok_or(Refused)?;
+        let may_burn = request == Request::Burn(target)
+            && chat
+                .peer_of(user)
+                .is_some_and(|peer| self.are_friends(user, peer));
+        let missing = if may_burn { NoSuchMessage } else { Refused };
+        let message = self.messages.get(&target).ok_or(missing)?;
         let author = message.author;
         match (request, chat) {
             (Request::Burn(_), Chat::Room(_)) => Err(Skipped),
@@ -172,6 +178,20 @@ impl Model {
         }
     }
 
+    /// An author can always remove its reaction.
+    pub(super) fn unreact(&mut self, user: User, device: Device, target: Marker) -> Ruling {
+        let (chat, _) = self.place_of(user, target)?;
+        let has_cleared = self.has_cleared(user, chat, target);
+        let message = self.messages.get_mut(&target).ok_or(Skipped)?;
+        let reaction = message.reactions.remove(&user).ok_or(Skipped)?;
+        // The reaction of a lost account does not belong to the next owner of its name.
+        let is_own = self
+            .texts
+            .remove(&reaction)
+            .is_some_and(|text| has_cleared || text.recipients.contains(&user));
+        only_if(is_own && device == Device::Modern)
+    }
+
     /// Leaders moderate reactions also while they cannot write.
     pub(super) fn remove_reaction(&mut self, user: User, target: Marker, author: User) -> Ruling {
         let (Chat::Room(room), _) = self.place_of(user, target)? else {
@@ -186,11 +206,12 @@ impl Model {
         Ok(())
     }
 
-    /// Unpinning needs no message.
+    /// Unpinning needs no message and, in a direct conversation, no friendship.
     pub(super) fn pin(&mut self, user: User, target: Marker, on: bool) -> Ruling {
         match self.place_of(user, target)?.0 {
             Chat::Room(room) => require(self.rooms[room].is_led_by(user))?,
-            chat => self.may_write(user, chat, None)?,
+            chat if on => self.may_write(user, chat, None)?,
+            Chat::Direct(..) => {}
         }
         if on {
             let message = self

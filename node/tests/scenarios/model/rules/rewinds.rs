@@ -32,7 +32,7 @@ impl Model {
             messages,
             sent,
             texts,
-            posted,
+            authors,
             pins,
             read,
             cleared,
@@ -45,6 +45,7 @@ impl Model {
             policy: _,
             stream: _,
             credentials: _,
+            logouts: _,
             wakeable: _,
             deleted: _,
         } = earlier;
@@ -59,7 +60,7 @@ impl Model {
         replace(&mut self.messages, messages, by_step);
         replace(&mut self.sent, sent, by_step);
         replace(&mut self.texts, texts, by_step);
-        replace(&mut self.posted, posted, by_step);
+        replace(&mut self.authors, authors, by_step);
         replace(&mut self.links, links, by_step);
         replace_keys(&mut self.pins, pins, by_step);
         let by_member = |key: &(User, Chat)| key.1 == chat;
@@ -73,6 +74,7 @@ impl Model {
 
     /// Takes an account's credentials back to an earlier state. Later ones stay known, so that steps can present them.
     pub(crate) fn rewind_credentials(&mut self, user: User, earlier: &Self) {
+        self.logouts[user] = earlier.logouts[user];
         for (marker, credential) in &mut self.credentials {
             if credential.user == user {
                 credential.is_valid = earlier.credentials.get(marker).is_some_and(|one| one.is_valid);
@@ -100,7 +102,7 @@ impl Model {
             positions.retain(|key, _| key.0 != user);
         }
         self.muted_chats.retain(|key| key.0 != user);
-        self.posted.retain(|_, author| *author != user);
+        self.authors.retain(|_, (author, _)| *author != user);
         self.links.retain(|_, link| link.creator != user);
     }
 }

@@ -66,10 +66,14 @@ impl Model {
         Ok(())
     }
 
-    /// A link is valid until the links are revoked, while its creator is a leader.
+    /// A link is valid until the links are revoked, or its creator loses the permission.
     fn follow(&mut self, marker: Marker, (user, number): (User, RoomNumber), link: Marker) -> Ruling {
         let (link, room) = (self.links[&link], &self.rooms[number]);
-        require(link.revocations == room.revocations && room.is_led_by(link.creator))?;
+        require(
+            link.revocations == room.revocations
+                && !link.has_ended
+                && link.logout == self.logouts[link.creator],
+        )?;
         self.enter(marker, (user, number))
     }
 
@@ -81,6 +85,8 @@ impl Model {
                 room,
                 creator,
                 revocations,
+                logout: self.logouts[creator],
+                has_ended: false,
             },
         );
         require(self.rooms[room].is_led_by(creator))
@@ -135,6 +141,7 @@ impl Model {
         let room = &mut self.rooms[number];
         let rank = room.rank(user);
         match request {
+            RoomRequest::Invitations => require(rank > 0)?,
             RoomRequest::RevokeLinks => {
                 require(rank > 0)?;
                 room.revocations += 1;
