@@ -56,6 +56,7 @@ mod accounts {
     mod login_callback;
     mod login_tokens;
     mod profile_events;
+    mod registration;
     mod remembered_passwords;
     mod revocation;
     mod sessions;
@@ -100,8 +101,10 @@ mod hostility {
     mod bounded_memory;
     mod chat_page;
     mod common_mistakes;
+    mod cost;
     mod hostile;
     mod large_frames;
+    mod storage_budget;
     mod unsolicited;
 }
 
@@ -158,6 +161,7 @@ mod federation {
 mod messenger {
     //! The extensions that messenger apps use.
 
+    mod app;
     mod attachments;
     mod busy_node;
     mod caches;
@@ -165,8 +169,10 @@ mod messenger {
     mod devices;
     mod lifecycle;
     mod lists;
+    mod local_store;
     mod messages;
     mod request_order;
+    mod rights;
     mod room_state;
     mod rooms;
     mod streamed;
@@ -177,9 +183,11 @@ mod privacy {
     //! End-to-end encryption, push notifications, export and key rotation.
     mod client;
     mod erasure;
+    mod fetch;
     mod keys;
     mod libolm;
     mod mailboxes;
+    mod markers;
     mod private_contacts;
     mod push;
     mod rewinds;

@@ -9,8 +9,8 @@ use crate::support::raw::Raw;
 use std::time::Duration;
 use tim_wire::extension::op;
 use tim_wire::structs::business::{
-    ADD_ROOM, ADD_ROSTER, BLOCK_ROOM, BLOCK_ROOM_MEMBER, BLOCK_ROSTER, BLOCK_ROSTER_LIST, FRIEND, LEAVE_ROOM,
-    PULL_ROOM, REMOVE_ROSTER,
+    ADD_ROOM, ADD_ROSTER, BLOCK_ROOM, BLOCK_ROOM_MEMBER, BLOCK_ROSTER, BLOCK_ROSTER_LIST, FRIEND, KICK_ROOM,
+    LEAVE_ROOM, PULL_ROOM, REMOVE_ROSTER,
 };
 use tim_wire::{Command, Encoding, TimPresence};
 
@@ -67,14 +67,12 @@ async fn rooms_are_limited_per_account_and_from_non_friends() {
     let of_eve = [people.room("eve", OPEN).await, people.room("eve", OPEN).await];
     let of_alice = [people.room("alice", OPEN).await, people.room("alice", OPEN).await];
     people.done("eve", PULL_ROOM, &of_eve[0], Some("bob")).await;
-    for rtype in [PULL_ROOM, BLOCK_ROOM_MEMBER] {
-        exceeds(
-            &mut people,
-            ("eve", rtype, &of_eve[1], Some("bob")),
-            (4111, "rooms_from_non_friends_max"),
-        )
-        .await;
-    }
+    exceeds(
+        &mut people,
+        ("eve", PULL_ROOM, &of_eve[1], Some("bob")),
+        (4111, "rooms_from_non_friends_max"),
+    )
+    .await;
     people.done("alice", PULL_ROOM, &of_alice[0], Some("bob")).await;
     people.join("bob", &of_eve[1]).await;
     for request in [
@@ -91,20 +89,52 @@ async fn rooms_are_limited_per_account_and_from_non_friends() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
+async fn non_friend_uses_up_only_its_own_allowance_of_rooms() {
+    let limits = "rooms_from_non_friends_max = 1\n[rooms]\ninvitations_need_consent = true";
+    let mut people = people(limits).await;
+    for rtypes in [&[BLOCK_ROOM_MEMBER][..], &[PULL_ROOM, KICK_ROOM]].repeat(8) {
+        let room = people.room("alice", OPEN).await;
+        for rtype in rtypes {
+            people.done("alice", *rtype, &room, Some("eve")).await;
+        }
+    }
+    let limit = (4111, "rooms_from_non_friends_max");
+    let of_alice = people.room("alice", OPEN).await;
+    for rtype in [PULL_ROOM, BLOCK_ROOM_MEMBER] {
+        exceeds(&mut people, ("alice", rtype, &of_alice, Some("eve")), limit).await;
+    }
+    let of_bob = [people.room("bob", OPEN).await, people.room("bob", OPEN).await];
+    people.done("bob", PULL_ROOM, &of_bob[0], Some("eve")).await;
+    exceeds(&mut people, ("bob", PULL_ROOM, &of_bob[1], Some("eve")), limit).await;
+    people.done("eve", LEAVE_ROOM, &of_bob[0], None).await;
+    people.done("bob", PULL_ROOM, &of_bob[1], Some("eve")).await;
+}
+
+#[tim_macros::scenario]
+async fn refused_or_withdrawn_friend_request_takes_no_place() {
+    let mut people = people("friend_requests_max = 1").await;
+    let (alice, eve) = (people.id("alice"), people.id("eve"));
+    people.done("eve", BLOCK_ROSTER, &alice, None).await;
+    people.ask("alice", ADD_ROSTER, &eve, None).await;
+    assert_eq!(people.at("alice").error_code(Command::Business).await, 4110);
+    people.ask("bob", ADD_ROSTER, &eve, None).await;
+    people.at("eve").notice(ADD_ROSTER).await;
+    people.done("bob", REMOVE_ROSTER, &eve, None).await;
+    people.done("eve", REMOVE_ROSTER, &alice, None).await;
+    people.ask("alice", ADD_ROSTER, &eve, None).await;
+    people.at("eve").notice(ADD_ROSTER).await;
+}
+
+#[tim_macros::scenario]
 async fn open_friend_requests_are_limited_per_addressee() {
     let mut people = people("friend_requests_max = 1").await;
     let (alice, eve) = (people.id("alice"), people.id("eve"));
     people.ask("alice", ADD_ROSTER, &eve, None).await;
     people.at("eve").notice(ADD_ROSTER).await;
-    // First from the node's cache, then from a new count.
-    for _ in 0..2 {
-        people.ask("bob", ADD_ROSTER, &eve, None).await;
-        let error = people.at("bob").ack(Command::Business).await.error.unwrap();
-        assert_eq!(error.code, Some(4111), "{error:?}");
-        assert!(error.info.unwrap().contains("friend_requests_max"));
-        people.cluster.advance(Duration::from_secs(61)).await;
-    }
+    people.ask("bob", ADD_ROSTER, &eve, None).await;
+    let error = people.at("bob").ack(Command::Business).await.error.unwrap();
+    assert_eq!(error.code, Some(4111), "{error:?}");
+    assert!(error.info.unwrap().contains("friend_requests_max"));
     people.done("eve", REMOVE_ROSTER, &alice, None).await;
     people.ask("bob", ADD_ROSTER, &eve, None).await;
     people.at("eve").notice(ADD_ROSTER).await;

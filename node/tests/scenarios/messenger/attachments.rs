@@ -149,6 +149,28 @@ async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
     );
 }
 
+/// Alice removes Bob, who has one upload in progress and has reserved another.
+async fn removal_ends_uploads(people: &mut People, room: &str) {
+    let (port, reservation) = (
+        people.cluster.port(0),
+        upload_request(in_room(op::UPLOAD, room), 1),
+    );
+    let reserved = people
+        .at("bob")
+        .call(reservation.clone())
+        .await
+        .attachment
+        .unwrap();
+    let begun = people.at("bob").call(reservation).await.attachment.unwrap();
+    let mut socket = begin_put(port, &begun.path, "Content-Length: 1").await;
+    people.done("alice", business::KICK_ROOM, room, Some("bob")).await;
+    socket.write_all(b"x").await.unwrap();
+    let refused = response(socket).await;
+    assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
+    assert_eq!(put(port, &reserved.path, b"x").await, 403);
+    assert_eq!(used_bytes(people.at("bob")).await, 0);
+}
+
 #[tim_macros::scenario]
 async fn room_members_download_a_file_until_its_message_is_revoked() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"])
@@ -202,9 +224,7 @@ async fn room_members_download_a_file_until_its_message_is_revoked() {
     let path = download_path(people.at("bob"), download.clone(), mid).await;
     check_downloads(ports, &path, &content).await;
 
-    people
-        .done("alice", business::KICK_ROOM, &room, Some("bob"))
-        .await;
+    Box::pin(removal_ends_uploads(&mut people, &room)).await;
     assert_eq!(get(ports[0], &path).await.0, 403);
     let path = download_path(people.at("alice"), download, mid).await;
     let mut revocation = to_room(&room, operation::REVOKE, "");

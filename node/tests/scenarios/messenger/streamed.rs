@@ -290,6 +290,27 @@ async fn streamed_message_grows_on_all_devices_and_is_stored_once() {
 }
 
 #[tim_macros::scenario]
+async fn stream_of_a_revoked_session_is_discarded() {
+    let mut scene = Scene::start("login_interval_seconds = 0").await;
+    let account = format!("/accounts/{}", scene.alice_id);
+    let revocations = [
+        ("DELETE", "sessions", Value::Null),
+        ("PUT", "password", json!({"password": "secret"})),
+        ("DELETE", "devices/laptop", Value::Null),
+        ("PUT", "block", json!({"seconds": 3_600})),
+    ];
+    for ((method, path, body), id) in revocations.into_iter().zip(1..) {
+        scene.alice = log_in(&scene.admin, 0, "alice", "laptop").await;
+        scene.begin(id, "spam").await;
+        let (status, response) = scene.admin.api(method, &format!("{account}/{path}"), body).await;
+        assert!(status < 300, "{path}: {response}");
+        assert_eq!(scene.bob.event(event::DISCARDED).await.message_id, Some(id));
+    }
+    let history = scene.bob.call(with_peer(op::HISTORY, &scene.alice_id)).await;
+    assert!(history.messages.unwrap().is_empty());
+}
+
+#[tim_macros::scenario]
 async fn stopping_node_stores_its_open_streams() {
     let mut scene = Scene::start("").await;
     scene.begin(1, "over a WebSocket").await;

@@ -18,7 +18,7 @@ use tim_core::push::{Provider, Registration};
 use tim_store::Database;
 use tim_test_support::push::{Push, PushReceiver};
 use tim_wire::extension::{TimRequest, message, op};
-use tim_wire::structs::operation;
+use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -160,7 +160,7 @@ async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woke
 }
 
 #[tim_macros::scenario]
-async fn mention_passes_a_mute_unless_it_is_cleared() {
+async fn mention_passes_a_mute_unless_it_is_cleared_or_its_sender_is_blocked() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let config = |delay_millis| {
@@ -171,9 +171,9 @@ async fn mention_passes_a_mute_unless_it_is_cleared() {
     };
     cluster.extra = config(60_000);
     cluster.run_all().await;
-    let mut people = People::online_at(cluster, &["carol", "named", "unnamed", "clears"]).await;
+    let mut people = People::online_at(cluster, &["carol", "named", "unnamed", "clears", "blocks"]).await;
     let room = people.room("carol", OPEN).await;
-    for name in ["named", "unnamed", "clears"] {
+    for name in ["named", "unnamed", "clears", "blocks"] {
         people.join(name, &room).await;
         let mute = TimRequest {
             muted: Some(name != "clears"),
@@ -182,7 +182,8 @@ async fn mention_passes_a_mute_unless_it_is_cleared() {
         people.at(name).call(mute).await;
         register(&people.cluster, &receiver, name, name).await;
     }
-    let (mentioned, mut mid) = ([people.id("named"), people.id("clears")].join(","), None);
+    let mentioned = ["named", "clears", "blocks"].map(|name| people.id(name));
+    let (mentioned, mut mid) = (mentioned.join(","), None);
     // The mention is neither the first nor the last message of its notice.
     for (text, mentions) in [("one", None), ("two", Some(mentioned)), ("three", None)] {
         let message = TimMessage {
@@ -202,6 +203,20 @@ async fn mention_passes_a_mute_unless_it_is_cleared() {
         ..in_room(op::CLEAR_HISTORY, &room)
     };
     people.at("clears").call(clear).await;
+    let carol = people.id("carol");
+    people
+        .at("blocks")
+        .performs(business::BLOCK_ROSTER, &carol, None)
+        .await;
+    for (name, mentions) in [("named", Some(1)), ("blocks", None)] {
+        let list = people.at(name).call(request(op::CONVERSATIONS)).await;
+        let item = list
+            .conversations
+            .unwrap()
+            .into_iter()
+            .find(|one| one.room.is_some());
+        assert_eq!(item.unwrap().mentions, mentions, "{name}");
+    }
 
     let mut cluster = people.cluster;
     cluster.kill(0);

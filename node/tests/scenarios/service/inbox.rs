@@ -179,6 +179,10 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
         post(&service, &bob, message).await;
     }
     let row = list(&service, &alice).await.remove(0);
+    assert_eq!((row.unread, row.mentions), (4, None), "the sender is blocked");
+    roster(&service, &alice, &bob, Operation::RemoveFriend).await;
+    let mut rows = list(&service, &alice).await.into_iter();
+    let row = rows.find(|row| row.room.is_some()).unwrap();
     assert_eq!((row.unread, row.mentions), (4, Some(2)));
     let forward = TimRequest {
         after: first,

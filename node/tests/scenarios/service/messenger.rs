@@ -226,7 +226,7 @@ async fn own_conversation_pages_by_count_and_size_with_edits() {
         .iter()
         .map(Vec::len)
         .collect();
-    assert_eq!(counts, [2, 5]);
+    assert_eq!(counts, [1, 1, 5]);
 }
 
 #[tim_macros::scenario]

@@ -154,6 +154,11 @@ async fn encrypted_room(alice: &mut User, bob: &User, carol: &mut User) -> Chat 
         alice.acknowledged(business::PULL_ROOM).await;
     }
     assert_eq!(carol.listed(&room).await.unwrap().invited, Some(true));
+    let invitations = alice.client.invitations(&id).await.unwrap();
+    let names = invitations
+        .iter()
+        .map(|one| (one.account.as_str(), one.invited_by.as_deref()));
+    assert!(names.eq([(carol.client.node(), Some(alice.client.node()))]));
     carol.client.accept_invitation(&id).await.unwrap();
 
     let mentions = Mentions::Accounts(vec![carol.client.node().to_owned()]);
@@ -171,6 +176,17 @@ async fn encrypted_room(alice: &mut User, bob: &User, carol: &mut User) -> Chat 
     carol
         .receive(|update| matches!(update, Update::Reaction { text, .. } if text.is_empty()))
         .await;
+
+    Box::pin(carol.keys.react(&room, mid, "spam")).await.unwrap();
+    let mute = |seconds| {
+        alice
+            .client
+            .mute_member(&id, carol.client.node(), Duration::from_secs(seconds))
+    };
+    mute(600).await.unwrap();
+    let removal = Box::pin(carol.keys.react(&room, mid, "")).await.unwrap();
+    assert_eq!(removal.ciphertext_bytes, 0);
+    mute(0).await.unwrap();
     room
 }
 

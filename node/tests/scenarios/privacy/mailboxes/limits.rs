@@ -157,3 +157,15 @@ async fn node_rate_is_shared_by_all_addresses_and_spares_ordinary_chat() {
     let key = "mailboxes.requests_per_node_per_second";
     site.slows_and_recovers(key, [2, 3], &mut []).await;
 }
+
+#[tim_macros::scenario]
+async fn at_the_ceiling_only_retries_and_removals_succeed() {
+    let site = Site::start("total_bytes_max = 3000").await;
+    let mut visitor = site.visitor(1).await;
+    assert_eq!(visitor.put(1, &[1; 1_000]).await, 0);
+    site.cluster.advance(Duration::from_secs(12)).await;
+    assert_eq!(visitor.put(1, &[2; 1_000]).await, 4111);
+    assert!(site.refusals("mailboxes.total_bytes_max").await.is_some());
+    assert_eq!(visitor.put(1, &[1; 1_000]).await, 0);
+    assert_eq!(visitor.run(op::DELETE_MAILBOX, (1, 1), data(b"")).await, 0);
+}

@@ -1,0 +1,77 @@
+//! The app layer on real nodes. Its crate holds the generator and the checks.
+
+#[path = "../../../client/app/tests/histories/mod.rs"]
+mod histories;
+
+use crate::support::TestCluster;
+use crate::support::rewind::{Snapshot, await_repaired};
+use histories::{Cluster, features, random_history};
+
+struct Nodes {
+    cluster: TestCluster,
+    rewind_epoch: u64,
+}
+
+impl Nodes {
+    async fn start(count: usize) -> Self {
+        let cluster = TestCluster::prepare(count, &["d0"]).with_attachments("");
+        Self {
+            cluster: Box::pin(cluster.run_for_many_devices()).await,
+            rewind_epoch: 0,
+        }
+    }
+}
+
+impl Cluster for Nodes {
+    type Snapshot = Snapshot;
+
+    fn ports(&self) -> Vec<u16> {
+        self.cluster.nodes.iter().map(|node| node.client_port).collect()
+    }
+
+    fn kill(&mut self, node: usize) {
+        self.cluster.kill(node);
+    }
+
+    async fn restart(&mut self, node: usize) {
+        Box::pin(self.cluster.run(node)).await;
+    }
+
+    async fn snapshot(&self) -> Snapshot {
+        Box::pin(Snapshot::take(&self.cluster.directory.path().join("data/d0.db"))).await
+    }
+
+    async fn rewind(&mut self, snapshot: Snapshot) {
+        Box::pin(snapshot.promote()).await;
+        self.rewind_epoch = Box::pin(await_repaired(&self.cluster, self.rewind_epoch)).await;
+    }
+}
+
+#[tim_macros::scenario]
+async fn timelines_equal_the_history_after_kills_failovers_and_a_rewind() {
+    let mut nodes = Box::pin(Nodes::start(3)).await;
+    Box::pin(random_history(&mut nodes, 1, 20)).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_twenty_random_histories() {
+    let mut nodes = Box::pin(Nodes::start(3)).await;
+    for seed in 2..22 {
+        Box::pin(random_history(&mut nodes, seed, 40)).await;
+    }
+}
+
+#[tim_macros::scenario]
+async fn files_receipts_streams_contacts_and_fetches_work() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    Box::pin(features::everyday_use(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_reconnect_with_nothing_new_takes_at_most_two_round_trips() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    let round_trips = Box::pin(features::reconnect_round_trips(&nodes.ports())).await;
+    assert!(round_trips <= 2, "{round_trips} round trips after the login");
+}
