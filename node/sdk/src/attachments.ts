@@ -1,6 +1,17 @@
 // Transfers the content of attachments over HTTP.
 
 import { TimError } from "./errors.ts";
+import type { HttpOptions } from "./http.ts";
+import {
+  abortReason,
+  type Bytes,
+  cancellable,
+  type Fetch,
+  fromUtf8,
+  type HttpResponse,
+  requireFetch,
+  toUtf8,
+} from "./platform.ts";
 
 const NAME_BYTES_MAX = 255;
 /** Attempts in a row without progress. Their pauses add up to a minute, which outlasts a node's restart. */
@@ -9,6 +20,8 @@ const BACKOFF_MAX_MS = 16_000;
 /** A refused request shrinks to nginx's default limit, and then by halves. */
 const SHRUNK_BYTES_MAX = 1 << 20;
 const SHRUNK_BYTES_MIN = 64 << 10;
+/** The size of a request that cannot report its progress, which must not look like a stall. */
+const UNSTREAMED_BYTES_MAX = 1 << 20;
 const TUS = { "Tus-Resumable": "1.0.0" };
 
 export interface UploadOptions {
@@ -32,10 +45,17 @@ export interface DownloadOptions {
 /** Cuts a file name to the server's limit, between two characters. It keeps an extension of up to 16 characters. */
 export function shortenName(name: string): string {
   const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
-  const [stem, encoder] = [name.slice(0, name.length - extension.length), new TextEncoder()];
-  const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
-  return stem.slice(0, read) + extension;
+  const stem = name.slice(0, name.length - extension.length);
+  let [length, bytes] = [0, toUtf8(extension).length];
+  for (const character of stem) {
+    bytes += toUtf8(character).length;
+    if (bytes > NAME_BYTES_MAX) break;
+    length += character.length;
+  }
+  return stem.slice(0, length) + extension;
 }
+
+export const sizeOf = (file: Blob | Uint8Array) => ("size" in file ? file.size : file.length);
 
 /**
  * Uploads the content. With `currentUrl`, its URL on the node that the client is connected to, it uses tus 1.0 and resumes
@@ -43,12 +63,16 @@ export function shortenName(name: string): string {
  */
 export async function put(
   url: string,
-  blob: Blob,
-  options: UploadOptions,
+  file: Blob | Bytes,
+  options: UploadOptions & HttpOptions,
   stallMs: number,
   currentUrl?: () => string,
 ): Promise<void> {
-  let [target, offset, furthest, failures, requestBytes] = [url, 0, 0, 0, Number.POSITIVE_INFINITY];
+  const [fetch, size] = [requireFetch(options.fetch), sizeOf(file)];
+  const streamed = options.fetch ? undefined : streamingSend();
+  const send = streamed ?? sendWhole(fetch);
+  let [target, offset, furthest, failures] = [url, 0, 0, 0];
+  let requestBytes = streamed || !currentUrl ? Number.POSITIVE_INFINITY : UNSTREAMED_BYTES_MAX;
   let [isOffsetStale, isUnanswered] = [false, false];
   const shrink = () => {
     requestBytes = Math.max(Math.min(requestBytes / 2, SHRUNK_BYTES_MAX), SHRUNK_BYTES_MIN);
@@ -57,23 +81,22 @@ export async function put(
     if (to > furthest) [furthest, failures] = [to, 0];
     offset = to;
   };
-  const attempt = async (signal: AbortSignal, progressed: () => void) => {
+  const attempt = async (signal: AbortSignal | undefined, progressed: () => void) => {
     if (isOffsetStale) {
-      const found = await queryOffset(target, signal);
+      const found = await queryOffset(fetch, target, signal);
       // A proxy's 413 looks like a network error if it has no CORS headers, or if the proxy closes the connection at once.
       if (isUnanswered && found === offset) shrink();
       advance(found);
     }
     const onSent = (sent: number) => {
       progressed();
-      options.onProgress?.(offset + sent, blob.size);
+      options.onProgress?.(offset + sent, size);
     };
     const headers = { ...TUS, "Upload-Offset": `${offset}`, "Content-Type": "application/offset+octet-stream" };
     const head = currentUrl ? { method: "PATCH", headers } : { method: "PUT", headers: {} };
-    const send = typeof XMLHttpRequest === "undefined" ? sendWithFetch : sendWithXhr;
-    const end = Math.min(offset + requestBytes, blob.size);
+    const end = Math.min(offset + requestBytes, size);
     isOffsetStale = isUnanswered = true;
-    const { status, text } = await send(target, head, blob.slice(offset, end), signal, onSent);
+    const { status, text } = await send(target, head, file.slice(offset, end), signal, onSent);
     isUnanswered = false;
     if (status === 413 && currentUrl && requestBytes > SHRUNK_BYTES_MIN) return shrink();
     if (status < 200 || status > 299) throw httpError(status, text);
@@ -83,13 +106,15 @@ export async function put(
   for (;;) {
     try {
       await transfer(options.signal, stallMs, attempt);
-      if (!isOffsetStale && offset === blob.size) return;
+      if (!isOffsetStale && offset === size) return;
     } catch (error) {
       // Another URL may belong to another data centre, which does not know the upload.
       const isFinal = target === url && !mayResume(error);
       if (!currentUrl || options.signal?.aborted || isFinal || ++failures === ATTEMPTS_MAX) {
         // If this fails too, the reservation expires.
-        fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => {});
+        transfer(undefined, stallMs, (signal) => fetch(url, { method: "DELETE", redirect: "error", signal })).catch(
+          () => {},
+        );
         throw error;
       }
       await backOff(failures, options.signal);
@@ -103,9 +128,9 @@ function mayResume(error: unknown): boolean {
   return status >= 500 || [408, 409, 429].includes(status);
 }
 
-async function queryOffset(url: string, signal: AbortSignal): Promise<number> {
+async function queryOffset(fetch: Fetch, url: string, signal?: AbortSignal): Promise<number> {
   const response = await fetch(url, { method: "HEAD", headers: TUS, signal, redirect: "error" });
-  if (!response.ok) throw httpError(response.status, "");
+  if (response.status > 299) throw httpError(response.status, "");
   const offset = response.headers.get("Upload-Offset") ?? "";
   if (!/^\d+$/.test(offset)) throw new Error("the response has no Upload-Offset");
   return Number(offset);
@@ -136,22 +161,25 @@ export function rangeOf({ start = 0, end }: DownloadOptions, size: number): [sta
 export async function get(
   url: string,
   size: number,
-  options: DownloadOptions,
+  options: DownloadOptions & HttpOptions,
   stallMs: number,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const [start, end] = rangeOf(options, size);
-  const bytes = new Uint8Array(end - start);
+  const [fetch, bytes] = [requireFetch(options.fetch), new Uint8Array(end - start)];
+  const requestBytes = options.fetch || typeof ReadableStream === "undefined" ? UNSTREAMED_BYTES_MAX : size;
   let [received, failures, hasBegun] = [0, 0, false];
-  const attempt = async (signal: AbortSignal, progressed: () => void) => {
-    const headers = bytes.length - received < size ? { range: `bytes=${start + received}-${end - 1}` } : undefined;
+  const attempt = async (signal: AbortSignal | undefined, progressed: () => void) => {
+    const [from, to] = [start + received, Math.min(start + received + requestBytes, end)];
+    const headers = to - from < size ? { range: `bytes=${from}-${to - 1}` } : undefined;
     const response = await fetch(url, { headers, signal, redirect: "error" });
-    if (!response.ok) throw httpError(response.status, await response.text());
+    if (response.status > 299) throw httpError(response.status, await textOf(response));
     hasBegun = true;
-    const reader = response.body?.getReader();
+    const reader = response.body?.getReader?.();
+    const whole = reader ? [] : [new Uint8Array(await response.arrayBuffer())];
     // The position in `bytes`. It starts at the beginning of the file if a proxy has ignored the range.
     let position = response.status === 206 ? received : -start;
     while (position < bytes.length) {
-      const chunk = (await reader?.read())?.value;
+      const chunk = reader ? (await reader.read()).value : whole.pop();
       if (!chunk) return;
       progressed();
       bytes.set(chunk.subarray(Math.max(-position, 0), bytes.length - position), Math.max(position, 0));
@@ -177,54 +205,34 @@ export async function get(
 }
 
 /** Runs a transfer until the application aborts it or it makes no progress for `stallMs`. */
-async function transfer<Result>(
-  outer: AbortSignal | undefined,
-  stallMs: number,
-  run: (signal: AbortSignal, progressed: () => void) => Promise<Result>,
-): Promise<Result> {
-  outer?.throwIfAborted();
-  const controller = new AbortController();
-  const abort = () => controller.abort(outer?.reason);
-  const stall = () => controller.abort(new TimError("timeout", `the transfer stalled for ${stallMs} ms`));
-  let timer: ReturnType<typeof setTimeout> | undefined = setTimeout(stall, stallMs);
-  outer?.addEventListener("abort", abort);
-  try {
-    return await run(controller.signal, () => {
-      clearTimeout(timer);
-      timer &&= setTimeout(stall, stallMs);
-    });
-  } catch (cause) {
-    controller.signal.throwIfAborted();
+const transfer: typeof cancellable = (outer, stallMs, run) =>
+  cancellable(outer, stallMs, run).catch((cause) => {
+    if (outer?.aborted) throw abortReason(outer);
     throw cause instanceof TimError ? cause : new TimError("disconnected", `the transfer failed: ${cause}`, { cause });
-  } finally {
-    clearTimeout(timer);
-    timer = undefined;
-    outer?.removeEventListener("abort", abort);
-  }
-}
+  });
 
 type Send = (
   url: string,
   head: { method: string; headers: Record<string, string> },
-  blob: Blob,
-  signal: AbortSignal,
+  body: Blob | Bytes,
+  signal: AbortSignal | undefined,
   onSent: (sent: number) => void,
 ) => Promise<{ status: number; text: string }>;
 
 /** Browsers report upload progress only through XMLHttpRequest. */
-const sendWithXhr: Send = (url, { method, headers }, blob, signal, onSent) =>
+const sendWithXhr: Send = (url, { method, headers }, body, signal, onSent) =>
   new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.upload.onprogress = ({ loaded }) => onSent(loaded);
     request.onload = () => resolve({ status: request.status, text: request.responseText });
     request.onerror = request.onabort = () => reject(new Error("network error"));
-    signal.addEventListener("abort", () => request.abort());
+    signal?.addEventListener("abort", () => request.abort());
     request.open(method, url);
     for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
-    request.send(blob);
+    request.send(body);
   });
 
-const sendWithFetch: Send = async (url, head, blob, signal, onSent) => {
+const sendWithFetch: Send = async (url, head, body, signal, onSent) => {
   let sent = 0;
   const counter = new TransformStream<Uint8Array, Uint8Array>({
     transform(chunk, output) {
@@ -233,10 +241,31 @@ const sendWithFetch: Send = async (url, head, blob, signal, onSent) => {
       onSent(sent);
     },
   });
-  const init = { ...head, body: blob.stream().pipeThrough(counter), duplex: "half", signal };
+  const init = { ...head, body: new Blob([body]).stream().pipeThrough(counter), duplex: "half", signal };
   const response = await fetch(url, { ...init, redirect: "error" });
   return { status: response.status, text: await response.text() };
 };
+
+/** Returns nothing if this runtime cannot report an upload's progress. */
+function streamingSend(): Send | undefined {
+  if (typeof XMLHttpRequest === "function") return sendWithXhr;
+  return typeof TransformStream === "function" && typeof Blob === "function" ? sendWithFetch : undefined;
+}
+
+const sendWhole =
+  (fetch: Fetch): Send =>
+  async (url, head, body, signal, onSent) => {
+    const response = await fetch(url, { ...head, body, signal, redirect: "error" });
+    onSent(sizeOf(body));
+    return { status: response.status, text: await textOf(response) };
+  };
+
+/** A proxy's error page can be in any encoding. */
+const textOf = (response: HttpResponse) =>
+  response
+    .arrayBuffer()
+    .then((body) => fromUtf8(new Uint8Array(body)))
+    .catch(() => "");
 
 function httpError(status: number, body: string): TimError {
   let text = `the transfer failed with HTTP ${status}`;

@@ -2,7 +2,7 @@
 
 import { Code, rejection, TimError } from "./errors.ts";
 import { Failover } from "./failover.ts";
-import { type Account, route } from "./http.ts";
+import { type Account, type HttpOptions, route } from "./http.ts";
 import type { Events } from "./model.ts";
 import { type Bytes, Command, decode, encode, type Frame, type Payload } from "./wire.ts";
 
@@ -39,7 +39,7 @@ export interface Socket {
   terminate?(): void;
 }
 
-export interface ConnectionOptions {
+export interface ConnectionOptions extends HttpOptions {
   /** One or more WebSocket URLs, such as `ws://127.0.0.1:5080/tim`. */
   url: string | string[];
   credentials: Credentials | DeviceCredentials;
@@ -47,6 +47,8 @@ export interface ConnectionOptions {
   device?: { id?: string; resource?: string; termtyp?: number };
   /** Opts in to edits, reactions and the events that are not stored, such as `read`, `typing` and `growing`. */
   extensions?: boolean;
+  /** Opts in to the list's `revision` and `expiredMid`, for a device that stores messages. Needs `extensions` and `device.id`. */
+  localStore?: boolean;
   /** Default: the global `WebSocket`. Before Node.js 22, pass the `ws` package. */
   WebSocket?: new (
     url: string,
@@ -89,6 +91,9 @@ export class Connection {
     this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
     if (!this.#WebSocket)
       throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+    if (options.localStore && !(options.extensions && options.device?.id)) {
+      throw new TypeError("the option localStore needs extensions and device.id");
+    }
     if ("credential" in options.credentials && !options.device?.id) {
       throw new TypeError("a device credential needs device.id, the ID of the device that created it");
     }
@@ -161,9 +166,13 @@ export class Connection {
   }
 
   async #login(): Promise<object> {
-    const { credentials, device: { id, resource, termtyp } = {}, extensions } = this.#options;
+    const { credentials, device: { id, resource, termtyp } = {}, extensions, localStore } = this.#options;
     const { name, password: pwd, domain } = credentials;
-    const keys = { "tim.extensions": extensions ? "1" : undefined, "tim.device": id };
+    const keys = {
+      "tim.extensions": extensions ? "1" : undefined,
+      "tim.device": id,
+      "tim.store": localStore ? "1" : undefined,
+    };
     if ("credential" in credentials) {
       return { resource, termtyp, extend: { ...keys, "tim.credential": credentials.credential } };
     }
@@ -220,7 +229,7 @@ export class Connection {
     const token = "token" in credentials && credentials.password === undefined ? credentials.token : undefined;
     if (typeof token === "string" && !token.includes(".")) return;
     // Older servers lack the route. The known URLs then remain.
-    route(this.#failover.url, this.account).then(
+    route(this.#failover.url, this.account, this.#options).then(
       (urls) => this.#failover.learn(urls),
       () => {},
     );

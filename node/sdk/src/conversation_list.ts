@@ -77,9 +77,7 @@ export class ConversationList {
 
   /** Pinned first, then by latest activity. The same array until something changes. */
   get items(): readonly ConversationSummary[] {
-    this.#sorted ??= [...this.#view.values()].sort(
-      (a, b) => Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1),
-    );
+    this.#sorted ??= [...this.#view.values()].sort(byRank);
     return this.#sorted;
   }
 
@@ -187,6 +185,10 @@ export function afterMessage(message: Message, me: string): Changes {
   if (from === me) return { preview, sentMid: mid };
   return { preview, received: [{ mid, isMention: mentionsAccount(message, me) }] };
 }
+
+/** Pinned first, then by latest activity. */
+export const byRank = (a: ConversationSummary, b: ConversationSummary) =>
+  Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1);
 
 const worse = (a: Accuracy, b: Accuracy) => (a > b ? a : b);
 

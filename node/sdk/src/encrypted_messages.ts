@@ -1,7 +1,7 @@
 // Encrypts outgoing messages and decrypts incoming ones. The checks are in tim-e2ee; this converts and orders.
 
 import type { DeviceKeys, Host } from "./device_keys.ts";
-import { TimError } from "./errors.ts";
+import { Code, TimError } from "./errors.ts";
 import { type HistoryMessage, toTarget } from "./extension.ts";
 import {
   type Attachment,
@@ -18,6 +18,7 @@ import {
   toExtend,
 } from "./model.ts";
 import { isNetworkId } from "./network.ts";
+import { clock } from "./platform.ts";
 import { fromBase64, toBase64 } from "./wire.ts";
 
 const PLACEHOLDER = "[Encrypted message]";
@@ -128,7 +129,12 @@ export class EncryptedMessages {
       const { replyTo, attachment, mentions, forwarded } =
         odType === OdType.Edit ? ((await original()) ?? {}) : content;
       const whole = { ...content, replyTo, attachment, mentions, forwarded };
-      return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit);
+      return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit).catch((error) => {
+        // An account that may not send can still remove its reaction, without encryption.
+        const isForbidden = error?.code === Code.Forbidden || error?.code === Code.Blocked;
+        if (!isForbidden || odType !== OdType.Reaction || content.text) throw error;
+        return submit({ text: "" }).catch(() => Promise.reject(error));
+      });
     });
   }
 
@@ -230,9 +236,9 @@ export class EncryptedMessages {
     if (this.#pending >= outboxSize) {
       throw new TimError("queueFull", `${outboxSize} calls are pending; await some, or raise outboxSize`);
     }
-    const deadline = performance.now() + timeoutMs;
+    const deadline = clock() + timeoutMs;
     const result = (this.#lanes.get(lane) ?? Promise.resolve()).then(() => {
-      if (performance.now() < deadline) return send();
+      if (clock() < deadline) return send();
       throw new TimError("timeout", `not sent within ${timeoutMs} ms; check the connection`);
     });
     const settled = result.catch(() => {});

@@ -5,6 +5,7 @@ import type { DeviceKeys } from "./device_keys.ts";
 import { TimError } from "./errors.ts";
 import { type Contact, type HistoryMessage, toTarget } from "./extension.ts";
 import { type Conversation, conversationId } from "./model.ts";
+import { toUtf8 } from "./platform.ts";
 import { type Int64, toBase64 } from "./wire.ts";
 
 const PAGE_SIZE = 100;
@@ -55,7 +56,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
   const identity = status !== "notSetUp" && (await keys?.run<string | null>("exportIdentity"));
   if (!identity) return;
   const fingerprint = hasKeys ? await client.encryption.fingerprint() : undefined;
-  yield { type: "identity", fingerprint, data: toBase64(new TextEncoder().encode(identity)) };
+  yield { type: "identity", fingerprint, data: toBase64(toUtf8(identity)) };
 }
 
 /** The decoder has turned the 64-bit time into a string. */

@@ -23,6 +23,10 @@ export interface ConversationSummary {
   mentions: number;
   /** The newest message that this account has cleared, or 0. Delete local copies up to it. */
   clearedMid: number;
+  /** With `localStore`: the newest message that has expired. Delete local copies up to it. */
+  expiredMid?: number;
+  /** With `localStore`: delete all local copies when it changes. Older servers have none. */
+  revision?: string;
   /** The newest message that this account has read, or 0. */
   readMid: number;
   /** The newest message that the other account of a direct conversation has read, or 0. */
@@ -84,6 +88,14 @@ export interface Device {
   current: boolean;
 }
 
+/** An open invitation to a room. */
+export interface RoomInvitation {
+  account: string;
+  /** Undefined if the server no longer knows the inviter. */
+  invitedBy?: string;
+  timestamp: number;
+}
+
 export interface Limits {
   /** 0 if the server stores no attachments. */
   attachmentBytesMax: number;
@@ -103,7 +115,7 @@ interface Target {
   room?: string;
 }
 
-type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil";
+type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil" | "expiredMid" | "revision";
 export interface WireConversation extends Target, Partial<Omit<ConversationSummary, Converted>> {
   key: string;
   timestamp: Int64;
@@ -145,11 +157,13 @@ export const fromTarget = ({ peer = "", room }: Target): Conversation =>
   room === undefined ? { account: peer } : { room };
 
 export function toSummary(wire: WireConversation, me: string): ConversationSummary {
+  const { "tim.revision": revision, "tim.expired_mid": expired, ...extend } = wire.preview?.extend ?? {};
   return {
     key: wire.key,
     conversation: fromTarget(wire),
     timestamp: toMillis(wire.timestamp),
-    preview: wire.preview && toMessage(wire.preview, me),
+    preview: wire.preview && toMessage({ ...wire.preview, extend }, me),
+    ...(revision && { revision, expiredMid: Number(expired) || 0 }),
     unread: wire.unread ?? 0,
     mentions: wire.mentions ?? 0,
     clearedMid: wire.clearedMid ?? 0,

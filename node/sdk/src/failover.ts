@@ -1,5 +1,7 @@
 // Chooses where and when to reconnect. No I/O.
 
+import { normalizeUrl } from "./platform.ts";
+
 const ROUTED_MAX = 8;
 
 export class Failover {
@@ -14,7 +16,7 @@ export class Failover {
         `url must be one or more ws:// or wss:// URLs, such as ws://127.0.0.1:5080/tim; got "${urls}"`,
       );
     }
-    this.#given = urls.map(normalize);
+    this.#given = urls.map(normalizeUrl);
     this.#urls = [...this.#given];
   }
 
@@ -27,7 +29,7 @@ export class Failover {
     const needsTls = [this.url, ...this.#given].some(isTls);
     const usable = routed
       .filter(isWebSocketUrl)
-      .map(normalize)
+      .map(normalizeUrl)
       .filter((url) => isTls(url) || !needsTls);
     this.#urls = [...new Set([this.url, ...this.#given, ...usable.slice(0, ROUTED_MAX)])];
   }
@@ -46,12 +48,11 @@ export class Failover {
   }
 }
 
-const normalize = (url: string) => new URL(url).href;
 const isTls = (url: string) => url.startsWith("wss:");
 
 function isWebSocketUrl(url: unknown): url is string {
   try {
-    return typeof url === "string" && /^wss?:[^#]*$/.test(normalize(url));
+    return typeof url === "string" && /^wss?:[^#]*$/.test(normalizeUrl(url));
   } catch {
     return false;
   }

@@ -1,6 +1,7 @@
 // Joins the pieces of the streamed messages that this client receives.
 
 import { conversationId, type Event, type GrowingMessage } from "./model.ts";
+import { fromUtf8, toUtf8 } from "./platform.ts";
 
 /** The server sends an empty piece every 10 s while a writer pauses. */
 const SILENCE_MS = 30_000;
@@ -43,13 +44,13 @@ export class GrowingMessages {
     run.timer = setTimeout(() => this.discard(name), SILENCE_MS);
     if (!text) return;
 
-    const bytes = new TextEncoder().encode(text);
+    const bytes = toUtf8(text);
     const end = offset + bytes.length;
     if (offset < run.start || offset > run.end || end - run.start > TEXT_BYTES_MAX) {
       Object.assign(run, { text: "", start: offset, end: offset });
     }
     if (end <= run.end) return;
-    run.text += new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(run.end - offset));
+    run.text += fromUtf8(bytes.subarray(run.end - offset));
     run.end = end;
     this.#emit(["growing", { ...name, text: run.text, hasGap: run.start > 0 }]);
   }

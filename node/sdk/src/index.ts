@@ -15,9 +15,10 @@ export type {
   HistoryPage,
   Limits,
   PushInfo,
+  RoomInvitation,
 } from "./extension.ts";
 export type { ForwardOptions } from "./forward.ts";
-export { type Account, register, requestToken } from "./http.ts";
+export { type Account, type HttpOptions, register, requestToken } from "./http.ts";
 export type { MessageWriter, StreamOptions } from "./message_writer.ts";
 export type { ClientOptions } from "./messenger.ts";
 export {
@@ -47,6 +48,7 @@ export {
   type NetworkCluster,
   type NetworkStatus,
 } from "./network.ts";
+export type { Fetch, HttpResponse } from "./platform.ts";
 export type { PrivateContacts } from "./private_contacts.ts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
 export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";

@@ -2,6 +2,7 @@
 
 import type { Socket } from "./connection.ts";
 import { TimError } from "./errors.ts";
+import { clock } from "./platform.ts";
 import { Command, decode, encode, type Payload } from "./wire.ts";
 
 /** A device runs one operation at a time, so it waits no longer for a contact's cluster. */
@@ -47,7 +48,7 @@ export class Late extends TimError {
 }
 
 export class MailboxConnection {
-  usedAt = performance.now();
+  usedAt = clock();
   hasSubscriptions = false;
   #url: string;
   #WebSocket: SocketClass;
@@ -77,14 +78,14 @@ export class MailboxConnection {
 
   /** Waits only for the first attempt. After a failure, it fails at once until the connection is up again. */
   async info(): Promise<string> {
-    this.usedAt = performance.now();
+    this.usedAt = clock();
     if (!this.#isUp && this.#failures > 0) throw this.#unreachable("it is reconnecting");
     return this.#info;
   }
 
   /** Skips the backoff, and waits for that attempt. */
   connect(): Promise<string> {
-    this.usedAt = performance.now();
+    this.usedAt = clock();
     if (!this.#socket && !this.#isClosed) this.#info = this.#open();
     return this.#info;
   }
@@ -212,12 +213,12 @@ export class MailboxConnection {
       if (!this.#closeIfIdle()) this.#info = this.#open();
     }, backoffMs);
     if (!hasSubscriptions) return;
-    this.usedAt = performance.now();
+    this.usedAt = clock();
     this.#listener.interrupted();
   }
 
   #closeIfIdle(): boolean {
-    if (this.hasSubscriptions || performance.now() - this.usedAt < IDLE_MS) return false;
+    if (this.hasSubscriptions || clock() - this.usedAt < IDLE_MS) return false;
     this.close();
     this.#listener.idle();
     return true;

@@ -1,7 +1,7 @@
 // The messenger extension's requests about rooms, devices and the account.
 
 import { Code, TimError } from "./errors.ts";
-import { type Device, type Limits, type PushInfo, required } from "./extension.ts";
+import { type Device, type Limits, type PushInfo, type RoomInvitation, required } from "./extension.ts";
 import { type ClientOptions, Messenger } from "./messenger.ts";
 import { toMillis } from "./wire.ts";
 
@@ -49,6 +49,20 @@ export class Management extends Messenger {
 
   async declineInvitation(room: string): Promise<void> {
     await this.request("declineInvitation", { room });
+  }
+
+  /** Returns the open invitations to a room that this account leads, by default all. `removeMember` withdraws one. */
+  async invitations(room: string, limit = Infinity): Promise<RoomInvitation[]> {
+    const all: RoomInvitation[] = [];
+    let token: string | undefined;
+    do {
+      const page = await this.request("invitations", { room, token, limit: Math.min(limit - all.length, 1000) });
+      for (const { peer = "", invitedBy, timestamp } of page.conversations ?? []) {
+        all.push({ account: peer, invitedBy, timestamp: toMillis(timestamp) });
+      }
+      token = page.conversations?.length ? page.token : undefined;
+    } while (token && all.length < limit);
+    return all;
   }
 
   /** Returns a token that admits its holders to a plain room that this account leads, for up to 30 days. */

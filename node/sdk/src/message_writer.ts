@@ -1,6 +1,7 @@
 // Writes a streamed message.
 
 import type { Content } from "./model.ts";
+import { toUtf8 } from "./platform.ts";
 
 /** In UTF-16 code units: the most that one request carries, and that `write` buffers without waiting. */
 const PIECE_MAX = 8192;
@@ -83,7 +84,7 @@ export class MessageWriter {
     do {
       this.#buffer = this.#buffer.slice(piece.length);
       await this.#sink.append(this.#offset, piece);
-      this.#offset += new TextEncoder().encode(piece).length;
+      this.#offset += toUtf8(piece).length;
       piece = this.#nextPiece();
     } while (piece);
     this.#isSending = false;

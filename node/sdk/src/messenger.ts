@@ -1,6 +1,6 @@
 // The messenger extension's conversation list, history, edits, reactions and files: docs/clients/messenger.md.
 
-import { type DownloadOptions, get, put, rangeOf, shortenName, type UploadOptions } from "./attachments.ts";
+import { type DownloadOptions, get, put, rangeOf, shortenName, sizeOf, type UploadOptions } from "./attachments.ts";
 import type { SavedList } from "./conversation_list.ts";
 import { DeviceKeys } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
@@ -39,6 +39,7 @@ import {
   toWire,
 } from "./model.ts";
 import { Network } from "./network.ts";
+import { abortReason, type Bytes, clock, type Fetch, requireFetch } from "./platform.ts";
 import { Session, type SessionOptions } from "./session.ts";
 import { Synchronizer } from "./synchronizer.ts";
 import { Command, toMillis } from "./wire.ts";
@@ -57,6 +58,7 @@ export interface ClientOptions extends SessionOptions {
 
 export class Messenger extends Session {
   #hasExtensions: boolean;
+  #fetch?: Fetch;
   #synchronizer: Synchronizer;
   #lastRequestId = 0;
   #lastTyping?: { id: string; at: number };
@@ -68,6 +70,7 @@ export class Messenger extends Session {
     const saved = sync && typeof sync === "object" ? sync : undefined;
     super({ ...options, extensions }, saved?.account ? (saved.rewindEpoch ?? 0) : undefined);
     this.#hasExtensions = extensions;
+    this.#fetch = options.fetch;
     this.#synchronizer = new Synchronizer(
       {
         fetch: (token) => this.request("conversations", { token, limit: PAGE_SIZE }),
@@ -220,7 +223,7 @@ export class Messenger extends Session {
   /** Call it on each keystroke: it sends at most every 3 s. Returns false if this client is offline. */
   sendTyping(conversation: Conversation): boolean {
     if (this.state !== "online") return false;
-    const [id, at] = [conversationId(conversation), performance.now()];
+    const [id, at] = [conversationId(conversation), clock()];
     if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS) return true;
     this.#lastTyping = { id, at };
     return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
@@ -228,13 +231,17 @@ export class Messenger extends Session {
 
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
   async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
-    options.signal?.throwIfAborted();
-    const blob = file instanceof Uint8Array ? new Blob([file as Uint8Array<ArrayBuffer>]) : file;
+    if (options.signal?.aborted) throw abortReason(options.signal);
+    requireFetch(this.#fetch);
+    // React Native cannot make a `Blob` from bytes. They are copied, because the caller may reuse its buffer.
+    const content = ArrayBuffer.isView(file) ? new Uint8Array(file) : file;
+    const { name: fileName, type = "" } = content as Partial<File>;
     // The server accepts no parameters, such as a charset.
-    const { mediaType = blob.type.replace(/\s*;.*/, "") } = options;
-    const name = shortenName(options.name ?? ((blob as Partial<File>).name || "file"));
-    if (!(await this.isEncrypted(conversation))) return this.#put(conversation, blob, { ...options, name, mediaType });
-    const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
+    const { mediaType = type.replace(/\s*;.*/, "") } = options;
+    const name = shortenName(options.name ?? (fileName || "file"));
+    if (!(await this.isEncrypted(conversation)))
+      return this.#put(conversation, content, { ...options, name, mediaType });
+    const encrypted = await encryptFile(new Blob([content]), name, mediaType || BINARY, options.signal);
     const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
     return { ...encrypted.description, id };
   }
@@ -253,15 +260,18 @@ export class Messenger extends Session {
     mid: number,
     options: DownloadOptions = {},
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const midsHold = this.watchMids();
+    requireFetch(this.#fetch);
+    const [midsHold, fetch] = [this.watchMids(), this.#fetch];
     const message = (await this.isEncrypted(conversation)) ? await this.fetchMessage(conversation, mid) : undefined;
     if (message?.unreadable) throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
     const { url, size } = await this.downloadUrl(conversation, mid);
     if (!midsHold()) throw outdatedMid();
-    if (!message?.encrypted) return get(url, size, options, this.timeoutMs);
+    if (!message?.encrypted) return get(url, size, { ...options, fetch }, this.timeoutMs);
     const attachment = required(message.attachment, "attachment");
     const range = rangeOf(options, attachment.size);
-    const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
+    const bytes = await decryptFile(attachment, size, () =>
+      get(url, size, { signal: options.signal, fetch }, this.timeoutMs),
+    );
     return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
   }
 
@@ -325,12 +335,12 @@ export class Messenger extends Session {
     return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
   }
 
-  async #put(conversation: Conversation, blob: Blob, options: UploadOptions): Promise<Attachment> {
-    const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
+  async #put(conversation: Conversation, file: Blob | Bytes, options: UploadOptions): Promise<Attachment> {
+    const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: sizeOf(file) };
     const granted = required((await this.request("upload", fields)).attachment, "attachment");
     const { path, resumable, expiresAt: _, ...attachment } = granted;
     const url = () => this.#urlOf(path);
-    await put(url(), blob, options, this.timeoutMs, resumable ? url : undefined);
+    await put(url(), file, { ...options, fetch: this.#fetch }, this.timeoutMs, resumable ? url : undefined);
     return attachment;
   }
 

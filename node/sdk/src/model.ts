@@ -228,6 +228,11 @@ const Key = {
   Incomplete: "tim.incomplete",
 } as const;
 const EVERYONE = "*";
+/** The server's limits, which it cannot enforce inside an encrypted message. */
+const MENTIONS_MAX = 50;
+const ID_LENGTH_MAX = 64;
+
+const toAccounts = (list: string) => list.split(",", MENTIONS_MAX).filter(({ length }) => length <= ID_LENGTH_MAX);
 
 /** Whether another account has mentioned `account` in this message, by its ID or as one of everyone. */
 export const mentionsAccount = ({ from, mentions }: Pick<Message, "from" | "mentions">, account: string): boolean =>
@@ -245,7 +250,7 @@ export function fromExtend(keys: Content["extend"] = {}): Pick<Content, "extend"
   const { [Key.Mentions]: accounts, [Key.Forwarded]: forwarded, ...extend } = keys;
   return {
     extend: Object.keys(extend).length > 0 ? extend : undefined,
-    ...(accounts && { mentions: accounts === EVERYONE ? "everyone" : accounts.split(",") }),
+    ...(accounts && { mentions: accounts === EVERYONE ? "everyone" : toAccounts(accounts) }),
     ...(forwarded === "1" && { forwarded: true }),
   };
 }

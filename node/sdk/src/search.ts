@@ -2,6 +2,7 @@
 
 import type { HistoryMessage, HistoryPage } from "./extension.ts";
 import type { Conversation } from "./model.ts";
+import { clock, toUtf8 } from "./platform.ts";
 
 /** One call ends after this many requests, or with the first response after this time. */
 const REQUESTS_MAX = 10;
@@ -51,7 +52,7 @@ const fold = (text: string) => text.toLowerCase().replaceAll("ς", "σ");
 const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;
 
 export function checkSearch(text: string, limit: number): void {
-  if (!text || new TextEncoder().encode(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
+  if (!text || toUtf8(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
     throw new RangeError(`a search needs a text of 1 to ${TEXT_BYTES_MAX} bytes, and a limit of at least 1`);
   }
 }
@@ -64,11 +65,11 @@ export const startSearch = (sources: { conversation?: Conversation; timestamp?: 
 /** Leaves `cursor` unchanged, so that a failed call can be repeated. */
 export async function searchPage(host: Host, text: string, cursor: SearchCursor, limit: number): Promise<SearchPage> {
   let sources = cursor.sources.map((source) => ({ ...source, matches: [...source.matches] }));
-  const [messages, deadline] = [[] as HistoryMessage[], performance.now() + BUDGET_MS];
+  const [messages, deadline] = [[] as HistoryMessage[], clock() + BUDGET_MS];
   for (let requests = 0; sources.length > 0 && messages.length < limit; ) {
     const source = sources.reduce((first, other) => (upperBound(other) > upperBound(first) ? other : first));
     if (source.matches.length > 0) messages.push(...source.matches.splice(0, 1));
-    else if (requests++ < REQUESTS_MAX && performance.now() < deadline) await advance(host, fold(text), source);
+    else if (requests++ < REQUESTS_MAX && clock() < deadline) await advance(host, fold(text), source);
     else break;
     sources = sources.filter(({ matches, isExhausted }) => matches.length > 0 || !isExhausted);
   }

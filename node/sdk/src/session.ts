@@ -7,6 +7,7 @@ import { GrowingMessages } from "./growing_messages.ts";
 import { Inbox, identity } from "./inbox.ts";
 import { type Event, type Events, namesMid, toEvent, toPresence, toStream } from "./model.ts";
 import { Outbox, type Request } from "./outbox.ts";
+import { clock } from "./platform.ts";
 import { Command, confirmation, encode, type Frame, type Payload } from "./wire.ts";
 
 const SYNC_RETRY_MS = 2000;
@@ -100,6 +101,7 @@ export abstract class Session {
   /** Logs in, and reconnects from then on until the client is closed. A failure closes the client. */
   connect(): Promise<void> {
     if (this.state === "closed") return Promise.reject(closed());
+    if (this.state === "online") return Promise.resolve();
     this.#connected ??= new Promise((resolve, reject) => {
       let cause: TimError | undefined;
       const timer = setTimeout(() => {
@@ -114,7 +116,7 @@ export abstract class Session {
         if (state === "online") resolve();
         else reject(error ?? closed());
       });
-      this.#connection.start();
+      if (!this.state) this.#connection.start();
     });
     return this.#connected;
   }
@@ -127,6 +129,12 @@ export abstract class Session {
   /** Ends the wait before the next reconnect, for example when the network is back. */
   reconnectNow(): void {
     this.#connection.skipBackoff();
+  }
+
+  /** Like `connect` without a time limit, for a device that has logged in as `account` before, if that is not empty. */
+  protected start(account: string): void {
+    this.#connection.account = account;
+    this.#connection.start();
   }
 
   /** Runs before a delivery's handlers. Returns the event to dispatch, if any. A failure leaves it unconfirmed. */
@@ -159,7 +167,7 @@ export abstract class Session {
     const hasMid = request.hasMid || namesMid(request.payload);
     if (hasMid && this.#announced !== this.#latest) return Promise.reject(outdatedMid());
     return new Promise((resolve, reject) => {
-      this.#outbox.add({ ...request, hasMid }, performance.now(), (result) =>
+      this.#outbox.add({ ...request, hasMid }, clock(), (result) =>
         result instanceof TimError ? reject(result) : resolve(result),
       );
       this.#pump();
@@ -173,7 +181,7 @@ export abstract class Session {
   }
 
   #pump(): void {
-    const now = performance.now();
+    const now = clock();
     if (this.#outbox.expire(now)) this.#connection.reconnect(new TimError("timeout", "a request timed out"));
     if (this.state === "online") for (const frame of this.#outbox.flush(now)) this.#connection.send(frame);
     clearTimeout(this.#timer);
@@ -228,7 +236,7 @@ export abstract class Session {
     } else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
       this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
     } else if (RESPONSES.has(command)) {
-      const error = this.#outbox.respond(frame, performance.now());
+      const error = this.#outbox.respond(frame, clock());
       if (error) this.notify(["error", error]);
     }
     this.#pump();

@@ -4,6 +4,7 @@ import { Accuracy, afterMessage, type Changes, ConversationList, type SavedList 
 import { Code, TimError } from "./errors.ts";
 import type { ConversationSummary, Response } from "./extension.ts";
 import { type Conversation, type Message, OdType } from "./model.ts";
+import { clock } from "./platform.ts";
 
 /** The time until the next sync, by the list's accuracy. All triggers within a delay share one sync. */
 const DELAY_MS = {
@@ -125,7 +126,7 @@ export class Synchronizer {
     } catch (error) {
       const backoff = Math.min(BACKOFF_MS.first * 2 ** this.#failures++, BACKOFF_MS.max);
       if (error instanceof TimError && error.kind === "unsupported") this.stop();
-      this.#backoffUntil = performance.now() + backoff;
+      this.#backoffUntil = clock() + backoff;
       this.#cancelTimer();
       this.#schedule(backoff);
       throw error;
@@ -157,7 +158,7 @@ export class Synchronizer {
   }
 
   #schedule(delay: number): void {
-    const now = performance.now();
+    const now = clock();
     const dueAt = Math.max(now + delay, this.#backoffUntil);
     if (!this.#isAutomatic || dueAt >= this.#dueAt) return;
     this.#cancelTimer();

@@ -1,5 +1,9 @@
 // The JSON encoding of the protocol's frames, as specified in docs/clients/frames.md.
 
+import { type Bytes, fromUtf8, toUtf8 } from "./platform.ts";
+
+export { type Bytes, fromBase64, toBase64 } from "./platform.ts";
+
 export const Command = {
   Ack: 12,
   Ping: 13,
@@ -22,7 +26,6 @@ export const Command = {
   Extension: 98,
 } as const;
 
-export type Bytes = Uint8Array<ArrayBuffer>;
 /** Decoded as a decimal string where a number would lose precision. */
 export type Int64 = number | string;
 
@@ -83,7 +86,7 @@ function join(command: number, payload: Uint8Array): Bytes {
 }
 
 export const encode = (command: number, payload?: object): Bytes =>
-  join(command, new TextEncoder().encode(payload ? JSON.stringify(payload) : ""));
+  join(command, toUtf8(payload ? JSON.stringify(payload) : ""));
 
 export const confirmation = (syncId: Bytes): Bytes => join(Command.Ack, syncId);
 
@@ -92,20 +95,23 @@ export function decode(bytes: Bytes): Frame {
   const [first = 0] = bytes;
   const command = first & ~HIGH_BIT;
   const syncId = first & HIGH_BIT ? bytes.slice(1, 5) : undefined;
-  const text = JSON_COMMANDS.has(command) ? new TextDecoder().decode(bytes.subarray(syncId ? 5 : 1)) : "";
+  const text = JSON_COMMANDS.has(command) ? fromUtf8(bytes.subarray(syncId ? 5 : 1)) : "";
   return { command, syncId, payload: (text && JSON.parse(quoteLargeIntegers(text))) || {} };
 }
 
+/** The pattern has no unbounded repetition, because a message of digits would overflow the engine's stack. */
 function quoteLargeIntegers(json: string): string {
   let inString = false;
-  return json.replace(/\\.|"|-?\d[\d.eE+-]{15,}/g, (token) => {
+  return json.replace(/\\.|"|[:,[\s]-?\d{16,20}(?![\d.eE])/g, (token) => {
     if (token === '"') inString = !inString;
-    return !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
+    if (inString || token === '"') return token;
+    const digits = token.slice(1);
+    return Number.isSafeInteger(Number(digits)) ? token : `${token[0]}"${digits}"`;
   });
 }
 
-export const toMillis = (nanoseconds: Int64) => Number(BigInt(nanoseconds) / 1_000_000n);
-
-export const toBase64 = (bytes: Uint8Array) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
-
-export const fromBase64 = (text: string) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+/** Without `BigInt`, which mini-programs lack. */
+export function toMillis(nanoseconds: Int64): number {
+  if (!/^-?\d+$/.test(String(nanoseconds))) throw new TypeError(`invalid timestamp: ${nanoseconds}`);
+  return Number(String(nanoseconds).slice(0, -6)) || 0;
+}

@@ -3,8 +3,8 @@ import { Client } from "../dist/index.js";
 
 globalThis.fetch = async () => new Response("", { status: 404 });
 
-/** Returns a client on fake sockets, and a function that waits for its next login attempt. */
-export function setUp(context, options) {
+/** Returns the options of a client on fake sockets, and a function that waits for its next login attempt. */
+export function fakeServer() {
   const server = new EventEmitter();
   class WebSocket extends EventEmitter {
     sent = [];
@@ -28,7 +28,12 @@ export function setUp(context, options) {
       this.emit("close", { code: 1012, reason: "" });
     }
   }
-  const client = new Client({ url: "ws://127.0.0.1/tim", credentials: { token: "t" }, WebSocket, ...options });
+  return { url: "ws://127.0.0.1/tim", credentials: { token: "t" }, WebSocket, login: () => once(server, "login") };
+}
+
+export function setUp(context, options) {
+  const { login, ...connection } = fakeServer();
+  const client = new Client({ ...connection, ...options });
   context.after(() => client.close());
-  return { client, login: () => once(server, "login") };
+  return { client, login };
 }

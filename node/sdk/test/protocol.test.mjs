@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Failover } from "../dist/failover.js";
 import { Inbox, identity } from "../dist/inbox.js";
+import { fromExtend } from "../dist/model.js";
 import { Outbox } from "../dist/outbox.js";
-import { decode } from "../dist/wire.js";
+import { decode, fromBase64, toBase64 } from "../dist/wire.js";
 
 const json = (text) => decode(Uint8Array.from([90, ...Buffer.from(text)])).payload;
 const settled = () => new Promise(setImmediate);
@@ -21,6 +22,21 @@ test("any string survives decoding", () => {
     const payload = json(`{"text":${JSON.stringify(text)},"id":1234567890123456789}`);
     assert.deepEqual(payload, { text, id: "1234567890123456789" });
   }
+});
+
+test("a frame of the largest size is decoded, whatever it repeats", () => {
+  for (const unit of ["1", "-1.e", ":1234567890123456789,"]) {
+    const text = unit.repeat(8_000_000 / unit.length);
+    assert.ok(json(JSON.stringify({ text })).text === text, unit);
+  }
+  const data = Buffer.alloc(300_001, "aÿ\0", "latin1");
+  assert.ok(toBase64(data) === data.toString("base64") && data.equals(fromBase64(data.toString("base64"))));
+});
+
+test("mentions that the server could not check are cut to its limits", () => {
+  const mentions = (list) => fromExtend({ "tim.mentions": list }).mentions;
+  assert.equal(mentions("a,".repeat(1000)).length, 50);
+  assert.deepEqual(mentions(`a,${"b".repeat(65)}`), ["a"]);
 });
 
 test("failover never leaves TLS, and skips invalid URLs", () => {

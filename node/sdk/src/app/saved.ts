@@ -1,0 +1,63 @@
+// Reads what a `Messenger` needs at its start, and decides what a damaged record costs.
+
+import type { SavedList } from "../conversation_list.ts";
+import { newMessageId } from "../model.ts";
+import type { ChatRecord } from "./chat.ts";
+import type { UnsentRecord } from "./outbox.ts";
+import { StorageError } from "./storage.ts";
+import { Key, type Store } from "./store.ts";
+
+const VERSION = 1;
+
+export interface DeviceRecord {
+  version: number;
+  id: string;
+  /** Empty until the first login. */
+  account: string;
+}
+
+export interface Saved {
+  device: DeviceRecord;
+  list?: SavedList;
+  chats: ChatRecord[];
+  /** In queue order. */
+  unsent: UnsentRecord[];
+  /** The keys of the damaged unsent messages and their files. They stay until the user has seen the error. */
+  lostKeys: string[];
+  error?: StorageError;
+}
+
+const intact = <Value>(records: [string, Value | undefined][]) =>
+  records.flatMap(([, record]) => (record ? [record] : []));
+const damaged = (records: [string, unknown][]) => records.flatMap(([key, record]) => (record ? [] : key));
+
+export async function readSaved(store: Store, deviceId?: string): Promise<Saved> {
+  const [devices, lists, chats, outbox] = await Promise.all([
+    store.read<DeviceRecord>(Key.device),
+    store.read<SavedList>(Key.list),
+    store.read<ChatRecord>(Key.chat()),
+    store.read<UnsentRecord>(Key.unsent()),
+  ]);
+  const [[known], [list]] = [intact(devices), intact(lists)];
+  if (known && known.version > VERSION) {
+    throw new StorageError("newerVersion", "a newer version of the SDK wrote this storage; upgrade the application");
+  }
+  const unsent = intact(outbox).sort((one, other) => one.order - other.order);
+  const account = known?.account || list?.account || unsent[0]?.content.from || "";
+  const device = { version: VERSION, account, id: deviceId ?? known?.id ?? `app-${newMessageId()}` };
+  if (device.id !== known?.id) await store.put([[Key.device, device]]);
+
+  // Without its record, nothing shows whether a conversation's messages are still valid.
+  for (const key of damaged(chats)) {
+    const messages = await store.read(Key.messages(key.slice(Key.chat().length)));
+    for (const each of [...messages.map(([message]) => message), key]) store.set(each, undefined);
+  }
+  for (const key of damaged(lists)) store.set(key, undefined);
+  const lost = damaged(outbox);
+  const lostKeys = lost.flatMap((key) => [key, Key.file(key.slice(Key.unsent().length))]);
+  const isDamaged = damaged([...devices, ...lists, ...chats, ...outbox]).length > 0;
+  const loss = lost.length > 0 ? `${lost.length} unsent message(s) cannot be read and will not be sent; ` : "";
+  const text = `the storage is damaged: ${loss}conversations and messages are fetched again`;
+  const error = isDamaged ? new StorageError("damaged", text) : undefined;
+  return { device, list, chats: intact(chats), unsent, lostKeys, error };
+}
