@@ -3,6 +3,7 @@ import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
+  blankPicture,
   choose,
   confirmInDetails,
   friends,
@@ -88,6 +89,7 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
   await bob.page.getByRole("img", { name: "Muted" }).waitFor();
 
   async function showsAll(tab: Tab): Promise<void> {
+    await press(tab, "Show all");
     await expect(tab.at(".text")).toHaveText(["lunch at two?", "gladly", long]);
     await expect(message(tab, "lunch at two?")).toContainText(/edited.*👍 2/);
     await expect(message(tab, "gladly").locator(".quote")).toContainText("lunch at two?");
@@ -140,6 +142,8 @@ test.describe("with attachments", () => {
     await bob.click(".download", "<b>.svg");
     expect(await readFile(await (await download).path())).toEqual(script);
     await expect(bob.at(".messages > *")).toHaveCount(2);
+    await sendFiles(alice, [{ name: "vast.png", mimeType: "image/png", buffer: blankPicture(8000) }]);
+    await bob.shows(".download", "vast.png");
   });
 });
 
@@ -155,6 +159,16 @@ test("users' text never becomes markup, and only web addresses become links", as
   await expect(bob.at(".text a")).toHaveText(["http://chat.example/a?b="]);
   await expect(bob.at(".text a")).toHaveAttribute("href", "http://chat.example/a?b=");
   await expect(bob.at(".text a")).toHaveAttribute("rel", "noopener noreferrer");
+  for (const [index, text] of ["`` ".repeat(20_000), "*a* ".repeat(100_000)].entries()) {
+    await say(mallory, `${text}end`);
+    const shown = bob.at(".text").nth(2 + index);
+    await expect(shown).not.toBeEmpty();
+    expect(await shown.locator("*").count()).toBeLessThanOrEqual(500);
+    await expect(shown).toContainText(/…$/);
+    await press(bob, "Show all");
+    await expect(shown).toContainText(`${text.slice(-12)}end`);
+    await expect(shown.locator(".block").last()).not.toBeInViewport();
+  }
   await setStatus(mallory, hostile);
   await bob.shows("#peer-state", hostile);
   await watch(bob, await openStream(mallory));

@@ -222,8 +222,14 @@ test("an owner invites, shares and revokes a link, removes a reaction and announ
   await submit(alice, "carol");
   await alice.shows("#toast", "Invitation sent.");
   await carol.shows("#requests .preview", "alice invites you");
+  await alice.shows("#invitees li", "Invited by alice");
+  await press(alice, "Withdraw carol");
+  await expect(carol.at("#requests > *")).toHaveCount(0);
+  await press(alice, "Add a member");
+  await submit(alice, "carol");
   await press(carol, "Decline news");
   await expect(carol.at("#requests > *")).toHaveCount(0);
+  await expect(alice.at("#invitees > *")).toHaveCount(0);
 
   await press(alice, "Create an invitation link");
   await pick(alice, "Create");

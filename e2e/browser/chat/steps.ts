@@ -1,5 +1,6 @@
 // Steps that the chat page's tests share.
 
+import { deflateSync, gzipSync } from "node:zlib";
 import { expect, type Open } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 
@@ -146,6 +147,22 @@ export async function watch(tab: Tab, stream: string): Promise<void> {
 export async function push(streamer: Tab, watcher: Tab, text: string): Promise<void> {
   await streamer.enter("#stream-text", text);
   await watcher.shows("#stream-lines li", text);
+}
+
+/** Returns a square PNG of a few kilobytes. */
+export function blankPicture(side: number): Buffer {
+  const number = (value: number) => Buffer.from(value.toString(16).padStart(8, "0"), "hex");
+  const chunk = (type: string, ...data: Buffer[]) => {
+    const body = Buffer.concat([Buffer.from(type), ...data]);
+    // A gzip stream ends with the CRC-32 and the size.
+    return [number(body.length - 4), body, gzipSync(body).subarray(-8, -4).reverse()];
+  };
+  return Buffer.concat([
+    Buffer.from("89504e470d0a1a0a", "hex"),
+    ...chunk("IHDR", number(side), number(side), Buffer.from([1, 0, 0, 0, 0])),
+    ...chunk("IDAT", deflateSync(Buffer.alloc(side * (1 + Math.ceil(side / 8))))),
+    ...chunk("IEND"),
+  ]);
 }
 
 /** Returns a second of silence. */

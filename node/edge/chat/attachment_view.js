@@ -1,10 +1,11 @@
 // A message's picture, audio or file.
 
 import { showPicture } from "./dialogs.js";
-import { button, element, icon, saveFile, toast } from "./dom.js";
+import { button, element, icon, isShowable, saveFile, toast } from "./dom.js";
 import { attempt } from "./errors.js";
 import { fileSize } from "./format.js";
 import { t } from "./i18n.js";
+import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 
 /** @import { Attachment, Client, Conversation } from "./sdk/index.js" */
 
@@ -13,6 +14,7 @@ export const PICTURE = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;
 const AUDIO = /^audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)$/;
 /** Larger pictures are shown as files, so that opening a conversation stays cheap. */
 const PICTURE_BYTES_MAX = 10_000_000;
+export const PICTURE_PIXELS_MAX = 52_000_000;
 /** A picture stays visible after its URL is revoked. */
 const DECRYPTED_URL_MS = 60_000;
 /** A player reads its URL for as long as it exists. */
@@ -34,7 +36,9 @@ export function fileLabel(name, detail) {
  * @param {number} mid
  * @param {Attachment} attachment
  */
-export function attachmentView(client, conversation, mid, { name, mediaType, size, key }) {
+export function attachmentView(client, conversation, mid, { name: fullName, mediaType, size, key }) {
+  // The server cannot limit an encrypted name.
+  const name = clip(fullName, LABEL_LENGTH_MAX);
   const decrypt = async () => new Blob([await client.download(conversation, mid)], { type: mediaType });
   /** Each use requests a new URL, because they expire. */
   async function locate() {
@@ -58,10 +62,15 @@ export function attachmentView(client, conversation, mid, { name, mediaType, siz
   const image = element("img", { alt: name, onerror: fallBack });
   const enlarge = () => attempt(locate().then(({ url }) => showPicture(url, name)));
   const picture = button(image, enlarge, { className: "picture" });
+  async function load() {
+    const { url } = await locate();
+    if (await isShowable(url, PICTURE_PIXELS_MAX)) image.src = url;
+    else fallBack();
+  }
   const observer = new IntersectionObserver((entries) => {
     if (!entries.some(({ isIntersecting }) => isIntersecting)) return;
     observer.disconnect();
-    locate().then(({ url }) => image.setAttribute("src", url), fallBack);
+    load().catch(fallBack);
   });
   observer.observe(picture);
   return picture;

@@ -18,6 +18,9 @@ import { Unsent } from "./unsent.js";
 /** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
 
+/** A stream can have 100 pieces a second, and an account 100 streams. */
+const GROWING_REDRAW_MS = 100;
+
 export class Chat {
   threads = new Threads(this);
   unsent = new Unsent(this);
@@ -48,6 +51,7 @@ export class Chat {
   /** Accounts with this one's open friend request. A sync can end it before the notice arrives. @type {Set<string>} */
   #asked = new Set();
   #redrawQueued = false;
+  #growingTimer = 0;
 
   /** @param {Client} client It has `sync` set, and is not connected yet. */
   constructor(client) {
@@ -71,10 +75,7 @@ export class Chat {
       if (this.syncError) this.#resync();
       else this.#updateFriends();
     });
-    on("growing", ({ conversation, from, id, text, hasGap }) => {
-      this.thread(conversation).grow(from, id, hasGap ? `…${text}` : text);
-      this.typing.set(conversation, from, false);
-    });
+    client.on("growing", (message) => this.#grew(message));
     on("discarded", ({ conversation, from, id }) => this.threads.loaded(conversation)?.stopGrowing(from, id));
     on("pins", ({ conversation }) => this.threads.loaded(conversation) && this.threads.loadPins(conversation));
     on(
@@ -344,6 +345,16 @@ export class Chat {
     this.on.message(`${this.author(from)}: ${excerpt(message)}`);
   }
 
+  /** @param {Events["growing"]} message */
+  #grew({ conversation, from, id, text, hasGap }) {
+    this.thread(conversation).grow(from, id, hasGap ? `…${text}` : text);
+    this.typing.set(conversation, from, false);
+    this.#growingTimer ||= setTimeout(() => {
+      this.#growingTimer = 0;
+      this.changed();
+    }, GROWING_REDRAW_MS);
+  }
+
   /** @param {Events["system"]} message */
   #receivedFromSystem(message) {
     const conversation = { account: SYSTEM };
@@ -357,8 +368,8 @@ export class Chat {
   }
 
   /** @param {Events["reaction"]} change */
-  #reacted({ conversation, mid, account, text, timestamp }) {
-    this.threads.loaded(conversation)?.react(mid, account, text, timestamp);
+  #reacted(change) {
+    this.threads.loaded(change.conversation)?.react(change);
   }
 
   /** @param {Notice} notice */

@@ -12,7 +12,7 @@ import { isPrivate } from "./summaries.js";
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
 /** @import { Forms } from "./forms.js" */
-/** @import { Conversation, ConversationSummary, Member, Room } from "./sdk/index.js" */
+/** @import { Conversation, ConversationSummary, Member, Room, RoomInvitation } from "./sdk/index.js" */
 
 /** @typedef {{account: string, note: string, actions: Action[], inline?: boolean}} Person */
 /** @typedef {{label: string, checked: boolean, set: (checked: boolean) => Promise<unknown>}} Switch */
@@ -36,6 +36,8 @@ export class DetailsView {
   #room = { members: [], banned: [] };
   /** In an encrypted room. @type {Map<string, Member["access"]>} */
   #access = new Map();
+  /** @type {RoomInvitation[]} */
+  #invitations = [];
   #requests = 0;
   #drawSwitches = keyedList(byId("switches"), (/** @type {Switch} */ { label }) => label, switchRow);
   #drawPeople;
@@ -54,7 +56,12 @@ export class DetailsView {
         (/** @type {Person} */ { account }) => account,
         () => personRow(chat),
       );
-    this.#drawPeople = { applicants: people("applicants"), members: people("members"), banned: people("banned") };
+    this.#drawPeople = {
+      applicants: people("applicants"),
+      invitees: people("invitees"),
+      members: people("members"),
+      banned: people("banned"),
+    };
     /** Stops following the room. */
     this.close = chat.client.on("changed", ({ conversation }) => {
       if (!conversation || conversation.room === this.#conversation?.room) void this.#fetchRoom();
@@ -70,6 +77,7 @@ export class DetailsView {
     this.#conversation = conversation;
     this.#room = { members: [], banned: [] };
     this.#access = new Map();
+    this.#invitations = [];
     this.#fetchRoom();
   }
 
@@ -113,6 +121,12 @@ export class DetailsView {
       for (const { account } of this.#chat.applicants.of(room)) {
         if (members.includes(account)) this.#chat.applicants.set(room, account);
       }
+      this.#chat.changed();
+      const { founder, managers = [] } = this.#room;
+      const mayList = !this.#chat.isAddress && [founder, ...managers].includes(this.#chat.me);
+      // Older servers lack the request.
+      const invitations = mayList ? await client.invitations(room, MEMBERS_SHOWN_MAX).catch(() => []) : [];
+      if (request === this.#requests) this.#invitations = invitations;
       this.#chat.changed();
       if (!this.#chat.summary({ room }).encrypted || (await this.#chat.keys.refresh()) !== "ready") return;
       const access = await client.encryption.members(room);
@@ -264,6 +278,14 @@ export class DetailsView {
     });
     this.#drawPeople.applicants(applicants);
     byId("applicants-title").hidden = applicants.length === 0;
+
+    const invitees = this.#invitations.map(({ account, invitedBy }) => {
+      const withdraw = this.#action(t`Withdraw`, () => chat.client.removeMember(room, account));
+      const note = invitedBy ? t`Invited by ${chat.people.name(invitedBy)}` : "";
+      return { account, note, actions: [withdraw], inline: true };
+    });
+    this.#drawPeople.invitees(invitees);
+    byId("invitees-title").hidden = invitees.length === 0;
 
     const bans = (moderator ? banned.slice(0, MEMBERS_SHOWN_MAX) : []).map((account) => {
       const addBack = this.#action(t`Add back`, () => chat.client.addMember(room, account));

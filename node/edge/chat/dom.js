@@ -1,6 +1,7 @@
-// DOM helpers. Strings always become text nodes, never markup.
+// DOM helpers. Strings always become text nodes, never markup, and are clipped to the length of a block.
 
 import { t } from "./i18n.js";
+import { clip } from "./limits.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 const TOAST_MS = 6000;
@@ -32,6 +33,9 @@ export function template(name) {
   return find(document.importNode(content, true), "*", HTMLElement);
 }
 
+/** @param {Node | string} child */
+const clipped = (child) => (typeof child === "string" ? clip(child) : child);
+
 /**
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag
@@ -41,7 +45,7 @@ export function template(name) {
  */
 export function element(tag, properties = {}, ...children) {
   const created = Object.assign(document.createElement(tag), properties);
-  created.append(...children);
+  created.append(...children.map(clipped));
   return created;
 }
 
@@ -89,12 +93,26 @@ export function drawAvatar(target, { id, name, symbol, picture, online }) {
 }
 
 /**
+ * Resolves to whether a picture loads and is small enough to show. A few kilobytes can decode to a gigabyte, but a
+ * browser decodes only the header of a picture that it does not paint.
+ * @param {string} src
+ * @param {number} pixelsMax
+ * @returns {Promise<boolean>}
+ */
+export const isShowable = (src, pixelsMax) =>
+  new Promise((resolve) => {
+    const onload = () => resolve(image.naturalWidth * image.naturalHeight <= pixelsMax);
+    const image = element("img", { src, onload, onerror: () => resolve(false) });
+  });
+
+/**
  * Changes the text only if it differs, because screen readers repeat whatever is touched.
  * @param {Node} node
  * @param {string} text
  */
 export function setText(node, text) {
-  if (node.textContent !== text) node.textContent = text;
+  const shown = clip(text);
+  if (node.textContent !== shown) node.textContent = shown;
 }
 
 /** @type {WeakMap<Element, string>} */
@@ -110,7 +128,7 @@ export function render(target, inputs, build) {
   const signature = JSON.stringify([inputs]);
   if (rendered.get(target) === signature) return;
   rendered.set(target, signature);
-  target.replaceChildren(...build());
+  target.replaceChildren(...build().map(clipped));
 }
 
 /**
@@ -197,14 +215,14 @@ export const isSendKey = (event) =>
 
 /** Notifies screen readers only. @param {string} text */
 export function announce(text) {
-  byId("announcements").textContent = text;
+  byId("announcements").textContent = clip(text);
 }
 
 let toastTimer = 0;
 
 /** Shows a short notice. Screen readers can still reach it after it has disappeared. @param {string} text */
 export function toast(text) {
-  const notice = Object.assign(byId("toast"), { textContent: text, className: text ? "toast" : "" });
+  const notice = Object.assign(byId("toast"), { textContent: clip(text), className: text ? "toast" : "" });
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => notice.classList.replace("toast", "unseen"), TOAST_MS);
 }

@@ -7,6 +7,8 @@ const SCALE = 0xffff;
 const KEY_STEP = SCALE / 40;
 // Points are sent together: one frame for every movement would be hundreds a second.
 const SEND_EVERY_MS = 80;
+/** Far more than a pointer reports between two frames. */
+const POINTS_MAX = 1000;
 const LINE_WIDTH = 3;
 
 /** @type {Record<string, Point>} */
@@ -25,7 +27,7 @@ export function encodePoints(points) {
 /** @param {Uint8Array} bytes @returns {Point[]} */
 export function decodePoints(bytes) {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const count = Math.floor(bytes.byteLength / 4);
+  const count = Math.min(Math.floor(bytes.byteLength / 4), POINTS_MAX);
   return Array.from({ length: count }, (_, index) => [view.getUint16(index * 4), view.getUint16(index * 4 + 2)]);
 }
 

@@ -30,6 +30,8 @@ const SENTENCES = new Map([
   ["TIM-P112", t`This server does not store files.`],
   ["TIM-P132", t`The invitation has expired or was withdrawn. Ask for a new one.`],
   ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],
+  ["TIM-P156", t`You need an invitation code to register. Ask an administrator for one.`],
+  ["TIM-P157", t`This invitation code is wrong, expired or used up. If you have already registered, log in.`],
   ["password 4102", t`The password is wrong.`],
   ["password 4105", t`The password is wrong.`],
   ["stream 4104", t`This is not a stream ID.`],

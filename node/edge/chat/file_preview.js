@@ -1,8 +1,8 @@
 // Shows files before they are sent.
 
-import { fileLabel, PICTURE } from "./attachment_view.js";
+import { fileLabel, PICTURE, PICTURE_PIXELS_MAX } from "./attachment_view.js";
 import { showForm } from "./dialogs.js";
-import { element } from "./dom.js";
+import { element, isShowable } from "./dom.js";
 import { fileSize } from "./format.js";
 import { t } from "./i18n.js";
 import { withoutLocation } from "./photos.js";
@@ -25,9 +25,9 @@ export async function previewFiles(chosen, send) {
     const { file, mayLocate } = await withoutLocation(each);
     const row = element("li", {}, fileLabel(file.name, fileSize(file.size)));
     if (PICTURE.test(file.type)) {
-      const image = element("img", { src: URL.createObjectURL(file), alt: "", onerror: () => image.remove() });
-      urls.push(image.src);
-      row.prepend(image);
+      const src = URL.createObjectURL(file);
+      urls.push(src);
+      if (await isShowable(src, PICTURE_PIXELS_MAX)) row.prepend(element("img", { src, alt: "" }));
     }
     if (mayLocate) row.append(element("p", { className: "error" }, t`This file may show where it was recorded.`));
     files.push(file);

@@ -4,6 +4,7 @@ import { Chat } from "./chat.js";
 import { byId, find, input, onSubmit, setText, template, toast } from "./dom.js";
 import { describe } from "./errors.js";
 import { t } from "./i18n.js";
+import { clearHash, parameter } from "./navigation.js";
 import { Client, Code, indexedDbStore, register, requestToken, TimError } from "./sdk/index.js";
 import { about, showRewind, socketUrl } from "./server.js";
 import { deviceId, lastingLogin, lastName, session } from "./storage.js";
@@ -90,7 +91,16 @@ export function loginView(problem, done, resume) {
   const form = template("login");
   byId("view").replaceChildren(form);
   const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
-  byId("register").hidden = !about.registration;
+  const [code, toRegister] = [input("code"), byId("register")];
+  toRegister.hidden = !(about.registration || about.invitationCode);
+  byId("code-field").hidden = !about.invitationCode;
+  code.value = parameter("code") ?? "";
+  if (code.value && !toRegister.hidden) {
+    // Enter presses the first button.
+    find(form, ".primary", HTMLElement).className = "";
+    toRegister.className = "primary";
+    toRegister.parentElement?.prepend(toRegister, " ");
+  }
   byId("resume").hidden = !savedLogin();
   byId("resume").addEventListener("click", resume);
   name.value = lastName.get() ?? "";
@@ -103,7 +113,8 @@ export function loginView(problem, done, resume) {
     const account = { name: name.value.trim(), password: password.value };
     const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
     try {
-      if (isNew) await register(socketUrl, account);
+      if (isNew) await register(socketUrl, account, code.value.trim());
+      if (parameter("code")) clearHash();
       const chat = await logIn(account, stays);
       // Without a profile, others see the address instead of the name.
       if (isNew) await chat.client.updateProfile({ nickName: account.name }).catch(console.warn);
@@ -112,7 +123,7 @@ export function loginView(problem, done, resume) {
       if (stays && lastingLogin.get()?.name !== account.name) toast(t`This login lasts only until you close the tab.`);
     } catch (cause) {
       setText(error, describe(cause, "login"));
-      password.focus();
+      (cause instanceof TimError && /^TIM-P15[67]$/.test(cause.timCode ?? "") ? code : password).focus();
     }
     form.ariaBusy = null;
   });

@@ -1,6 +1,6 @@
 // Finds the formatting, links and mentions in a message's text. It returns a tree of strings, never HTML. No DOM.
 
-/** @typedef {string | {tag: "pre" | "code" | "link" | "strong" | "em" | "s", parts: Part[]}} Part */
+/** @typedef {string | {tag: "pre" | "code" | "link" | "mention" | "strong" | "em" | "s", parts: Part[]}} Part */
 
 /** A span is short and on one line, which keeps the search linear. @param {string} marker @param {string} name */
 const span = (marker, name) => `(?<![\\w\\\\*~])${marker}(?<${name}>[^\\s*~_](?:.{0,500}?\\S)??)${marker}(?![\\w*~])`;
@@ -43,7 +43,7 @@ const isSafe = (link) => URL.canParse(link) && !new URL(link).username && !new U
 
 /**
  * Parses a subset of Markdown. A link's text is always its target, which is HTTP or HTTPS.
- * @param {string} text
+ * @param {string} text The caller limits its length.
  * @returns {Part[]}
  */
 export function parse(text) {
@@ -66,15 +66,27 @@ export function parse(text) {
 /** Returns the text without its formatting. @param {Part[]} parts @returns {string} */
 export const flatten = (parts) => parts.map((part) => (typeof part === "string" ? part : flatten(part.parts))).join("");
 
-/**
- * Splits text at each `@name`. The odd items are the names, of which the longest that fits is taken.
- * @param {string} text
- * @param {string[]} names
- */
-export function splitMentions(text, names) {
+/** Matches `@name` with the longest name that fits. @param {string[]} names */
+function mentionPattern(names) {
   const escaped = names
     .filter(Boolean)
     .sort((one, other) => other.length - one.length)
     .map((name) => name.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"));
-  return escaped.length > 0 ? text.split(new RegExp(`(?<!\\w)@(${escaped.join("|")})(?!\\w)`)) : [text];
+  return new RegExp(`(?<!\\w)@(${escaped.join("|") || "(?!)"})(?!\\w)`);
+}
+
+/** Splits text at each `@name`. The odd items are the names. @param {string} text @param {string[]} names */
+export const splitMentions = (text, names) => text.split(mentionPattern(names));
+
+/** Turns each `@name` outside code and links into a part. @param {Part[]} parts @param {string[]} names */
+export function markMentions(parts, names) {
+  const pattern = mentionPattern(names);
+  /** @type {(part: Part) => Part | Part[]} */
+  const mark = (part) => {
+    if (typeof part === "string") {
+      return part.split(pattern).map((text, index) => (index % 2 ? { tag: "mention", parts: [`@${text}`] } : text));
+    }
+    return ["link", "code", "pre"].includes(part.tag) ? part : { ...part, parts: part.parts.flatMap(mark) };
+  };
+  return parts.flatMap(mark);
 }

@@ -7,13 +7,13 @@ import { button, colourOf, drawAvatar, element, icon, render, setText } from "./
 import { attempt, watchRewinds, whyUnreadable } from "./errors.js";
 import { clock, dateAndTime, dayLabel, excerpt, fileSize } from "./format.js";
 import { t } from "./i18n.js";
-import { parse, splitMentions } from "./markup.js";
+import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 import { EVERYONE } from "./mentions.js";
 import { panels } from "./on_demand.js";
+import { textView } from "./text_view.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { Action } from "./dialogs.js" */
-/** @import { Part } from "./markup.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
 
@@ -34,10 +34,12 @@ import { panels } from "./on_demand.js";
  * @property {() => boolean} canWrite
  * @property {(mode: "reply" | "edit", item: Item) => void} compose
  * @property {(mid: number) => void} jumpTo
+ * @property {() => void} stay Keeps the scroll position after the user has resized a message.
  */
 
 const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
 const NAMES_MAX = 10;
+const CHIPS_MAX = 20;
 const REMOVALS_MAX = 50;
 const RETIRED = t`From a removed device, an earlier identity or a former member`;
 
@@ -55,9 +57,9 @@ export function messageView(host, item) {
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
   const [author, divider, forwarded] = [part("author"), part("divider"), part("forwarded")];
-  const text = element("p", { className: "text", dir: "auto" });
+  const text = textView(item, host.stay);
   const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
-  const body = element("div", { className: "body" }, text, meta);
+  const body = element("div", { className: "body" }, text.node, text.toggle, meta);
   const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
   const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
   const node = element("li", {}, day, divider, line, reactions, note);
@@ -87,7 +89,7 @@ export function messageView(host, item) {
       item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
     const shown = absent ?? (item.text || (media.firstChild ? "" : excerpt(item)));
     const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
-    render(text, [shown, named], () => toNodes(parse(shown), named));
+    text.update(shown, named);
     drawMeta(host, item, summary, meta);
     drawReactions(host, item, reactions);
     setText(note, item.state === "failed" ? t`Not sent. ${item.note ?? ""}` : "");
@@ -115,23 +117,6 @@ function membershipView(chat, { from, state }) {
 
 /** The sender's page may know of a namesake that this one does not, or the reverse. @param {Chat} chat @param {string} account */
 const mentionNames = ({ people }, account) => [people.publicName(account), people.profile(account)?.name ?? ""];
-
-/** @param {Part[]} parts @param {string[]} named @returns {(Node | string)[]} */
-function toNodes(parts, named) {
-  return parts.flatMap((part) => {
-    if (typeof part === "string") {
-      return splitMentions(part, named).map((text, index) =>
-        index % 2 === 0 ? text : element("span", { className: "mention" }, `@${text}`),
-      );
-    }
-    const text = String(part.parts[0]);
-    if (part.tag === "link") {
-      return element("a", { href: text, target: "_blank", rel: "noopener noreferrer", dir: "ltr" }, text);
-    }
-    if (part.tag === "pre" || part.tag === "code") return element("code", { className: part.tag }, text);
-    return element(part.tag, {}, ...toNodes(part.parts, named));
-  });
-}
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
@@ -195,17 +180,24 @@ function drawMeta(
 function drawReactions({ chat, conversation }, item, target) {
   /** @type {Map<string, string[]>} */
   const groups = new Map();
-  for (const [account, { text }] of item.reactions) if (text) groups.set(text, [...(groups.get(text) ?? []), account]);
-  const chips = [...groups].map(([text, accounts]) => {
-    return { text, count: accounts.length, title: names(chat, accounts), isMine: accounts.includes(chat.me) };
+  for (const [account, { text }] of item.reactions) {
+    if (groups.has(text)) groups.get(text)?.push(account);
+    else if (text) groups.set(text, [account]);
+  }
+  const own = item.reactions.get(chat.me)?.text;
+  const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
+  const chips = shown.map(([text, accounts]) => {
+    return { text, count: accounts.length, title: names(chat, accounts), isMine: text === own };
   });
-  render(target, chips, () =>
-    chips.map(({ text, count, title, isMine }) => {
+  const others = groups.size - chips.length;
+  render(target, [chips, others], () => [
+    ...chips.map(({ text, count, title, isMine }) => {
       const toggle = () => attempt(chat.react(conversation, item.mid, isMine ? "" : text));
-      const label = `${text} ${count}`;
+      const label = `${clip(text, LABEL_LENGTH_MAX)} ${count}`;
       return button(label, toggle, { title, ariaLabel: `${label}: ${title}`, ariaPressed: String(isMine) });
     }),
-  );
+    ...(others > 0 ? [element("span", { className: "hint" }, `+${others}`)] : []),
+  ]);
 }
 
 /** @type {(chat: Chat, accounts: string[]) => string} */

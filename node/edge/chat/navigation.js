@@ -2,7 +2,7 @@
 
 /** @import { Conversation } from "./sdk/index.js" */
 
-/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private"} name */
+/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private" | "code"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
 /** @param {Conversation} conversation */

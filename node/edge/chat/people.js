@@ -1,5 +1,7 @@
 // Names, pictures and presence of accounts, and pictures of rooms.
 
+import { isShowable } from "./dom.js";
+import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 import { displayAddress, isNetworkId } from "./sdk/index.js";
 import { isLocal } from "./summaries.js";
 
@@ -9,6 +11,7 @@ const Presence = { Request: 1, Response: 2 };
 const PROFILES_PER_REQUEST = 100;
 const SHORT_ADDRESS = 6;
 export const NAME_CHARACTERS_MAX = 64;
+const PICTURE_PIXELS_MAX = 1024 * 1024;
 /** Any other URL would tell its owner who is looking. */
 const PICTURE = /^data:(image\/(?:jpeg|png|webp));base64,((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)$/;
 
@@ -57,20 +60,25 @@ class Cache {
       for (const [id, { topic = "", nickName = topic, cover }] of found) {
         const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
         const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
-        this.entries.set(id, { name, look: lookOf(name), cover, picture: this.#pictureUrl(id, cover) });
+        const known = this.entries.get(id);
+        this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture });
+        if (known?.cover !== cover) void this.#replacePicture(id, cover);
       }
       this.#changed();
     }
   }
 
   /** @param {string} id @param {string | undefined} cover */
-  #pictureUrl(id, cover) {
-    const known = this.entries.get(id);
-    if (known?.cover === cover) return known?.picture;
-    if (known?.picture) URL.revokeObjectURL(known.picture);
+  async #replacePicture(id, cover) {
     const [, type, base64] = PICTURE.exec(cover ?? "") ?? [];
-    if (!base64) return undefined;
-    return URL.createObjectURL(new Blob([Uint8Array.from(atob(base64), (each) => each.charCodeAt(0))], { type }));
+    const bytes = base64 && Uint8Array.from(atob(base64), (each) => each.charCodeAt(0));
+    const url = bytes ? URL.createObjectURL(new Blob([bytes], { type })) : "";
+    const picture = url && (await isShowable(url, PICTURE_PIXELS_MAX)) ? url : undefined;
+    const entry = this.entries.get(id);
+    if (!entry || entry.cover !== cover) return URL.revokeObjectURL(url);
+    for (const unused of [entry.picture, picture ? "" : url]) if (unused) URL.revokeObjectURL(unused);
+    entry.picture = picture;
+    this.#changed();
   }
 }
 
@@ -114,7 +122,7 @@ export class People {
     client.on("presence", ({ account, offline, status = "", subStatus }) => {
       if (account === client.account) return;
       if (offline) this.online.delete(account);
-      else this.online.set(account, status);
+      else this.online.set(account, clip(status, LABEL_LENGTH_MAX));
       if (subStatus === Presence.Request && !offline) this.#announce(Presence.Response, [account]);
       changed();
     });

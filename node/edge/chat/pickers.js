@@ -4,9 +4,8 @@ import { isLocal } from "./summaries.js";
 import { confirmed, showSheet } from "./dialogs.js";
 import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, setText, toast } from "./dom.js";
 import { attempt, describe } from "./errors.js";
-import { excerpt, listTime } from "./format.js";
+import { around, excerpt, listTime } from "./format.js";
 import { t } from "./i18n.js";
-import { flatten, parse } from "./markup.js";
 import { select } from "./navigation.js";
 import { conversationId, TimError } from "./sdk/index.js";
 
@@ -22,11 +21,12 @@ import { conversationId, TimError } from "./sdk/index.js";
  * @property {() => unknown} run
  */
 
+/** @typedef {HistoryMessage & {snippet: string[]}} Found */
+
 const ROWS_MAX = 100;
 const RESULTS_PER_PAGE = 30;
 /** A search continues by itself for this many requests, each of which scans for up to half a second. */
 const REQUESTS_MAX = 10;
-const CONTEXT_CHARACTERS = 12;
 
 /**
  * Shows a list that follows the chat, so that names and pictures appear when they arrive.
@@ -68,16 +68,6 @@ function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
   return dialog;
 }
 
-/** @param {string} source @param {string} wanted */
-function around(source, wanted) {
-  const text = flatten(parse(source));
-  const match = new RegExp(wanted.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"), "i").exec(text);
-  if (!match) return [excerpt({ text: source })];
-  const [before, end] = [[...text.slice(0, match.index)], match.index + match[0].length];
-  const start = before.length > CONTEXT_CHARACTERS ? "…" : "";
-  return [start + before.slice(-CONTEXT_CHARACTERS).join(""), match[0], text.slice(end, end + 200)];
-}
-
 /** @param {Chat} chat @param {Conversation | undefined} scope Without one, all conversations. */
 export function showSearch(chat, scope, text = "") {
   const title = scope ? t`Search this chat` : t`Search all chats`;
@@ -85,14 +75,14 @@ export function showSearch(chat, scope, text = "") {
   const field = element("input", { type: "search", value: text, ariaLabel: title, maxLength: 80, required: true });
   const form = element("form", { className: "line" }, field, element("button", {}, t`Search`));
   const state = element("p", { className: "hint", role: "status" });
-  /** @type {{text: string, found: HistoryMessage[], cursor?: SearchCursor}} */
+  /** @type {{text: string, found: Found[], cursor?: SearchCursor}} */
   let search = { text, found: [] };
   const more = button(t`Search further back`, proceed, { hidden: true });
 
-  /** @param {HistoryMessage} message @returns {Choice} */
-  function toChoice({ conversation: { account, room = "" }, mid, from, timestamp, text = "" }) {
+  /** @param {Found} message @returns {Choice} */
+  function toChoice({ conversation: { account, room = "" }, mid, from, timestamp, snippet }) {
     const conversation = account === undefined ? { room } : { account };
-    const [before = "", ...rest] = around(text, search.text);
+    const [before = "", ...rest] = snippet;
     return {
       key: `${conversationId(conversation)} ${mid}`,
       subject: scope ? chat.people.subject(from) : chat.subject(chat.summary(conversation)),
@@ -111,7 +101,7 @@ export function showSearch(chat, scope, text = "") {
         const options = { conversation: scope, cursor: mine.cursor, limit: RESULTS_PER_PAGE };
         const { messages, cursor } = await chat.client.search(mine.text, options);
         if (mine !== search || !dialog.open) return;
-        mine.found.push(...messages);
+        for (const each of messages) mine.found.push({ ...each, snippet: around(each.text ?? "", mine.text) });
         mine.cursor = cursor;
         chat.changed();
         if (!cursor) break;

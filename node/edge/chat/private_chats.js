@@ -169,10 +169,10 @@ export class PrivateChats {
     const shown = this.#toMessage(contact, message);
     const [thread, { timestamp, conversation }] = [this.#chat.thread(shown.conversation), shown];
     if (message.revoked) thread.erase(mid);
-    else thread.add(shown);
+    else thread.addPrivate(shown);
     if (message.edited) thread.edit(shown);
-    thread.react(mid, this.#chat.me, message.ownReaction ?? "", timestamp);
-    thread.react(mid, conversation.account ?? "", message.contactReaction ?? "", timestamp);
+    thread.react({ mid, account: this.#chat.me, text: message.ownReaction ?? "", timestamp });
+    thread.react({ mid, account: conversation.account ?? "", text: message.contactReaction ?? "", timestamp });
     thread.setQueued(mid, message.pending);
     this.#chat.changed();
   }

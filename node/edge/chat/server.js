@@ -3,7 +3,7 @@
 import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
 
-/** @typedef {{registration: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
+/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");

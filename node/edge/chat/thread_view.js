@@ -127,6 +127,10 @@ export class ThreadView {
       canWrite: () => !this.#composer.form.hidden,
       compose: (mode, item) => this.#composer.setTarget({ mode, item }),
       jumpTo: (mid) => this.jumpTo(mid),
+      stay: () => {
+        this.#atEnd = false;
+        this.#scrolled();
+      },
     };
     /** @param {Row} row */
     const keyOf = ({ item }) => item.key;
@@ -223,10 +227,12 @@ export class ThreadView {
     const { top } = this.#scroller.getBoundingClientRect();
     const bubbles = this.#atEnd ? [] : [...this.#list.querySelectorAll(".bubble")];
     const anchor = bubbles.find((each) => each.getBoundingClientRect().bottom > top);
-    const before = anchor?.getBoundingClientRect().bottom ?? 0;
+    // A streamed message grows at its end.
+    const edge = anchor?.closest("[data-state=growing]") ? "top" : "bottom";
+    const before = anchor?.getBoundingClientRect()[edge] ?? 0;
     change();
     if (this.#atEnd) this.#scroller.scrollTop = this.#scroller.scrollHeight;
-    else if (anchor?.isConnected) this.#scroller.scrollTop += anchor.getBoundingClientRect().bottom - before;
+    else if (anchor?.isConnected) this.#scroller.scrollTop += anchor.getBoundingClientRect()[edge] - before;
     this.#top = this.#scroller.scrollTop;
   }
 

@@ -49,8 +49,8 @@ export class Threads {
     const run = async () => {
       const { oldest: before, last: after, complete } = thread;
       if (conversation.account === SYSTEM) thread.complete = true;
-      else if (which === "newest") await thread.load(undefined, page({}));
-      else if (which === "older") await (complete || thread.load(before, page({ before })));
+      else if (which === "newest") await thread.loadPage(undefined, page({}));
+      else if (which === "older") await (complete || thread.loadPage(before, page({ before })));
       else if (which === "newer") await (after === undefined || thread.loadNewer(page({ after })));
       else {
         const pages = Promise.all([page({ before: which + 1, limit: CONTEXT_MESSAGES }), page({ after: which })]);

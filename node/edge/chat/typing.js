@@ -33,6 +33,7 @@ export class Typing {
   set(conversation, account, isTyping) {
     const key = keyOf(conversation);
     const timers = this.#typing.get(key) ?? new Map();
+    if (!isTyping && !timers.has(account)) return;
     clearTimeout(timers.get(account));
     timers.delete(account);
     const stop = () => this.set(conversation, account, false);

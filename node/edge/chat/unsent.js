@@ -4,6 +4,7 @@ import { describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { newMessageId, TimError } from "./sdk/index.js";
+import { submit } from "./sdk/submission.js";
 import { savedWork } from "./storage.js";
 import { isPrivate } from "./summaries.js";
 
@@ -43,7 +44,7 @@ export class Unsent {
       const thread = Object.assign(this.#chat.thread(conversation), { draft });
       // Sending it unasked could be days too late.
       const failure = { state: "failed", note: t`The page was closed before the server confirmed it.` };
-      for (const content of unsent) Object.assign(thread.addUnsent({ ...content, from: this.#chat.me }), failure);
+      for (const content of unsent) Object.assign(thread.queue({ ...content, from: this.#chat.me }), failure);
       if (rewindEpoch !== this.#chat.client.rewindEpoch && !isPrivate(conversation)) thread.rewound();
     }
   }
@@ -90,7 +91,7 @@ export class Unsent {
    * @param {Pick<Item, "text" | "replyTo" | "mentions"> & {file?: File}} content
    */
   send(conversation, { file, ...content }) {
-    const upload = file && { file, percent: 0, abort: new AbortController() };
+    const upload = file && { file, name: file.name, percent: 0, abort: new AbortController() };
     return this.#submit(conversation, { ...content, id: newMessageId(), upload });
   }
 
@@ -102,7 +103,6 @@ export class Unsent {
   async retry(conversation, item) {
     const { id, text, replyTo, mentions, upload, state } = item;
     if (state !== "failed") return;
-    this.#chat.thread(conversation).discard(item);
     await this.#submit(conversation, { id, text, replyTo, mentions, upload });
   }
 
@@ -111,46 +111,29 @@ export class Unsent {
    * @param {Pick<Item, "id" | "text" | "replyTo" | "mentions" | "upload">} content
    */
   async #submit(conversation, content) {
-    const { id, upload, text, mentions } = content;
+    const { upload } = content;
     const thread = this.#chat.thread(conversation);
-    const item = thread.addUnsent({ ...content, from: this.#chat.me });
+    const item = thread.queue({ ...content, from: this.#chat.me });
     this.save();
     this.#chat.changed();
     try {
-      if (upload) upload.attachment ??= await this.#upload(conversation, upload);
       const channel = await this.#chat.channel(conversation);
-      // A rewind during the upload removes the item's reply target.
-      const fields = { text, mentions, replyTo: item.replyTo, attachment: upload?.attachment };
-      const echo = await channel.send(conversation, fields, { id });
-      thread.stored(item, echo);
+      const echo = await submit(thread, item, {
+        upload: ({ file, abort: { signal } }, onProgress) =>
+          this.#chat.client.upload(conversation, file, { signal, onProgress }),
+        uploading: () => this.#chat.changed(),
+        send: (fields, options) => channel.send(conversation, fields, options),
+      });
       if (echo.excluded?.length)
         this.#chat.on.notice(t`Some members cannot read this message. The room's details show why.`);
     } catch (error) {
       if (error instanceof TimError && error.kind === "encryption") this.#chat.checkKeys(conversation);
-      // The upload may have expired, or predate the conversation's encryption.
-      if (upload && error instanceof TimError && (error.kind === "rejected" || error.reason === "plainAttachment")) {
-        upload.attachment = undefined;
-      }
       const note = describe(error, conversation.account === undefined ? "room" : "direct");
       if (upload?.abort.signal.aborted) thread.discard(item);
-      else thread.failed(item, note);
+      else thread.fail(item, note);
       if (item.state === "failed" && this.#chat.client.state !== "closed") this.#chat.on.message(t`Not sent. ${note}`);
     }
     this.save();
     this.#chat.changed();
-  }
-
-  /**
-   * @param {Conversation} conversation
-   * @param {NonNullable<Item["upload"]>} upload
-   */
-  #upload(conversation, upload) {
-    return this.#chat.client.upload(conversation, upload.file, {
-      signal: upload.abort.signal,
-      onProgress: (sent, total) => {
-        upload.percent = total > 0 ? Math.floor((100 * sent) / total) : 100;
-        this.#chat.changed();
-      },
-    });
   }
 }

@@ -117,6 +117,7 @@ const FILES: &[File] = files![
     "/chat/i18n.js" SCRIPT "i18n.js",
     "/chat/keys.js" SCRIPT "keys.js",
     "/chat/languages.js" SCRIPT "languages.js",
+    "/chat/limits.js" SCRIPT "limits.js",
     "/chat/list_view.js" SCRIPT "list_view.js",
     "/chat/login.js" SCRIPT "login.js",
     "/chat/markup.js" SCRIPT "markup.js",
@@ -141,6 +142,7 @@ const FILES: &[File] = files![
     "/chat/stream_view.js" SCRIPT "stream_view.js",
     "/chat/summaries.js" SCRIPT "summaries.js",
     "/chat/tabs.js" SCRIPT "tabs.js",
+    "/chat/text_view.js" SCRIPT "text_view.js",
     "/chat/thread.js" SCRIPT "thread.js",
     "/chat/thread_view.js" SCRIPT "thread_view.js",
     "/chat/threads.js" SCRIPT "threads.js",
@@ -174,12 +176,16 @@ const FILES: &[File] = files![
     "/chat/sdk/model.js" SCRIPT "sdk/model.js",
     "/chat/sdk/network.js" SCRIPT "sdk/network.js",
     "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
+    "/chat/sdk/platform.js" SCRIPT "sdk/platform.js",
     "/chat/sdk/private_contacts.js" SCRIPT "sdk/private_contacts.js",
     "/chat/sdk/private_model.js" SCRIPT "sdk/private_model.js",
     "/chat/sdk/search.js" SCRIPT "sdk/search.js",
     "/chat/sdk/session.js" SCRIPT "sdk/session.js",
+    "/chat/sdk/submission.js" SCRIPT "sdk/submission.js",
     "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
+    "/chat/sdk/timeline_state.js" SCRIPT "sdk/timeline_state.js",
     "/chat/sdk/wasm.js" SCRIPT "sdk/wasm.js",
+    "/chat/sdk/wasm_loader.js" SCRIPT "sdk/wasm_loader.js",
     "/chat/sdk/wire.js" SCRIPT "sdk/wire.js",
     "/chat/wasm/e2ee.js" SCRIPT "../../sdk/wasm/e2ee.js",
     "/chat/wasm/e2ee_bg.wasm" WASM "../../sdk/wasm/e2ee_bg.wasm",
@@ -200,6 +206,8 @@ fn version(files: &[File]) -> String {
 struct About {
     /// Whether registration is open.
     registration: bool,
+    /// Whether clients can register, but only with an invitation code.
+    invitation_code: bool,
     /// Whether the cluster is part of a network.
     federation: bool,
     /// Whether accounts that are not friends may message each other.
@@ -219,13 +227,15 @@ struct NamedNode {
 
 async fn about(State(edge): State<Arc<Edge>>) -> Response {
     let is_off = edge.throttle.is_off(Command::Register.number());
+    let needs_code = edge.service.accounts.needs_invitation_code().ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),
         mark: server_mark(name),
     });
     let about = About {
-        registration: !is_off && edge.service.accounts.refuse_registration().is_ok(),
+        registration: !is_off && needs_code == Some(false),
+        invitation_code: !is_off && needs_code == Some(true),
         federation: edge.service.network.is_some(),
         non_friend_messages: edge.runtime.config.accounts.strangers_may_write,
         nodes: nodes.collect(),

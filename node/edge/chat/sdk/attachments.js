@@ -1,19 +1,32 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
+import { abortReason, cancellable, fromUtf8, requireFetch, toUtf8, } from "./platform.js";
 const NAME_BYTES_MAX = 255;
 const ATTEMPTS_MAX = 10;
 const BACKOFF_MAX_MS = 16_000;
 const SHRUNK_BYTES_MAX = 1 << 20;
 const SHRUNK_BYTES_MIN = 64 << 10;
+const UNSTREAMED_BYTES_MAX = 1 << 20;
 const TUS = { "Tus-Resumable": "1.0.0" };
 export function shortenName(name) {
 const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
-const [stem, encoder] = [name.slice(0, name.length - extension.length), new TextEncoder()];
-const { read } = encoder.encodeInto(stem, new Uint8Array(NAME_BYTES_MAX - encoder.encode(extension).length));
-return stem.slice(0, read) + extension;
+const stem = name.slice(0, name.length - extension.length);
+let [length, bytes] = [0, toUtf8(extension).length];
+for (const character of stem) {
+bytes += toUtf8(character).length;
+if (bytes > NAME_BYTES_MAX)
+break;
+length += character.length;
 }
-export async function put(url, blob, options, stallMs, currentUrl) {
-let [target, offset, furthest, failures, requestBytes] = [url, 0, 0, 0, Number.POSITIVE_INFINITY];
+return stem.slice(0, length) + extension;
+}
+export const sizeOf = (file) => ("size" in file ? file.size : file.length);
+export async function put(url, file, options, stallMs, currentUrl) {
+const [fetch, size] = [requireFetch(options.fetch), sizeOf(file)];
+const streamed = options.fetch ? undefined : streamingSend();
+const send = streamed ?? sendWhole(fetch);
+let [target, offset, furthest, failures] = [url, 0, 0, 0];
+let requestBytes = streamed || !currentUrl ? Number.POSITIVE_INFINITY : UNSTREAMED_BYTES_MAX;
 let [isOffsetStale, isUnanswered] = [false, false];
 const shrink = () => {
 requestBytes = Math.max(Math.min(requestBytes / 2, SHRUNK_BYTES_MAX), SHRUNK_BYTES_MIN);
@@ -25,21 +38,20 @@ offset = to;
 };
 const attempt = async (signal, progressed) => {
 if (isOffsetStale) {
-const found = await queryOffset(target, signal);
+const found = await queryOffset(fetch, target, signal);
 if (isUnanswered && found === offset)
 shrink();
 advance(found);
 }
 const onSent = (sent) => {
 progressed();
-options.onProgress?.(offset + sent, blob.size);
+options.onProgress?.(offset + sent, size);
 };
 const headers = { ...TUS, "Upload-Offset": `${offset}`, "Content-Type": "application/offset+octet-stream" };
 const head = currentUrl ? { method: "PATCH", headers } : { method: "PUT", headers: {} };
-const send = typeof XMLHttpRequest === "undefined" ? sendWithFetch : sendWithXhr;
-const end = Math.min(offset + requestBytes, blob.size);
+const end = Math.min(offset + requestBytes, size);
 isOffsetStale = isUnanswered = true;
-const { status, text } = await send(target, head, blob.slice(offset, end), signal, onSent);
+const { status, text } = await send(target, head, file.slice(offset, end), signal, onSent);
 isUnanswered = false;
 if (status === 413 && currentUrl && requestBytes > SHRUNK_BYTES_MIN)
 return shrink();
@@ -51,13 +63,13 @@ advance(end);
 for (;;) {
 try {
 await transfer(options.signal, stallMs, attempt);
-if (!isOffsetStale && offset === blob.size)
+if (!isOffsetStale && offset === size)
 return;
 }
 catch (error) {
 const isFinal = target === url && !mayResume(error);
 if (!currentUrl || options.signal?.aborted || isFinal || ++failures === ATTEMPTS_MAX) {
-fetch(url, { method: "DELETE", redirect: "error", signal: AbortSignal.timeout(stallMs) }).catch(() => { });
+transfer(undefined, stallMs, (signal) => fetch(url, { method: "DELETE", redirect: "error", signal })).catch(() => { });
 throw error;
 }
 await backOff(failures, options.signal);
@@ -69,9 +81,9 @@ function mayResume(error) {
 const status = error?.status ?? 500;
 return status >= 500 || [408, 409, 429].includes(status);
 }
-async function queryOffset(url, signal) {
+async function queryOffset(fetch, url, signal) {
 const response = await fetch(url, { method: "HEAD", headers: TUS, signal, redirect: "error" });
-if (!response.ok)
+if (response.status > 299)
 throw httpError(response.status, "");
 const offset = response.headers.get("Upload-Offset") ?? "";
 if (!/^\d+$/.test(offset))
@@ -96,18 +108,21 @@ return [start, Math.max(Math.min(end, size), start)];
 }
 export async function get(url, size, options, stallMs) {
 const [start, end] = rangeOf(options, size);
-const bytes = new Uint8Array(end - start);
+const [fetch, bytes] = [requireFetch(options.fetch), new Uint8Array(end - start)];
+const requestBytes = options.fetch || typeof ReadableStream === "undefined" ? UNSTREAMED_BYTES_MAX : size;
 let [received, failures, hasBegun] = [0, 0, false];
 const attempt = async (signal, progressed) => {
-const headers = bytes.length - received < size ? { range: `bytes=${start + received}-${end - 1}` } : undefined;
+const [from, to] = [start + received, Math.min(start + received + requestBytes, end)];
+const headers = to - from < size ? { range: `bytes=${from}-${to - 1}` } : undefined;
 const response = await fetch(url, { headers, signal, redirect: "error" });
-if (!response.ok)
-throw httpError(response.status, await response.text());
+if (response.status > 299)
+throw httpError(response.status, await textOf(response));
 hasBegun = true;
-const reader = response.body?.getReader();
+const reader = response.body?.getReader?.();
+const whole = reader ? [] : [new Uint8Array(await response.arrayBuffer())];
 let position = response.status === 206 ? received : -start;
 while (position < bytes.length) {
-const chunk = (await reader?.read())?.value;
+const chunk = reader ? (await reader.read()).value : whole.pop();
 if (!chunk)
 return;
 progressed();
@@ -136,41 +151,23 @@ failures = 0;
 }
 return bytes;
 }
-async function transfer(outer, stallMs, run) {
-outer?.throwIfAborted();
-const controller = new AbortController();
-const abort = () => controller.abort(outer?.reason);
-const stall = () => controller.abort(new TimError("timeout", `the transfer stalled for ${stallMs} ms`));
-let timer = setTimeout(stall, stallMs);
-outer?.addEventListener("abort", abort);
-try {
-return await run(controller.signal, () => {
-clearTimeout(timer);
-timer &&= setTimeout(stall, stallMs);
-});
-}
-catch (cause) {
-controller.signal.throwIfAborted();
+const transfer = (outer, stallMs, run) => cancellable(outer, stallMs, run).catch((cause) => {
+if (outer?.aborted)
+throw abortReason(outer);
 throw cause instanceof TimError ? cause : new TimError("disconnected", `the transfer failed: ${cause}`, { cause });
-}
-finally {
-clearTimeout(timer);
-timer = undefined;
-outer?.removeEventListener("abort", abort);
-}
-}
-const sendWithXhr = (url, { method, headers }, blob, signal, onSent) => new Promise((resolve, reject) => {
+});
+const sendWithXhr = (url, { method, headers }, body, signal, onSent) => new Promise((resolve, reject) => {
 const request = new XMLHttpRequest();
 request.upload.onprogress = ({ loaded }) => onSent(loaded);
 request.onload = () => resolve({ status: request.status, text: request.responseText });
 request.onerror = request.onabort = () => reject(new Error("network error"));
-signal.addEventListener("abort", () => request.abort());
+signal?.addEventListener("abort", () => request.abort());
 request.open(method, url);
 for (const [name, value] of Object.entries(headers))
 request.setRequestHeader(name, value);
-request.send(blob);
+request.send(body);
 });
-const sendWithFetch = async (url, head, blob, signal, onSent) => {
+const sendWithFetch = async (url, head, body, signal, onSent) => {
 let sent = 0;
 const counter = new TransformStream({
 transform(chunk, output) {
@@ -179,10 +176,24 @@ sent += chunk.length;
 onSent(sent);
 },
 });
-const init = { ...head, body: blob.stream().pipeThrough(counter), duplex: "half", signal };
+const init = { ...head, body: new Blob([body]).stream().pipeThrough(counter), duplex: "half", signal };
 const response = await fetch(url, { ...init, redirect: "error" });
 return { status: response.status, text: await response.text() };
 };
+function streamingSend() {
+if (typeof XMLHttpRequest === "function")
+return sendWithXhr;
+return typeof TransformStream === "function" && typeof Blob === "function" ? sendWithFetch : undefined;
+}
+const sendWhole = (fetch) => async (url, head, body, signal, onSent) => {
+const response = await fetch(url, { ...head, body, signal, redirect: "error" });
+onSent(sizeOf(body));
+return { status: response.status, text: await textOf(response) };
+};
+const textOf = (response) => response
+.arrayBuffer()
+.then((body) => fromUtf8(new Uint8Array(body)))
+.catch(() => "");
 function httpError(status, body) {
 let text = `the transfer failed with HTTP ${status}`;
 if (status === 413)

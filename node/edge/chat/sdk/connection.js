@@ -34,6 +34,9 @@ this.#failover = new Failover([options.url].flat());
 this.#WebSocket = options.WebSocket ?? globalThis.WebSocket;
 if (!this.#WebSocket)
 throw new TypeError('this runtime has no WebSocket; pass the "ws" package as options.WebSocket');
+if (options.localStore && !(options.extensions && options.device?.id)) {
+throw new TypeError("the option localStore needs extensions and device.id");
+}
 if ("credential" in options.credentials && !options.device?.id) {
 throw new TypeError("a device credential needs device.id, the ID of the device that created it");
 }
@@ -101,9 +104,13 @@ this.reconnect(new TimError("disconnected", `cannot log in at ${url}: ${cause}`,
 }
 }
 async #login() {
-const { credentials, device: { id, resource, termtyp } = {}, extensions } = this.#options;
+const { credentials, device: { id, resource, termtyp } = {}, extensions, localStore } = this.#options;
 const { name, password: pwd, domain } = credentials;
-const keys = { "tim.extensions": extensions ? "1" : undefined, "tim.device": id };
+const keys = {
+"tim.extensions": extensions ? "1" : undefined,
+"tim.device": id,
+"tim.store": localStore ? "1" : undefined,
+};
 if ("credential" in credentials) {
 return { resource, termtyp, extend: { ...keys, "tim.credential": credentials.credential } };
 }
@@ -166,7 +173,7 @@ const { credentials } = this.#options;
 const token = "token" in credentials && credentials.password === undefined ? credentials.token : undefined;
 if (typeof token === "string" && !token.includes("."))
 return;
-route(this.#failover.url, this.account).then((urls) => this.#failover.learn(urls), () => { });
+route(this.#failover.url, this.account, this.#options).then((urls) => this.#failover.learn(urls), () => { });
 }
 #keepAlive() {
 this.#after(PING_INTERVAL_MS, () => {

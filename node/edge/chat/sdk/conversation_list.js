@@ -28,7 +28,7 @@ get token() {
 return this.#token;
 }
 get items() {
-this.#sorted ??= [...this.#view.values()].sort((a, b) => Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1));
+this.#sorted ??= [...this.#view.values()].sort(byRank);
 return this.#sorted;
 }
 get accuracy() {
@@ -121,6 +121,7 @@ if (from === me)
 return { preview, sentMid: mid };
 return { preview, received: [{ mid, isMention: mentionsAccount(message, me) }] };
 }
+export const byRank = (a, b) => Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1);
 const worse = (a, b) => (a > b ? a : b);
 const endOf = ({ preview, clearedMid }) => Math.max(preview?.mid ?? 0, clearedMid);
 const between = (messages, after, upTo = Infinity) => messages.filter(({ mid }) => mid > after && mid <= upTo);

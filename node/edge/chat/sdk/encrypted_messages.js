@@ -1,8 +1,9 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-import { TimError } from "./errors.js";
+import { Code, TimError } from "./errors.js";
 import { toTarget } from "./extension.js";
 import { conversationId, fromExtend, OdType, toExtend, } from "./model.js";
 import { isNetworkId } from "./network.js";
+import { clock } from "./platform.js";
 import { fromBase64, toBase64 } from "./wire.js";
 const PLACEHOLDER = "[Encrypted message]";
 export const KEY_EPOCH = "e2";
@@ -56,7 +57,12 @@ this.markEncrypted(to);
 }
 const { replyTo, attachment, mentions, forwarded } = odType === OdType.Edit ? ((await original()) ?? {}) : content;
 const whole = { ...content, replyTo, attachment, mentions, forwarded };
-return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit);
+return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit).catch((error) => {
+const isForbidden = error?.code === Code.Forbidden || error?.code === Code.Blocked;
+if (!isForbidden || odType !== OdType.Reaction || content.text)
+throw error;
+return submit({ text: "" }).catch(() => Promise.reject(error));
+});
 });
 }
 async decryptEvent(event) {
@@ -141,9 +147,9 @@ const { outboxSize, timeoutMs } = this.#host;
 if (this.#pending >= outboxSize) {
 throw new TimError("queueFull", `${outboxSize} calls are pending; await some, or raise outboxSize`);
 }
-const deadline = performance.now() + timeoutMs;
+const deadline = clock() + timeoutMs;
 const result = (this.#lanes.get(lane) ?? Promise.resolve()).then(() => {
-if (performance.now() < deadline)
+if (clock() < deadline)
 return send();
 throw new TimError("timeout", `not sent within ${timeoutMs} ms; check the connection`);
 });

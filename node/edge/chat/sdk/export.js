@@ -2,6 +2,7 @@
 import { TimError } from "./errors.js";
 import { toTarget } from "./extension.js";
 import { conversationId } from "./model.js";
+import { toUtf8 } from "./platform.js";
 import { toBase64 } from "./wire.js";
 const PAGE_SIZE = 100;
 export async function* exportLines(client, name, keys) {
@@ -47,7 +48,7 @@ const identity = status !== "notSetUp" && (await keys?.run("exportIdentity"));
 if (!identity)
 return;
 const fingerprint = hasKeys ? await client.encryption.fingerprint() : undefined;
-yield { type: "identity", fingerprint, data: toBase64(new TextEncoder().encode(identity)) };
+yield { type: "identity", fingerprint, data: toBase64(toUtf8(identity)) };
 }
 const toBean = ({ createtime, ...fields }) => ({
 ...fields,

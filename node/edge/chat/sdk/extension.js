@@ -6,11 +6,13 @@ import { fromBase64, toMillis } from "./wire.js";
 export const toTarget = ({ account, room }) => account === undefined ? { room } : { peer: toAccount(account) };
 export const fromTarget = ({ peer = "", room }) => room === undefined ? { account: peer } : { room };
 export function toSummary(wire, me) {
+const { "tim.revision": revision, "tim.expired_mid": expired, ...extend } = wire.preview?.extend ?? {};
 return {
 key: wire.key,
 conversation: fromTarget(wire),
 timestamp: toMillis(wire.timestamp),
-preview: wire.preview && toMessage(wire.preview, me),
+preview: wire.preview && toMessage({ ...wire.preview, extend }, me),
+...(revision && { revision, expiredMid: Number(expired) || 0 }),
 unread: wire.unread ?? 0,
 mentions: wire.mentions ?? 0,
 clearedMid: wire.clearedMid ?? 0,

@@ -1,4 +1,5 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { normalizeUrl } from "./platform.js";
 const ROUTED_MAX = 8;
 export class Failover {
 #given;
@@ -8,7 +9,7 @@ constructor(urls) {
 if (urls.length === 0 || !urls.every(isWebSocketUrl)) {
 throw new TypeError(`url must be one or more ws:// or wss:// URLs, such as ws://127.0.0.1:5080/tim; got "${urls}"`);
 }
-this.#given = urls.map(normalize);
+this.#given = urls.map(normalizeUrl);
 this.#urls = [...this.#given];
 }
 get url() {
@@ -18,7 +19,7 @@ learn(routed) {
 const needsTls = [this.url, ...this.#given].some(isTls);
 const usable = routed
 .filter(isWebSocketUrl)
-.map(normalize)
+.map(normalizeUrl)
 .filter((url) => isTls(url) || !needsTls);
 this.#urls = [...new Set([this.url, ...this.#given, ...usable.slice(0, ROUTED_MAX)])];
 }
@@ -32,11 +33,10 @@ reset() {
 this.#failures = 0;
 }
 }
-const normalize = (url) => new URL(url).href;
 const isTls = (url) => url.startsWith("wss:");
 function isWebSocketUrl(url) {
 try {
-return typeof url === "string" && /^wss?:[^#]*$/.test(normalize(url));
+return typeof url === "string" && /^wss?:[^#]*$/.test(normalizeUrl(url));
 }
 catch {
 return false;

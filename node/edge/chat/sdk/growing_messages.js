@@ -1,5 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { conversationId } from "./model.js";
+import { fromUtf8, toUtf8 } from "./platform.js";
 const SILENCE_MS = 30_000;
 const STREAMS_MAX = 256;
 const TEXT_BYTES_MAX = 256 << 10;
@@ -23,14 +24,14 @@ clearTimeout(run.timer);
 run.timer = setTimeout(() => this.discard(name), SILENCE_MS);
 if (!text)
 return;
-const bytes = new TextEncoder().encode(text);
+const bytes = toUtf8(text);
 const end = offset + bytes.length;
 if (offset < run.start || offset > run.end || end - run.start > TEXT_BYTES_MAX) {
 Object.assign(run, { text: "", start: offset, end: offset });
 }
 if (end <= run.end)
 return;
-run.text += new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(run.end - offset));
+run.text += fromUtf8(bytes.subarray(run.end - offset));
 run.end = end;
 this.#emit(["growing", { ...name, text: run.text, hasGap: run.start > 0 }]);
 }

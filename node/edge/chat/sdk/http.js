@@ -1,23 +1,27 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { rejection, TimError } from "./errors.js";
+import { cancellable, fromUtf8, requireFetch, resolveUrl } from "./platform.js";
 import { Command, decode, encode } from "./wire.js";
 const TIMEOUT_MS = 30_000;
-export const httpUrl = (url, path) => new URL(path, url.replace(/^ws/i, "http")).href;
-async function request(url, path, init) {
-const target = httpUrl(url, path);
-const response = await fetch(target, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "error", ...init });
-if (!response.ok)
+export const httpUrl = (url, path) => resolveUrl(path, url.replace(/^ws/i, "http"));
+function request(fetch, url, path, body) {
+return cancellable(undefined, TIMEOUT_MS, async (signal) => {
+const response = await fetch(httpUrl(url, path), {
+method: body ? "POST" : "GET",
+body,
+signal,
+redirect: "error",
+});
+if (response.status !== 200)
 throw new Error(`HTTP ${response.status}`);
-return response;
+return new Uint8Array(await response.arrayBuffer());
+});
 }
-async function post(url, command, { name, password, domain }) {
+async function post(url, frame, options) {
+const fetch = requireFetch(options.fetch);
 let ack;
 try {
-const response = await request(url, "tim2", {
-method: "POST",
-body: encode(command, { name, pwd: password, domain }),
-});
-ack = decode(new Uint8Array(await response.arrayBuffer())).payload;
+ack = decode(await request(fetch, url, "tim2", frame)).payload;
 }
 catch (cause) {
 throw new TimError("disconnected", `no valid response from the server at ${url}: ${cause}`, { cause });
@@ -26,9 +30,15 @@ if (!ack.ok)
 throw rejection(ack);
 return ack.n ?? "";
 }
-export const register = (url, account) => post(url, Command.Register, account);
-export const requestToken = (url, account) => post(url, Command.Token, account);
-export async function route(url, account) {
-const { dataCenters } = await (await request(url, `route?account=${encodeURIComponent(account)}`, {})).json();
-return dataCenters.map((dataCenter) => dataCenter.url);
+export async function register(url, account, invitationCode, options = {}) {
+const extend = invitationCode ? { "tim.invitationCode": invitationCode } : undefined;
+return post(url, encode(Command.Register, { ...toLogin(account), extend }), options);
+}
+export async function requestToken(url, account, options = {}) {
+return post(url, encode(Command.Token, toLogin(account)), options);
+}
+const toLogin = ({ name, password, domain }) => ({ name, pwd: password, domain });
+export async function route(url, account, options = {}) {
+const body = await request(requireFetch(options.fetch), url, `route?account=${encodeURIComponent(account)}`);
+return JSON.parse(fromUtf8(body)).dataCenters.map((dataCenter) => dataCenter.url);
 }

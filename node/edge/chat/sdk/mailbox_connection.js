@@ -1,5 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
 import { TimError } from "./errors.js";
+import { clock } from "./platform.js";
 import { Command, decode, encode } from "./wire.js";
 const BRIEF_WAIT_MS = 500;
 const PUTS_MAX = 512;
@@ -19,7 +20,7 @@ this.settled = settled;
 }
 }
 export class MailboxConnection {
-usedAt = performance.now();
+usedAt = clock();
 hasSubscriptions = false;
 #url;
 #WebSocket;
@@ -42,13 +43,13 @@ this.#listener = listener;
 this.#info = this.#open();
 }
 async info() {
-this.usedAt = performance.now();
+this.usedAt = clock();
 if (!this.#isUp && this.#failures > 0)
 throw this.#unreachable("it is reconnecting");
 return this.#info;
 }
 connect() {
-this.usedAt = performance.now();
+this.usedAt = clock();
 if (!this.#socket && !this.#isClosed)
 this.#info = this.#open();
 return this.#info;
@@ -177,11 +178,11 @@ this.#info = this.#open();
 }, backoffMs);
 if (!hasSubscriptions)
 return;
-this.usedAt = performance.now();
+this.usedAt = clock();
 this.#listener.interrupted();
 }
 #closeIfIdle() {
-if (this.hasSubscriptions || performance.now() - this.usedAt < IDLE_MS)
+if (this.hasSubscriptions || clock() - this.usedAt < IDLE_MS)
 return false;
 this.close();
 this.#listener.idle();

@@ -35,6 +35,18 @@ await this.request("acceptInvitation", { room });
 async declineInvitation(room) {
 await this.request("declineInvitation", { room });
 }
+async invitations(room, limit = Infinity) {
+const all = [];
+let token;
+do {
+const page = await this.request("invitations", { room, token, limit: Math.min(limit - all.length, 1000) });
+for (const { peer = "", invitedBy, timestamp } of page.conversations ?? []) {
+all.push({ account: peer, invitedBy, timestamp: toMillis(timestamp) });
+}
+token = page.conversations?.length ? page.token : undefined;
+} while (token && all.length < limit);
+return all;
+}
 async createLink(room, seconds) {
 return this.#issue("createLink", { room, seconds });
 }

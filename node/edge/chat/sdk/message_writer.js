@@ -1,4 +1,5 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { toUtf8 } from "./platform.js";
 const PIECE_MAX = 8192;
 const COLLECTED_BYTES_MAX = 256 << 10;
 export function collect(send) {
@@ -59,7 +60,7 @@ let piece = isLast ? this.#buffer : this.#nextPiece();
 do {
 this.#buffer = this.#buffer.slice(piece.length);
 await this.#sink.append(this.#offset, piece);
-this.#offset += new TextEncoder().encode(piece).length;
+this.#offset += toUtf8(piece).length;
 piece = this.#nextPiece();
 } while (piece);
 this.#isSending = false;

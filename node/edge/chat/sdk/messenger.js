@@ -1,5 +1,5 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-import { get, put, rangeOf, shortenName } from "./attachments.js";
+import { get, put, rangeOf, shortenName, sizeOf } from "./attachments.js";
 import { DeviceKeys } from "./device_keys.js";
 import { decryptFile, encryptFile } from "./encrypted_files.js";
 import { EncryptedMessages } from "./encrypted_messages.js";
@@ -9,6 +9,7 @@ import { required, toHistoryMessage, toSummary, toTarget, } from "./extension.js
 import { httpUrl } from "./http.js";
 import { asContent, conversationId, newMessageId, OdType, toEdit, toMessage, toReactionChange, toWire, } from "./model.js";
 import { Network } from "./network.js";
+import { abortReason, clock, requireFetch } from "./platform.js";
 import { Session } from "./session.js";
 import { Synchronizer } from "./synchronizer.js";
 import { Command, toMillis } from "./wire.js";
@@ -18,6 +19,7 @@ const CONTENT_WITHHELD = "tim.content_withheld";
 const BINARY = "application/octet-stream";
 export class Messenger extends Session {
 #hasExtensions;
+#fetch;
 #synchronizer;
 #lastRequestId = 0;
 #lastTyping;
@@ -27,6 +29,7 @@ const extensions = Boolean(options.extensions || sync || encryption);
 const saved = sync && typeof sync === "object" ? sync : undefined;
 super({ ...options, extensions }, saved?.account ? (saved.rewindEpoch ?? 0) : undefined);
 this.#hasExtensions = extensions;
+this.#fetch = options.fetch;
 this.#synchronizer = new Synchronizer({
 fetch: (token) => this.request("conversations", { token, limit: PAGE_SIZE }),
 changed: (items) => this.notify(["conversations", items]),
@@ -136,20 +139,23 @@ this.#synchronizer.predict(conversation, { preferences: { pinned, muted } });
 sendTyping(conversation) {
 if (this.state !== "online")
 return false;
-const [id, at] = [conversationId(conversation), performance.now()];
+const [id, at] = [conversationId(conversation), clock()];
 if (this.#lastTyping?.id === id && at - this.#lastTyping.at < TYPING_INTERVAL_MS)
 return true;
 this.#lastTyping = { id, at };
 return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
 }
 async upload(conversation, file, options = {}) {
-options.signal?.throwIfAborted();
-const blob = file instanceof Uint8Array ? new Blob([file]) : file;
-const { mediaType = blob.type.replace(/\s*;.*/, "") } = options;
-const name = shortenName(options.name ?? (blob.name || "file"));
+if (options.signal?.aborted)
+throw abortReason(options.signal);
+requireFetch(this.#fetch);
+const content = ArrayBuffer.isView(file) ? new Uint8Array(file) : file;
+const { name: fileName, type = "" } = content;
+const { mediaType = type.replace(/\s*;.*/, "") } = options;
+const name = shortenName(options.name ?? (fileName || "file"));
 if (!(await this.isEncrypted(conversation)))
-return this.#put(conversation, blob, { ...options, name, mediaType });
-const encrypted = await encryptFile(blob, name, mediaType || BINARY, options.signal);
+return this.#put(conversation, content, { ...options, name, mediaType });
+const encrypted = await encryptFile(new Blob([content]), name, mediaType || BINARY, options.signal);
 const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
 return { ...encrypted.description, id };
 }
@@ -157,7 +163,8 @@ downloadUrl(conversation, mid) {
 return this.#access("download", { ...toTarget(conversation), mid });
 }
 async download(conversation, mid, options = {}) {
-const midsHold = this.watchMids();
+requireFetch(this.#fetch);
+const [midsHold, fetch] = [this.watchMids(), this.#fetch];
 const message = (await this.isEncrypted(conversation)) ? await this.fetchMessage(conversation, mid) : undefined;
 if (message?.unreadable)
 throw new TimError("encryption", message.unreadable.explanation, message.unreadable);
@@ -165,10 +172,10 @@ const { url, size } = await this.downloadUrl(conversation, mid);
 if (!midsHold())
 throw outdatedMid();
 if (!message?.encrypted)
-return get(url, size, options, this.timeoutMs);
+return get(url, size, { ...options, fetch }, this.timeoutMs);
 const attachment = required(message.attachment, "attachment");
 const range = rangeOf(options, attachment.size);
-const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal }, this.timeoutMs));
+const bytes = await decryptFile(attachment, size, () => get(url, size, { signal: options.signal, fetch }, this.timeoutMs));
 return range[1] - range[0] === bytes.length ? bytes : bytes.slice(...range);
 }
 async submit(to, outgoing) {
@@ -230,12 +237,12 @@ const { messages = [], more = false } = await this.request(op, { ...toTarget(con
 const page = messages.map((item) => toHistoryMessage(item, this.account));
 return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
 }
-async #put(conversation, blob, options) {
-const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: blob.size };
+async #put(conversation, file, options) {
+const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: sizeOf(file) };
 const granted = required((await this.request("upload", fields)).attachment, "attachment");
 const { path, resumable, expiresAt: _, ...attachment } = granted;
 const url = () => this.#urlOf(path);
-await put(url(), blob, options, this.timeoutMs, resumable ? url : undefined);
+await put(url(), file, { ...options, fetch: this.#fetch }, this.timeoutMs, resumable ? url : undefined);
 return attachment;
 }
 #setUpEncryption(store, deviceId, isSyncing) {

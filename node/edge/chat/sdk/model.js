@@ -26,6 +26,9 @@ Forwarded: "tim.forwarded",
 Incomplete: "tim.incomplete",
 };
 const EVERYONE = "*";
+const MENTIONS_MAX = 50;
+const ID_LENGTH_MAX = 64;
+const toAccounts = (list) => list.split(",", MENTIONS_MAX).filter(({ length }) => length <= ID_LENGTH_MAX);
 export const mentionsAccount = ({ from, mentions }, account) => from !== account && (mentions === "everyone" || Boolean(mentions?.includes(account)));
 export function toExtend({ extend, mentions = [], forwarded }) {
 const accounts = mentions === "everyone" ? EVERYONE : mentions.join();
@@ -37,7 +40,7 @@ export function fromExtend(keys = {}) {
 const { [Key.Mentions]: accounts, [Key.Forwarded]: forwarded, ...extend } = keys;
 return {
 extend: Object.keys(extend).length > 0 ? extend : undefined,
-...(accounts && { mentions: accounts === EVERYONE ? "everyone" : accounts.split(",") }),
+...(accounts && { mentions: accounts === EVERYONE ? "everyone" : toAccounts(accounts) }),
 ...(forwarded === "1" && { forwarded: true }),
 };
 }

@@ -1,11 +1,12 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { clock, toUtf8 } from "./platform.js";
 const REQUESTS_MAX = 10;
 const BUDGET_MS = 500;
 const TEXT_BYTES_MAX = 256;
 const fold = (text) => text.toLowerCase().replaceAll("ς", "σ");
 const upperBound = ({ matches, newest }) => matches[0]?.timestamp ?? newest;
 export function checkSearch(text, limit) {
-if (!text || new TextEncoder().encode(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
+if (!text || toUtf8(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
 throw new RangeError(`a search needs a text of 1 to ${TEXT_BYTES_MAX} bytes, and a limit of at least 1`);
 }
 }
@@ -14,12 +15,12 @@ sources: sources.map(({ conversation, timestamp = Infinity }) => ({ conversation
 });
 export async function searchPage(host, text, cursor, limit) {
 let sources = cursor.sources.map((source) => ({ ...source, matches: [...source.matches] }));
-const [messages, deadline] = [[], performance.now() + BUDGET_MS];
+const [messages, deadline] = [[], clock() + BUDGET_MS];
 for (let requests = 0; sources.length > 0 && messages.length < limit;) {
 const source = sources.reduce((first, other) => (upperBound(other) > upperBound(first) ? other : first));
 if (source.matches.length > 0)
 messages.push(...source.matches.splice(0, 1));
-else if (requests++ < REQUESTS_MAX && performance.now() < deadline)
+else if (requests++ < REQUESTS_MAX && clock() < deadline)
 await advance(host, fold(text), source);
 else
 break;

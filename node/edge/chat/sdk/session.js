@@ -6,6 +6,7 @@ import { GrowingMessages } from "./growing_messages.js";
 import { Inbox, identity } from "./inbox.js";
 import { namesMid, toEvent, toPresence, toStream } from "./model.js";
 import { Outbox } from "./outbox.js";
+import { clock } from "./platform.js";
 import { Command, confirmation, encode } from "./wire.js";
 const SYNC_RETRY_MS = 2000;
 const REPAIR_BACKOFF_MS = { first: 500, max: 15_000 };
@@ -62,6 +63,8 @@ return () => void handlers.delete(handler);
 connect() {
 if (this.state === "closed")
 return Promise.reject(closed());
+if (this.state === "online")
+return Promise.resolve();
 this.#connected ??= new Promise((resolve, reject) => {
 let cause;
 const timer = setTimeout(() => {
@@ -79,6 +82,7 @@ resolve();
 else
 reject(error ?? closed());
 });
+if (!this.state)
 this.#connection.start();
 });
 return this.#connected;
@@ -88,6 +92,10 @@ this.#connection.close();
 }
 reconnectNow() {
 this.#connection.skipBackoff();
+}
+start(account) {
+this.#connection.account = account;
+this.#connection.start();
 }
 watchMids() {
 const { rewinds } = this.#announced;
@@ -109,7 +117,7 @@ const hasMid = request.hasMid || namesMid(request.payload);
 if (hasMid && this.#announced !== this.#latest)
 return Promise.reject(outdatedMid());
 return new Promise((resolve, reject) => {
-this.#outbox.add({ ...request, hasMid }, performance.now(), (result) => result instanceof TimError ? reject(result) : resolve(result));
+this.#outbox.add({ ...request, hasMid }, clock(), (result) => result instanceof TimError ? reject(result) : resolve(result));
 this.#pump();
 });
 }
@@ -119,7 +127,7 @@ this.#connection.send(encode(command, payload));
 return this.state === "online";
 }
 #pump() {
-const now = performance.now();
+const now = clock();
 if (this.#outbox.expire(now))
 this.#connection.reconnect(new TimError("timeout", "a request timed out"));
 if (this.state === "online")
@@ -185,7 +193,7 @@ else if (command === Command.Ack && payload.timType === Command.Offline && rejec
 this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
 }
 else if (RESPONSES.has(command)) {
-const error = this.#outbox.respond(frame, performance.now());
+const error = this.#outbox.respond(frame, clock());
 if (error)
 this.notify(["error", error]);
 }

@@ -2,6 +2,7 @@
 import { Accuracy, afterMessage, ConversationList } from "./conversation_list.js";
 import { Code, TimError } from "./errors.js";
 import { OdType } from "./model.js";
+import { clock } from "./platform.js";
 const DELAY_MS = {
 [Accuracy.Exact]: 60_000,
 [Accuracy.Approximate]: 5000,
@@ -105,7 +106,7 @@ catch (error) {
 const backoff = Math.min(BACKOFF_MS.first * 2 ** this.#failures++, BACKOFF_MS.max);
 if (error instanceof TimError && error.kind === "unsupported")
 this.stop();
-this.#backoffUntil = performance.now() + backoff;
+this.#backoffUntil = clock() + backoff;
 this.#cancelTimer();
 this.#schedule(backoff);
 throw error;
@@ -136,7 +137,7 @@ this.#host.failed(error);
 });
 }
 #schedule(delay) {
-const now = performance.now();
+const now = clock();
 const dueAt = Math.max(now + delay, this.#backoffUntil);
 if (!this.#isAutomatic || dueAt >= this.#dueAt)
 return;

@@ -1,4 +1,6 @@
 // Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+import { fromUtf8, toUtf8 } from "./platform.js";
+export { fromBase64, toBase64 } from "./platform.js";
 export const Command = {
 Ack: 12,
 Ping: 13,
@@ -28,23 +30,28 @@ frame[0] = command | HIGH_BIT;
 frame.set(payload, 1);
 return frame;
 }
-export const encode = (command, payload) => join(command, new TextEncoder().encode(payload ? JSON.stringify(payload) : ""));
+export const encode = (command, payload) => join(command, toUtf8(payload ? JSON.stringify(payload) : ""));
 export const confirmation = (syncId) => join(Command.Ack, syncId);
 export function decode(bytes) {
 const [first = 0] = bytes;
 const command = first & ~HIGH_BIT;
 const syncId = first & HIGH_BIT ? bytes.slice(1, 5) : undefined;
-const text = JSON_COMMANDS.has(command) ? new TextDecoder().decode(bytes.subarray(syncId ? 5 : 1)) : "";
+const text = JSON_COMMANDS.has(command) ? fromUtf8(bytes.subarray(syncId ? 5 : 1)) : "";
 return { command, syncId, payload: (text && JSON.parse(quoteLargeIntegers(text))) || {} };
 }
 function quoteLargeIntegers(json) {
 let inString = false;
-return json.replace(/\\.|"|-?\d[\d.eE+-]{15,}/g, (token) => {
+return json.replace(/\\.|"|[:,[\s]-?\d{16,20}(?![\d.eE])/g, (token) => {
 if (token === '"')
 inString = !inString;
-return !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
+if (inString || token === '"')
+return token;
+const digits = token.slice(1);
+return Number.isSafeInteger(Number(digits)) ? token : `${token[0]}"${digits}"`;
 });
 }
-export const toMillis = (nanoseconds) => Number(BigInt(nanoseconds) / 1000000n);
-export const toBase64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
-export const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+export function toMillis(nanoseconds) {
+if (!/^-?\d+$/.test(String(nanoseconds)))
+throw new TypeError(`invalid timestamp: ${nanoseconds}`);
+return Number(String(nanoseconds).slice(0, -6)) || 0;
+}

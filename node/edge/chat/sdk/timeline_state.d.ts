@@ -1,0 +1,2 @@
+// Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
+export * from "../../../sdk/src/timeline_state.ts";
