@@ -2,13 +2,15 @@
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { copyFile, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import type { Page } from "@playwright/test";
+import { addressOf, LOGIN, pick, press, receives, register, say, sendFiles } from "../chat/steps.ts";
 import { expect, test } from "../support/fixtures.ts";
 import { WS_PACKAGE, webSocketUrl } from "./steps.ts";
 
@@ -18,7 +20,7 @@ const run = async (file: string, ...args: string[]) => (await promisify(execFile
 
 // One worker, so that the package is built once.
 test.describe.configure({ mode: "default" });
-test.use({ clusterOptions: { attachments: true } });
+test.use({ clusterOptions: { attachments: true, config: "[sessions]\nlogin_interval_seconds = 0\n" } });
 
 test.beforeAll(async () => {
   app = await mkdtemp(join(tmpdir(), "tim-sdk-"));
@@ -65,5 +67,95 @@ test("a page of another origin chats in Chromium, without a bundler", async ({ c
     { url: webSocketUrl(cluster), module: "/index.js" },
   );
   expect(results).toEqual(["grüß 👋", "grüß 👋", "digits.txt", 10, "234"]);
+  server.close();
+});
+
+/** Runs a script of this directory in the application. */
+async function runScript(name: string, ...args: string[]): Promise<string> {
+  await copyFile(new URL(name, import.meta.url), join(app, name));
+  return run(process.execPath, name, ...args);
+}
+
+test("it chats without the globals that React Native and mini-programs lack", async ({ cluster }) => {
+  await runScript("bare_runtime.mjs", webSocketUrl(cluster), WS_PACKAGE);
+});
+
+test("it exchanges an encrypted message and a file with the chat page", async ({ cluster, open }) => {
+  const alice = await open(LOGIN);
+  await register(alice, "alice");
+  await press(alice, "Account and settings");
+  await pick(alice, "Set up encryption");
+  await alice.page.getByLabel("I have saved it").check();
+  await pick(alice, "Set up");
+  await alice.shows("#encryption-state", "This device has your keys");
+  await pick(alice, "Close");
+
+  const chat = async () => {
+    await alice.click("#requests button", "Accept");
+    await alice.click("#conversations a", "End-to-end encrypted");
+    await receives(alice, "from the package");
+    const [download] = await Promise.all([alice.page.waitForEvent("download"), alice.click(".download", "file")]);
+    expect(await readFile(await download.path(), "utf8")).toBe("milk");
+    await say(alice, "from the page");
+    await sendFiles(alice, [{ name: "list.txt", mimeType: "text/plain", buffer: Buffer.from("eggs") }]);
+  };
+  const peer = runScript("encrypted_peer.mjs", webSocketUrl(cluster), WS_PACKAGE, await addressOf(alice));
+  expect((await Promise.all([peer, chat()]))[0]).toBe("encrypted: from the page; list.txt: eggs\n");
+});
+
+test("the React example builds, and chats across a restart without a network", async ({ cluster, browser }) => {
+  // Below the application, so that it finds the installed package.
+  const example = join(app, "react");
+  await cp(inCheckout("examples/react"), example, { recursive: true, verbatimSymlinks: true });
+  await rm(join(example, "node_modules/@timcluster"), { recursive: true, force: true });
+  await run(inCheckout("e2e/browser/node_modules/.bin/tsc"), "--project", example);
+  await run("npm", "run", "build", "--prefix", example);
+  const server = createServer(async ({ url = "" }, response) => {
+    const [file, type] = url === "/dist/app.js" ? [url, "text/javascript"] : ["index.html", "text/html"];
+    response.setHeader("content-type", type).end(await readFile(join(example, file)));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}/?server=${webSocketUrl(cluster)}`;
+  const errors: Error[] = [];
+  let isOffline = false;
+  const [alice, bob] = await Promise.all(
+    ["alice", "bob"].map(async (name) => {
+      const page = (await browser.newPage()).on("pageerror", (error) => errors.push(error));
+      await page.routeWebSocket(/tim$/, (socket) => (isOffline ? socket.close() : socket.connectToServer()));
+      await page.goto(address);
+      await page.getByLabel("Name").fill(name);
+      await page.getByLabel("Password").fill("secret");
+      await page.getByRole("button").click();
+      await expect(page.getByRole("status")).toHaveText("online");
+      return page;
+    }),
+  );
+  const enter = async (page: Page, label: string, text: string) => {
+    await page.getByLabel(label).fill(text);
+    await page.getByLabel(label).press("Enter");
+    await expect(page.getByLabel(label)).toBeEmpty();
+  };
+  const reopen = async (offline: boolean) => {
+    isOffline = offline;
+    await alice.reload();
+    await alice.getByRole("button", { name: "bob" }).click();
+  };
+  await enter(alice, "Add a friend", "bob");
+  await bob.getByRole("button", { name: "Accept" }).click();
+  await expect(bob.getByRole("button", { name: "Accept" })).toBeHidden();
+  await bob.getByRole("button", { name: "alice" }).click();
+  await enter(bob, "Message", "Hello");
+  await alice.getByRole("button", { name: "bob (1)" }).click();
+  await alice.getByRole("button", { name: "Like" }).click();
+  await expect(bob.locator(".sent")).toContainText(["Hello 👍"]);
+
+  await reopen(true);
+  await enter(alice, "Message", "From the tunnel");
+  await reopen(true);
+  await expect(alice.locator("section li")).toContainText(["Hello", "From the tunnel sending"]);
+  await reopen(false);
+  for (const page of [alice, bob]) await expect(page.locator(".sent")).toHaveText([/Hello 👍/, /From the tunnel/]);
+  expect(errors).toEqual([]);
+  await Promise.all([alice.close(), bob.close()]);
   server.close();
 });
