@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
 #   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser and Kubernetes
-#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, API docs, long simulations, fuzzing and release builds
-#   e2e/test-all.sh TIER...      only these: install default style processes servers kubernetes mysql upgrade docs simulation fuzz release
+#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, the bindings, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh TIER...      only these: install default style processes servers kubernetes mysql upgrade bindings docs simulation fuzz release
 #                                (`tests` stands for default, processes and servers)
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
 # Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
@@ -126,6 +126,15 @@ clippy_warnings() {
     return 1
 }
 
+# Builds nothing. The tier `bindings` checks the types of the files that import the wheel.
+bindings_style() {
+    local crate=node/client/bindings
+    cargo fmt --check --manifest-path $crate/Cargo.toml && shellcheck $crate/build e2e/bindings/check &&
+        ruff check --no-cache --target-version py310 $crate e2e/bindings examples/python &&
+        mypy --strict --cache-dir /dev/null --python-version 3.10 $crate/write_stub.py &&
+        cargo-deny --log-level error --locked --manifest-path $crate/Cargo.toml check bans licenses sources
+}
+
 # Runs the tests that `cargo test` ignores.
 nextest() {
     TMPDIR=${memory:-${TMPDIR:-/tmp}} cargo-nextest nextest run --binaries-metadata "$logs/.binaries" --cargo-metadata "$logs/.metadata" \
@@ -155,6 +164,7 @@ processes_tier() {
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
     step "scenarios with processes, the CLI and the browser" nextest --profile "$profile"
     step "TypeScript SDK" npm test --silent --prefix node/sdk
+    [ -z "${TIM_TEST_FULL:-}" ] || step "TypeScript SDK in Expo" e2e/expo/check
 }
 
 servers_tier() {
@@ -173,7 +183,7 @@ kubernetes_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,edge/chat/generate-sdk,client/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,edge/chat/generate-sdk,client/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
@@ -186,6 +196,7 @@ style_tier() {
     step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
+    step "style of the bindings" bindings_style
     step "clippy" clippy_warnings
 }
 
@@ -204,6 +215,8 @@ upgrade_tier() {
         step "with the releases" nextest --profile upgrade
 }
 
+bindings_tier() { step "Python, Kotlin and Swift bindings" e2e/bindings/check "$BINARIES"; }
+
 docs_tier() { RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --no-deps --quiet; }
 
 # Optimised, because that is over ten times faster.
@@ -220,7 +233,7 @@ release_tier() {
 }
 
 readonly DEFAULT_TIERS=(install default style processes servers kubernetes)
-readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
+readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade bindings docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
     case $argument in
@@ -250,7 +263,7 @@ build_tier() {
 run_tiers() {
     local tier
     if runs install; then timed tier_times install install_tier || return; fi
-    for tier in default processes servers kubernetes mysql upgrade; do
+    for tier in default processes servers kubernetes mysql upgrade bindings; do
         if runs "$tier"; then
             timed tier_times build build_tier || return
             break

@@ -58,8 +58,36 @@ jobs:
           path: ${{ runner.temp }}/artifacts
           if-no-files-found: error
 
+  bindings:
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, packages: python jvm android }
+          - { runner: ubuntu-24.04-arm, packages: python }
+          - { runner: macos-15, packages: python swift }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the toolchain in rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Build the packages
+        run: node/client/bindings/build "$RUNNER_TEMP/packages" ${{ matrix.packages }}
+      - name: Install the wheel, and open a store
+        run: |
+          python3 -m venv "$RUNNER_TEMP/python"
+          "$RUNNER_TEMP/python/bin/pip" install --no-index "$RUNNER_TEMP"/packages/*.whl
+          "$RUNNER_TEMP/python/bin/python" e2e/bindings/offline.py
+      - uses: actions/upload-artifact@v4
+        with:
+          name: bindings-${{ matrix.runner }}
+          path: ${{ runner.temp }}/packages
+          if-no-files-found: error
+
   publish:
-    needs: [test, build]
+    needs: [test, build, bindings]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -74,12 +102,21 @@ jobs:
       - uses: actions/download-artifact@v4
         with:
           pattern: build-*
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: bindings-*
+          path: packages
+          merge-multiple: true
       - name: Install Cosign
         run: |
           e2e/install-tools cosign
           echo "$HOME/.cache/timcluster/bin" >>"$GITHUB_PATH"
       - name: Combine the architectures
         run: e2e/release/merge artifacts build-amd64 build-arm64
+      - name: Add the bindings
+        run: |
+          (cd packages && sha256sum -- *) >>artifacts/SHA256SUMS
+          mv packages/* artifacts
       # Skopeo, Helm and Cosign all read Docker's credentials.
       - name: Log in to the registry
         env:
