@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
-#   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser and Kubernetes
-#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, the bindings, API docs, long simulations, fuzzing and release builds
-#   e2e/test-all.sh TIER...      only these: install default style processes servers kubernetes mysql upgrade bindings docs simulation fuzz release
+#   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser, Python and Kubernetes
+#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, Kotlin, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh TIER...      only these: install default style processes servers bindings kubernetes mysql upgrade docs simulation fuzz release
 #                                (`tests` stands for default, processes and servers)
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
 # Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
@@ -215,7 +215,7 @@ upgrade_tier() {
         step "with the releases" nextest --profile upgrade
 }
 
-bindings_tier() { step "Python, Kotlin and Swift bindings" e2e/bindings/check "$BINARIES"; }
+bindings_tier() { step "bindings" e2e/bindings/check "$BINARIES"; }
 
 docs_tier() { RUSTDOCFLAGS="-D warnings" step "API documentation" cargo doc --locked --no-deps --quiet; }
 
@@ -232,8 +232,8 @@ release_tier() {
     step "cargo install --git" e2e/release/check git
 }
 
-readonly DEFAULT_TIERS=(install default style processes servers kubernetes)
-readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade bindings docs simulation fuzz release)
+readonly DEFAULT_TIERS=(install default style processes servers bindings kubernetes)
+readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
     case $argument in
