@@ -142,7 +142,7 @@ async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: E
     assert!(matches!(&verdicts[3], Verdict::Known(_)));
 
     let (database, mids, all) = (&site.database, [3, 4, 5, 99].map(Mid), Visibility::all());
-    let everything = tim_core::inbox::Visibility::all();
+    let everything = Visibility::all();
     let existing = database
         .existing_messages(EPOCH, &pair.id, &everything, &mids)
         .await;
