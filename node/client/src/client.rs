@@ -26,6 +26,8 @@ use crate::{
 /// `TimReq.rtype` for the history of a direct conversation.
 const HISTORY_OF_ACCOUNT: i32 = 1;
 
+type Outcome = oneshot::Receiver<Result<Sent, SendError>>;
+
 /// A logged-in client. It is cheap to clone, and closes its connection when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct Client {
@@ -168,6 +170,17 @@ impl Client {
         self.submit(message).await?.await
     }
 
+    /// Like [`Self::send_message`], and also returns the echo. It has the stored content, which a send hook may have replaced.
+    ///
+    /// # Errors
+    /// As [`Self::send_message`].
+    pub async fn send_for_echo(&self, message: TimMessage) -> Result<(Sent, TimMessage), SendError> {
+        let ((mut outgoing, outcome), (sender, echo)) = (self.outgoing(message)?, oneshot::channel());
+        outgoing.echo = Some(sender);
+        let sent = self.enqueue(outgoing, outcome).await?.await?;
+        Ok((sent, echo.await.map_err(|_| SendError::Closed)?))
+    }
+
     /// Sends a text to an account and waits for its echo.
     ///
     /// # Errors
@@ -186,7 +199,12 @@ impl Client {
     ///
     /// # Errors
     /// The message is too large or the client is closed. Nothing was sent.
-    pub async fn submit(&self, mut message: TimMessage) -> Result<Receipt, SendError> {
+    pub async fn submit(&self, message: TimMessage) -> Result<Receipt, SendError> {
+        let (outgoing, outcome) = self.outgoing(message)?;
+        self.enqueue(outgoing, outcome).await
+    }
+
+    fn outgoing(&self, mut message: TimMessage) -> Result<(Outgoing, Outcome), SendError> {
         let id = *message.id.get_or_insert_with(new_message_id);
         let command = match message.od_type {
             operation::REVOKE => Command::RevokeMessage,
@@ -195,20 +213,26 @@ impl Client {
         };
         let span = telemetry::send(&message);
         let frame = self.frame(command, &message)?;
-        let permit = self
-            .in_flight
-            .clone()
-            .acquire_owned()
-            .await
-            .map_err(|_| SendError::Closed)?;
         let (receipt, outcome) = oneshot::channel();
         let outgoing = Outgoing {
             id,
             tim_type: command.tim_type(),
             frame,
             receipt,
+            echo: None,
             span,
         };
+        Ok((outgoing, outcome))
+    }
+
+    async fn enqueue(&self, outgoing: Outgoing, outcome: Outcome) -> Result<Receipt, SendError> {
+        let id = outgoing.id;
+        let permit = self
+            .in_flight
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(|_| SendError::Closed)?;
         self.orders
             .send(Order::Send(outgoing))
             .await
@@ -416,7 +440,7 @@ pub fn new_message_id() -> i64 {
 #[derive(Debug)]
 pub struct Receipt {
     id: i64,
-    outcome: oneshot::Receiver<Result<Sent, SendError>>,
+    outcome: Outcome,
     /// The message's in-flight permit, released with the receipt.
     _permit: OwnedSemaphorePermit,
 }

@@ -29,6 +29,7 @@ mod list;
 mod messenger;
 mod peek;
 mod records;
+mod sending;
 mod state;
 mod store;
 mod timeline;

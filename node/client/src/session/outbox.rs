@@ -22,6 +22,8 @@ pub(crate) struct Outgoing {
     pub(crate) frame: Bytes,
     /// Receives the outcome.
     pub(crate) receipt: oneshot::Sender<Result<Sent, SendError>>,
+    /// Receives the echo itself, if the sender needs the stored content.
+    pub(crate) echo: Option<oneshot::Sender<TimMessage>>,
     /// The span from sending to the outcome.
     pub(crate) span: Span,
 }
@@ -80,7 +82,14 @@ impl Outbox {
             mid: message.mid,
             timestamp: message.timestamp,
         };
-        self.end(|outgoing| outgoing.id == id, Ok(sent))
+        let Some(mut outgoing) = self.take(|outgoing| outgoing.id == id) else {
+            return false;
+        };
+        if let Some(echo) = outgoing.echo.take() {
+            let _ = echo.send(message.clone());
+        }
+        outgoing.end(Ok(sent));
+        true
     }
 
     /// Fails the message that this ack rejects. Returns whether there was one.
@@ -110,14 +119,17 @@ impl Outbox {
         }
     }
 
+    fn take(&mut self, which: impl Fn(&Outgoing) -> bool) -> Option<Outgoing> {
+        let place = self.waiting.iter().position(|(_, outgoing)| which(outgoing))?;
+        self.waiting.remove(place).map(|(_, outgoing)| outgoing)
+    }
+
     fn end(&mut self, which: impl Fn(&Outgoing) -> bool, outcome: Result<Sent, SendError>) -> bool {
-        let place = self.waiting.iter().position(|(_, outgoing)| which(outgoing));
-        let ended = place.and_then(|place| self.waiting.remove(place));
-        let found = ended.is_some();
-        if let Some((_, outgoing)) = ended {
-            outgoing.end(outcome);
-        }
-        found
+        let Some(outgoing) = self.take(which) else {
+            return false;
+        };
+        outgoing.end(outcome);
+        true
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

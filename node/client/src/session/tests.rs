@@ -30,6 +30,7 @@ fn outgoing(id: i64) -> (Outgoing, Outcome) {
             tim_type: 90,
             frame,
             receipt,
+            echo: None,
             span: tracing::Span::none(),
         },
         outcome,

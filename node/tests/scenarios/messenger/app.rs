@@ -4,6 +4,7 @@
 mod histories;
 
 use crate::support::TestCluster;
+use crate::support::receiver::Receiver;
 use crate::support::rewind::{Snapshot, await_repaired};
 use histories::{Cluster, features, random_history};
 
@@ -66,6 +67,17 @@ async fn full_twenty_random_histories() {
 async fn files_receipts_streams_contacts_and_fetches_work() {
     let nodes = Box::pin(Nodes::start(1)).await;
     Box::pin(features::everyday_use(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
+async fn timeline_shows_the_send_hooks_replacement_and_refusal() {
+    let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&secret, "only the two of us know").unwrap();
+    let (port, secret) = (hook.port, secret.path());
+    let config = format!("[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}");
+    let cluster = Box::pin(TestCluster::start_with(1, &["d0"], &config)).await;
+    let ports = [cluster.nodes[0].client_port];
+    Box::pin(features::moderation(&ports, |response| hook.says(response))).await;
 }
 
 #[tim_macros::scenario]

@@ -1,17 +1,13 @@
 //! Sends the outbox, one entry per conversation at a time. An entry leaves it in the transaction that stores its echo.
 
-use std::collections::BTreeMap;
-
 use tim_catalogue::protocol::ENCRYPTION_REQUIRED;
-use tim_client::Sent;
 use tim_client::encryption::{Content, Encryption, Kind, UploadedFile};
 use tim_client::messenger::Chat;
-use tim_client::wire::extension::message as keys;
-use tim_client::wire::structs::operation;
-use tim_client::wire::{ErrorCode, TimMessage};
+use tim_client::wire::ErrorCode;
 
 use super::Link;
 use super::history::PAGE_SIZE;
+use crate::sending::{self, mentions};
 use crate::state::State;
 use crate::timeline_state::{Action, Attempt, Input, Message, Unsent, reaction_of};
 use crate::{ConversationId, Error, Item, ItemState, Protection, Result};
@@ -118,26 +114,20 @@ impl Link {
             return Ok(());
         }
         self.shared.apply(id, Input::Request).await?;
-        let sent = match unsent.action {
-            Action::Revoke(_) => self.send_plain(&chat, &unsent, attempt).await?,
-            _ if is_encrypted => Box::pin(self.send_encrypted(&chat, &unsent, attempt)).await?,
-            _ => self.send_plain(&chat, &unsent, attempt).await?,
+        let item = if is_encrypted && !matches!(unsent.action, Action::Revoke(_)) {
+            Box::pin(self.send_encrypted(&chat, &unsent, attempt)).await?
+        } else {
+            sending::send_plain(self.client(), &chat, &unsent, attempt.upload).await?
         };
-        let mid = (unsent.action.target().or(sent.mid))
+        let mid = item
+            .mid
             .ok_or_else(|| Error::invalid("the server stores no messages"))?;
         // The echo of a duplicate lacks what has happened to the message since.
         let page = match is_resend {
             true => Some(self.page(id, Some(mid.saturating_add(1)), 1).await?),
             false => None,
         };
-        let (id, mut item) = (id.clone(), unsent.item);
-        (item.state, item.mid, item.edit_of) = (ItemState::Sent, Some(mid), None);
-        item.timestamp = sent.timestamp.unwrap_or(item.timestamp);
-        item.protection = if is_encrypted {
-            Protection::Verified
-        } else {
-            Protection::Plain
-        };
+        let id = id.clone();
         let finish = move |state: &mut State| {
             state.apply(&id, Input::Cancel(item.id))?;
             state.is_list_stale |= is_resend || matches!(unsent.action, Action::Revoke(_));
@@ -220,32 +210,7 @@ impl Link {
         Ok(())
     }
 
-    async fn send_plain(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Sent> {
-        let (mut extend, item) = (BTreeMap::new(), &unsent.item);
-        if unsent.action == Action::Message {
-            extend = mentions(item);
-            extend.extend(
-                item.reply_to
-                    .map(|mid| (keys::REPLY_TO.to_owned(), mid.to_string())),
-            );
-            extend.extend(attempt.upload.map(|id| (keys::ATTACHMENT.to_owned(), id)));
-        }
-        let message = TimMessage {
-            id: Some(item.id),
-            mid: unsent.action.target(),
-            data_string: item.text.clone(),
-            extend: Some(extend).filter(|extend| !extend.is_empty()),
-            ..chat.message(match unsent.action {
-                Action::Message => operation::NORMAL,
-                Action::Edit(_) => keys::EDIT,
-                Action::React(_) => keys::REACTION,
-                Action::Revoke(_) => operation::REVOKE,
-            })
-        };
-        Ok(self.client().send_message(message).await?)
-    }
-
-    async fn send_encrypted(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Sent> {
+    async fn send_encrypted(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Item> {
         let (item, text) = (&unsent.item, unsent.item.text.as_deref().unwrap_or_default());
         let content = match unsent.action {
             Action::Edit(mid) => {
@@ -269,15 +234,10 @@ impl Link {
             .upload
             .zip(attempt.file_key)
             .map(|(id, key)| UploadedFile::from_parts(id, key));
-        Ok(self
+        let outcome = self
             .encryption
             .send_with_id(chat, item.id, content, file.as_ref())
-            .await?
-            .sent)
+            .await?;
+        Ok(sending::stored(unsent, outcome.sent, Protection::Verified))
     }
-}
-
-fn mentions(item: &Item) -> BTreeMap<String, String> {
-    let entry = (!item.mentions.is_empty()).then(|| (keys::MENTIONS.to_owned(), item.mentions.join(",")));
-    entry.into_iter().collect()
 }

@@ -226,6 +226,39 @@ async fn fetch_and_repair(bob: Device, alice: &Device) -> Device {
     bob
 }
 
+/// `respond` sets the send hook's response to later messages.
+pub(crate) async fn moderation(ports: &[u16], respond: impl Fn(&'static [u8])) {
+    let directory = tempfile::TempDir::new().unwrap();
+    let network = Network::start(ports, Duration::ZERO).await;
+    let mut alice = Box::pin(Device::new("alice", &directory.path().join("alice"), network)).await;
+    let room = alice.messenger.create_room("garden".into(), true).await.unwrap();
+    alice.show(vec![ConversationId::Room { room }]).await;
+    let view = &alice.views[0];
+    until(view, |screen| screen.details.is_synced).await;
+
+    respond(br#"{"results": [{"action": "replace", "content": {"dataString": "**** it"}}]}"#);
+    let is_sent = |item: &Item| item.state == ItemState::Sent;
+    view.timeline.send(Outgoing::text("darn it")).await.unwrap();
+    let screen = until(view, |screen| screen.items.iter().any(is_sent)).await;
+    assert_eq!(screen.items[0].text.as_deref(), Some("**** it"));
+    respond(br#"{"results": [{"action": "replace", "content": {"dataString": "****"}}]}"#);
+    view.timeline
+        .edit(screen.items[0].mid.unwrap(), "darn".into())
+        .await
+        .unwrap();
+    let is_replaced = |item: &Item| item.edited_at.is_some() && item.text.as_deref() == Some("****");
+    until(view, |screen| screen.items.iter().any(is_replaced)).await;
+
+    respond(br#"{"results": [{"action": "refuse", "reason": "no vegetables"}]}"#);
+    view.timeline.send(Outgoing::text("a turnip")).await.unwrap();
+    let is_refused =
+        |item: &Item| matches!(&item.state, ItemState::Failed { reason } if reason.contains("no vegetables"));
+    let before = until(view, |screen| screen.items.last().is_some_and(is_refused)).await;
+    alice.network.set(Mode::Down);
+    let alice = Box::pin(alice.kill()).await;
+    assert_eq!(alice.views[0].screen().items.last(), before.items.last());
+}
+
 /// Returns the round trips after the login until a device with keys and an open timeline is up to date.
 pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
     /// Those of the WebSocket upgrade and the login.

@@ -1,0 +1,67 @@
+//! Turns an entry of the outbox into a message, and its echo into the stored item.
+
+use std::collections::BTreeMap;
+
+use tim_client::messenger::Chat;
+use tim_client::wire::TimMessage;
+use tim_client::wire::extension::message as keys;
+use tim_client::wire::structs::operation;
+use tim_client::{Client, SendError, Sent};
+
+use crate::timeline_state::{Action, Unsent};
+use crate::{Item, ItemState, Protection};
+
+/// Sends an entry without encryption, and returns it as the server has stored it.
+pub(crate) async fn send_plain(
+    client: &Client,
+    chat: &Chat,
+    unsent: &Unsent,
+    upload: Option<String>,
+) -> Result<Item, SendError> {
+    let (mut extend, item) = (BTreeMap::new(), &unsent.item);
+    if unsent.action == Action::Message {
+        extend = mentions(item);
+        extend.extend(
+            item.reply_to
+                .map(|mid| (keys::REPLY_TO.to_owned(), mid.to_string())),
+        );
+        extend.extend(upload.map(|id| (keys::ATTACHMENT.to_owned(), id)));
+    }
+    let message = TimMessage {
+        id: Some(item.id),
+        mid: unsent.action.target(),
+        data_string: item.text.clone(),
+        extend: Some(extend).filter(|extend| !extend.is_empty()),
+        ..chat.message(match unsent.action {
+            Action::Message => operation::NORMAL,
+            Action::Edit(_) => keys::EDIT,
+            Action::React(_) => keys::REACTION,
+            Action::Revoke(_) => operation::REVOKE,
+        })
+    };
+    let (sent, echo) = Box::pin(client.send_for_echo(message)).await?;
+    let mut item = stored(unsent, sent, Protection::Plain);
+    // A send hook may have replaced the content.
+    if echo.data_string.is_some() || echo.data_binary.is_some() {
+        item.text = echo.data_string;
+    }
+    Ok(item)
+}
+
+/// Returns the item of an entry that the server has accepted. That of a change has its target's `mid`.
+pub(crate) fn stored(unsent: &Unsent, sent: Sent, protection: Protection) -> Item {
+    Item {
+        id: sent.id,
+        mid: unsent.action.target().or(sent.mid),
+        state: ItemState::Sent,
+        timestamp: sent.timestamp.unwrap_or(unsent.item.timestamp),
+        protection,
+        edit_of: None,
+        ..unsent.item.clone()
+    }
+}
+
+pub(crate) fn mentions(item: &Item) -> BTreeMap<String, String> {
+    let entry = (!item.mentions.is_empty()).then(|| (keys::MENTIONS.to_owned(), item.mentions.join(",")));
+    entry.into_iter().collect()
+}
