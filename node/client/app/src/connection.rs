@@ -7,10 +7,12 @@ mod deliveries;
 mod history;
 mod list_sync;
 mod outbox;
+mod presence;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -45,6 +47,8 @@ pub(crate) struct Core {
     /// The password or token of this run. It is used while there is no valid device credential.
     pub(crate) secret: Mutex<Option<Credentials>>,
     pub(crate) link: Mutex<Option<Arc<Link>>>,
+    /// Set while a suspended messenger fetches its messages.
+    pub(crate) is_fetching: AtomicBool,
 }
 
 /// One connection.
@@ -58,6 +62,8 @@ pub(crate) struct Link {
     /// Set after the first attempt to sync the list, and after the last missed message.
     is_listed: watch::Sender<bool>,
     is_caught_up: watch::Sender<bool>,
+    /// Whether friends see the account as online.
+    is_foreground: bool,
 }
 
 pub(crate) type Session = (Arc<Link>, Events);
@@ -228,6 +234,7 @@ impl Core {
             exchanging: tokio::sync::Mutex::default(),
             is_listed: watch::Sender::default(),
             is_caught_up: watch::Sender::default(),
+            is_foreground: !self.is_fetching.load(Ordering::Relaxed),
         };
         Ok((Arc::new(link), events))
     }
@@ -260,6 +267,7 @@ impl Core {
         tasks.spawn(Arc::clone(&link).keep_list_synced());
         tasks.spawn(Arc::clone(&link).work());
         tasks.spawn(Arc::clone(&link).renew());
+        tasks.spawn(Arc::clone(&link).announce_presence());
         tasks.spawn(verify_after_rewind(Arc::clone(&self.shared)));
         let error = loop {
             let is_connecting = *self.status.borrow() == Status::Connecting;

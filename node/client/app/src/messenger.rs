@@ -5,6 +5,7 @@ mod keys;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tim_client::Credentials;
@@ -65,6 +66,7 @@ impl Messenger {
             status: watch::Sender::new(Status::LoginRequired),
             secret: None.into(),
             link: None.into(),
+            is_fetching: false.into(),
         });
         let (events, mut task) = (core.shared.events.subscribe().into(), JoinSet::new());
         if has_login {
@@ -223,6 +225,7 @@ impl Messenger {
         let fetch = tokio::spawn(async move {
             let (mut task, mut status) = (task.lock().await, core.status.subscribe());
             let was_suspended = task.is_empty();
+            core.is_fetching.store(was_suspended, Ordering::Relaxed);
             if core.link().is_err() {
                 stop(&core, &mut task).await;
                 start(&core, &mut task, None);
@@ -238,6 +241,7 @@ impl Messenger {
             if was_suspended {
                 stop(&core, &mut task).await;
             }
+            core.is_fetching.store(false, Ordering::Relaxed);
             match reached {
                 Status::LoginRequired => Err(Error::LoginRequired),
                 reached => Ok(reached == Status::Online),

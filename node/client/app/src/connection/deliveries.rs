@@ -78,6 +78,7 @@ impl Link {
                         update => changes.extend(update.map(Change::Update)),
                     },
                     Event::Ack(_) | Event::Nodes(_) => self.respond(event),
+                    Event::Presence(presence) => self.respond_to_presence(presence).await?,
                     Event::Closed(CloseReason::ForcedLogout) => ended = Some(Error::LoginRequired),
                     Event::Closed(reason) => ended = Some(Error::unavailable(reason)),
                     _ => {}

@@ -7,6 +7,9 @@ use tim_app::{
     Contact, ConversationId, Error, Event, Item, ItemState, Messenger, Outgoing, Protection, Status,
     TimelineSnapshot,
 };
+use tim_client::messenger::MessengerOptions;
+use tim_client::wire::TimPresence;
+use tim_client::{Client, Credentials, Events, Options};
 
 use super::World;
 use super::device::{Device, PASSWORD, View, eventually};
@@ -35,6 +38,7 @@ pub(crate) async fn everyday_use(ports: &[u16]) {
     let mut world = Box::pin(World::new(ports, "everyday")).await;
     Box::pin(files_receipts_and_streams(&world)).await;
     Box::pin(contacts_and_failures(&world)).await;
+    Box::pin(presence(&world)).await;
     let bob = Box::pin(fetch_and_repair(world.devices.remove(1), &world.devices[0])).await;
     let ConversationId::Room { room } = bob.views[0].id.clone() else {
         unreachable!()
@@ -182,6 +186,48 @@ async fn join_requests_and_foreign_logins(alice: &Device, carol: &Device) {
     let foreign = carol.messenger.login(alice.name.clone(), PASSWORD.into()).await;
     assert!(matches!(foreign, Err(Error::InvalidInput { .. })));
     carol.online().await;
+}
+
+/// Returns the `subStatus` of the next presence that shows an account as online.
+async fn next_presence(events: &mut Events, account: &str) -> Option<i8> {
+    eventually(async || {
+        while let Some(event) = events.try_next() {
+            if let tim_client::Event::Presence(presence) = event
+                && presence.offline != Some(true)
+                && presence
+                    .from_tid
+                    .as_ref()
+                    .is_some_and(|from| from.node == account)
+            {
+                return Ok(presence.sub_status);
+            }
+        }
+        Err("no presence".to_owned())
+    })
+    .await
+}
+
+/// Alice watches Bob as the chat page does.
+async fn presence(world: &World) {
+    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    bob.messenger.suspend().await;
+    let server = format!("ws://127.0.0.1:{}", world.ports[0]).parse().unwrap();
+    let options = Options::new(server, Credentials::password(&alice.name, PASSWORD, ""));
+    let connect = Client::connect_messenger(options, MessengerOptions::default().device("page"));
+    let (page, mut events) = Box::pin(connect).await.unwrap();
+
+    // If the fetch announced him too, a second announcement would precede the response.
+    assert_eq!(bob.messenger.fetch(u32::MAX).await, Ok(true));
+    bob.messenger.resume().await;
+    assert_eq!(next_presence(&mut events, &bob.account).await, None);
+    bob.online().await;
+    let request = TimPresence {
+        sub_status: Some(1),
+        ..TimPresence::default()
+    };
+    page.send_presence(&request).await.unwrap();
+    assert_eq!(next_presence(&mut events, &bob.account).await, Some(2));
+    page.close().await;
 }
 
 async fn fetch_and_repair(bob: Device, alice: &Device) -> Device {

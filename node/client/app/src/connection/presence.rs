@@ -1,0 +1,73 @@
+//! Shows the account as online to its friends. The server announces only that it has gone offline.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use tim_client::wire::TimPresence;
+
+use super::Link;
+use crate::state::{Local, State};
+use crate::{Contact, ConversationId, Result};
+
+/// The values of `subStatus`.
+const REQUEST: i8 = 1;
+const RESPONSE: i8 = 2;
+/// The server's limit for `toList`.
+const RECIPIENTS_MAX: usize = 1000;
+
+impl Link {
+    /// Notifies all friends, and then each new one, whose request may have preceded the list's change.
+    pub(super) async fn announce_presence(self: Arc<Self>) -> Result<()> {
+        let mut changed = self.shared.list_changed.subscribe();
+        let mut known = self.shared.with(friends).await?;
+        self.send_presence(None, None).await;
+        while changed.changed().await.is_ok() {
+            let current = self.shared.with(friends).await?;
+            let added: Vec<String> = current.difference(&known).cloned().collect();
+            for accounts in added.chunks(RECIPIENTS_MAX) {
+                self.send_presence(None, Some(accounts.to_vec())).await;
+            }
+            known = current;
+        }
+        Ok(())
+    }
+
+    /// Responds to a friend's request. Any account can send one, and must not learn from it who is online.
+    pub(super) async fn respond_to_presence(&self, presence: TimPresence) -> Result<()> {
+        let (Some(REQUEST), Some(from)) = (presence.sub_status, presence.from_tid) else {
+            return Ok(());
+        };
+        let account = from.node.clone();
+        let id = ConversationId::Direct { account };
+        let is_allowed = move |state: &mut State| Ok(state.local.get(&id).is_some_and(is_friend));
+        if self.shared.with(is_allowed).await? {
+            self.send_presence(Some(RESPONSE), Some(vec![from.node])).await;
+        }
+        Ok(())
+    }
+
+    /// Without `to_list`, it goes to all friends.
+    async fn send_presence(&self, sub_status: Option<i8>, to_list: Option<Vec<String>>) {
+        let presence = TimPresence {
+            sub_status,
+            to_list,
+            ..TimPresence::default()
+        };
+        if self.is_foreground {
+            // It fails only without a connection, and the next one starts over.
+            let _ = self.client().send_presence(&presence).await;
+        }
+    }
+}
+
+fn is_friend(local: &Local) -> bool {
+    (local.listed.as_ref()).is_some_and(|listed| listed.conversation.contact == Contact::Friend)
+}
+
+fn friends(state: &mut State) -> Result<HashSet<String>> {
+    let friends = state.local.iter().filter_map(|(id, local)| match id {
+        ConversationId::Direct { account } if is_friend(local) => Some(account.clone()),
+        _ => None,
+    });
+    Ok(friends.collect())
+}
