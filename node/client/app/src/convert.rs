@@ -1,12 +1,12 @@
 //! Converts the protocol's structs into records.
 
 use tim_client::encryption::Protection as Mark;
-use tim_client::messenger::{Chat, HistoryPage};
+use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
 use tim_client::wire::extension::{TimConversation, contact, message as keys};
 use tim_client::wire::structs::operation;
 
-use crate::timeline_state::{Message, Page};
+use crate::timeline_state::{Input, Message, Page, reaction_of};
 use crate::{Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, Result};
 
 const PREVIEW_BYTES_MAX: usize = 256;
@@ -73,6 +73,21 @@ pub(crate) fn message(message: &TimMessage) -> Option<Message> {
         item: item(message),
         is_hidden: message.od_type != operation::NORMAL,
     })
+}
+
+/// Returns the effect of a delivery to the account `me` on a timeline, if it has one.
+pub(crate) fn input(delivery: &TimMessage, me: &str) -> Option<(Chat, Input)> {
+    let (chat, message) = (Chat::of_message(delivery, me)?, message(delivery)?);
+    let mid = message.mid;
+    let input = match (delivery.od_type, Update::of_message(delivery, me)) {
+        (operation::NORMAL, _) => Input::Message(message),
+        (operation::REVOKE | operation::BURN, _) => Input::Erase(mid),
+        (_, Some(Update::Edited { content: Some(_), .. })) => Input::Edit(mid, message.item),
+        (keys::EDIT, _) => Input::Stale(mid - 1),
+        (_, Some(Update::Reaction { .. })) => Input::Reaction(mid, reaction_of(&message.item)),
+        _ => return None,
+    };
+    Some((chat, input))
 }
 
 pub(crate) fn page(page: HistoryPage, before: Option<i64>) -> Page {

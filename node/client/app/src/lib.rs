@@ -18,8 +18,10 @@
 //! # }
 //! ```
 //!
-//! The interface has only objects in an `Arc`, owned records and one error type, so that bindings can be generated from
-//! it. Its futures need a Tokio runtime.
+//! A program that has its own login and no store uses [`transcript`] instead.
+//!
+//! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that bindings can be
+//! generated from it. Its futures need a Tokio runtime.
 
 mod connection;
 mod convert;
@@ -34,6 +36,7 @@ mod state;
 mod store;
 mod timeline;
 mod timeline_state;
+pub mod transcript;
 
 pub use error::{Error, Result};
 pub use list::ConversationList;

@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,29 @@ pub(crate) trait Messages {
 
     fn get(&self, mid: i64) -> Result<Option<Item>> {
         Ok(self.range(mid..=mid, 1)?.pop())
+    }
+}
+
+impl Messages for BTreeMap<i64, Item> {
+    fn range(&self, mids: RangeInclusive<i64>, limit: usize) -> Result<Vec<Item>> {
+        let newest = self
+            .iter()
+            .rev()
+            .filter(|(mid, _)| mids.contains(mid))
+            .take(limit);
+        let mut items: Vec<Item> = newest.map(|(_, item)| item.clone()).collect();
+        items.reverse();
+        Ok(items)
+    }
+
+    fn put(&mut self, mid: i64, item: &Item) -> Result<()> {
+        self.insert(mid, item.clone());
+        Ok(())
+    }
+
+    fn remove(&mut self, mids: RangeInclusive<i64>) -> Result<()> {
+        self.retain(|mid, _| !mids.contains(mid));
+        Ok(())
     }
 }
 
@@ -359,7 +382,7 @@ impl TimelineState {
     }
 }
 
-fn is_same(one: &Item, other: &Item) -> bool {
+pub(crate) fn is_same(one: &Item, other: &Item) -> bool {
     one.id == other.id && one.sender == other.sender
 }
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tim_client::messenger::{Chat, GrowingMessages, MessageKey, Update};
-use tim_client::wire::extension::message as keys;
+use tim_client::messenger::{GrowingMessages, MessageKey, Update};
 use tim_client::wire::frame::client_frame;
 use tim_client::wire::structs::{business, message_kind, operation};
 use tim_client::wire::{Command, TimAuth, TimMessage, WireStruct as _};
@@ -15,8 +14,8 @@ use tokio::time::{Instant, timeout};
 
 use super::{ENCODING, Link};
 use crate::state::State;
-use crate::timeline_state::{END, Input, Message, Messages as _, reaction_of};
-use crate::{ConversationId, Error, Item, ItemState, Protection, Result, convert};
+use crate::timeline_state::{END, Input, Message, Messages as _};
+use crate::{ConversationId, Error, Item, ItemState, Result, convert};
 
 /// The most events that share a transaction.
 const BATCH_MAX: usize = 256;
@@ -203,38 +202,18 @@ fn apply_message(state: &mut State, delivery: &TimMessage) -> Result<()> {
     if delivery.ms_type == message_kind::SYSTEM && delivery.od_type == operation::NORMAL {
         return add_system_message(state, convert::item(delivery));
     }
-    let (Some(chat), Some(message)) = (
-        Chat::of_message(delivery, &state.account.id),
-        convert::message(delivery),
-    ) else {
+    let Some((chat, input)) = convert::input(delivery, &state.account.id) else {
         return Ok(());
     };
-    let (id, mid) = (ConversationId::from(chat), message.mid);
-    let is_unreadable = matches!(message.item.protection, Protection::Unreadable { .. });
-    match delivery.od_type {
-        operation::NORMAL => {
-            state
-                .live
-                .entry(id.clone())
-                .or_default()
-                .typing
-                .remove(&message.item.sender);
-            state.deliver(&id, message)
-        }
-        operation::REVOKE | operation::BURN => {
-            // The list's preview and unread count may include a message that the device lacks.
-            state.is_list_stale = true;
-            state.apply(&id, Input::Erase(mid))
-        }
-        keys::EDIT => match Update::of_message(delivery, &state.account.id) {
-            Some(Update::Edited { content: Some(_), .. }) => state.apply(&id, Input::Edit(mid, message.item)),
-            _ => state.apply(&id, Input::Stale(mid - 1)),
-        },
-        keys::REACTION if !is_unreadable => {
-            state.apply(&id, Input::Reaction(mid, reaction_of(&message.item)))
-        }
-        _ => Ok(()),
+    let id = ConversationId::from(chat);
+    if let Input::Message(message) = input {
+        let live = state.live.entry(id.clone()).or_default();
+        live.typing.remove(&message.item.sender);
+        return state.deliver(&id, message);
     }
+    // The list's preview and unread count may include an erased message that the device lacks.
+    state.is_list_stale |= matches!(input, Input::Erase(_));
+    state.apply(&id, input)
 }
 
 fn apply_notice(state: &mut State, notice: &TimMessage) -> Result<()> {

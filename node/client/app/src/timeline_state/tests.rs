@@ -7,29 +7,6 @@ use super::*;
 
 type Stored = BTreeMap<i64, Item>;
 
-impl Messages for Stored {
-    fn range(&self, mids: RangeInclusive<i64>, limit: usize) -> Result<Vec<Item>> {
-        let newest = self
-            .iter()
-            .rev()
-            .filter(|(mid, _)| mids.contains(mid))
-            .take(limit);
-        let mut items: Vec<Item> = newest.map(|(_, item)| item.clone()).collect();
-        items.reverse();
-        Ok(items)
-    }
-
-    fn put(&mut self, mid: i64, item: &Item) -> Result<()> {
-        self.insert(mid, item.clone());
-        Ok(())
-    }
-
-    fn remove(&mut self, mids: RangeInclusive<i64>) -> Result<()> {
-        self.retain(|mid, _| !mids.contains(mid));
-        Ok(())
-    }
-}
-
 fn number(value: &Value) -> Option<i64> {
     value.as_str().map(|text| text.parse().unwrap())
 }
