@@ -6,7 +6,6 @@
 
 mod accounts;
 mod command;
-mod conversation;
 mod export;
 mod kept;
 mod keys;

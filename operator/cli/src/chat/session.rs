@@ -1,4 +1,5 @@
-//! The chat loop: handles input lines and client events, and prints the conversation.
+//! The chat loop: handles input lines and client events, and prints the conversation. The app layer's [`Transcript`] has
+//! the timelines and the outbox.
 //!
 //! ```text
 //!   opening ──▶ session ◀── typed (lines)
@@ -12,12 +13,12 @@ mod contacts;
 mod encrypted;
 mod history;
 mod invitations;
+mod sending;
 mod typed;
 mod waiting;
 
 pub(super) use address::run as run_as_address;
 
-use super::conversation::{Conversation, Keeping, Outbox};
 use super::kept::KeptLines;
 use super::keys::KeyFiles;
 use super::opening::{self, Login, Password, Purpose};
@@ -27,26 +28,24 @@ use crate::arguments::ChatArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::servers;
-use crate::terminal::{Colour, Painted, Terminal, sanitize};
+use crate::terminal::{Terminal, sanitize};
 use account::Prompt;
 use address::AddressChat;
 use encrypted::Keys;
-use futures::future::{BoxFuture, FutureExt as _};
+use futures::future::BoxFuture;
 use invitations::Invitations;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tim_catalogue::{command_line, protocol};
-use tim_client::encryption::{self, Member};
+use tim_app::transcript::{Connection, Stored, Transcript};
+use tim_catalogue::command_line;
+use tim_client::encryption;
 use tim_client::messenger::Chat;
 use tim_client::network::display_address;
-use tim_client::wire::structs::operation;
-use tim_client::wire::{ErrorCode, TimMessage};
-use tim_client::{Client, Event, Events, SendError, Sent};
+use tim_client::{Client, Event, Events};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-/// The echo of a line, and the members that cannot decrypt it.
-type SendResult = Result<(Sent, Vec<Member>), encryption::Error>;
+type SendResult = Result<Stored, encryption::Error>;
 type InFlight = Option<(Instant, BoxFuture<'static, SendResult>)>;
 
 /// Retry interval of a friend request that is unanswered or whose account does not exist yet.
@@ -70,13 +69,17 @@ struct Session<'a> {
     /// URL of the browser chat page.
     chat_page: String,
     /// The current room, which replaces the peer as the recipient.
-    room: Conversation,
+    room: Option<String>,
     /// The room that is being joined.
     joining: Option<String>,
     invitations: Invitations,
     accounts: Names,
-    outbox: Outbox,
+    transcript: Transcript,
+    /// Whether the peer has refused a line, and has accepted none since.
+    peer_refuses: bool,
     kept: KeptLines,
+    /// By ID, whether writing a line to disk has succeeded.
+    keeping: HashMap<i64, bool>,
     on_its_way: InFlight,
     /// Set if this device uses end-to-end encryption.
     keys: Option<Keys>,
@@ -92,10 +95,6 @@ struct Session<'a> {
     is_changing_password: bool,
     /// Set once the login is no longer valid.
     is_logged_out: bool,
-    /// The `mid` of the last message sent from this session, per conversation.
-    last_own: HashMap<Conversation, i64>,
-    /// The newest `mid` shown in each conversation since the read positions were last stored.
-    shown: HashMap<Chat, i64>,
     input_ended: Option<Instant>,
     /// The input has ended with `/quit`.
     has_quit: bool,
@@ -201,6 +200,7 @@ impl<'a> Session<'a> {
         let session = Self {
             terminal,
             people: NameResolver::seen_from(place, name, login.client.node()),
+            transcript: Transcript::new(login.client.node()),
             client: login.client,
             peer: start.peer,
             peer_node: start.peer_node,
@@ -210,8 +210,9 @@ impl<'a> Session<'a> {
             joining: None,
             invitations: Invitations::default(),
             accounts,
-            outbox: Outbox::default(),
+            peer_refuses: false,
             kept: KeptLines(kept),
+            keeping: HashMap::new(),
             on_its_way: None,
             keys: start.keys,
             key_files: start.key_files,
@@ -222,8 +223,6 @@ impl<'a> Session<'a> {
             prompt: None,
             is_changing_password: false,
             is_logged_out: false,
-            last_own: HashMap::new(),
-            shown: HashMap::new(),
             input_ended: None,
             has_quit: false,
             offline_shown: false,
@@ -253,10 +252,10 @@ impl Session<'_> {
                 self.client.close().await;
                 return Ok(Exit::Done);
             }
-            if self.outbox.is_held() {
-                self.keep_lines(None);
+            if self.peer_refuses {
+                self.keep_lines(&self.peer_node.clone());
             }
-            self.send_next().await;
+            self.send_next();
             if let Some(exit) = self.is_over() {
                 self.mark_read().await;
                 self.store_keys().await;
@@ -294,7 +293,7 @@ impl Session<'_> {
 
     /// Stores the read positions. Failures are ignored, because other tim servers have none.
     fn mark_read(&mut self) -> impl Future<Output = ()> + use<> {
-        let (client, shown) = (self.client.clone(), std::mem::take(&mut self.shown));
+        let (client, shown) = (self.client.clone(), self.transcript.take_read_positions());
         async move {
             let requests = async {
                 for (chat, mid) in shown {
@@ -309,11 +308,14 @@ impl Session<'_> {
     /// shown.
     fn is_over(&self) -> Option<Outcome> {
         let since = self.input_ended?;
-        let is_idle = self.outbox.len() == 0 && !self.is_changing_password;
+        let is_sent = self.on_its_way.is_none() && self.transcript.unsent().next().is_none();
+        let is_idle = is_sent && !self.is_changing_password;
         if is_idle && (self.offline_shown || since.elapsed() > FRIEND_INTERVAL) {
             return Some(Ok(Exit::Done));
         }
-        let is_kept = self.outbox.is_held() && self.outbox.is_kept() && !self.is_changing_password;
+        let is_kept = self.peer_refuses
+            && !self.is_changing_password
+            && self.transcript.unsent().all(|(_, line)| self.is_kept(line.id));
         let is_late = since.elapsed() >= FINISH_MAX;
         // A script waits for its peer, which may be just starting. An interactive user does not.
         if is_kept && self.has_quit && (is_late || self.terminal.can_ask()) {
@@ -325,7 +327,7 @@ impl Session<'_> {
         }
         let observed = format!(
             "{} lines could not be sent in {} s",
-            self.outbox.len(),
+            self.transcript.unsent().count(),
             FINISH_MAX.as_secs()
         );
         let failure = Failure::new(&command_line::WAIT_RAN_OUT, observed).exit(Exit::TimedOut);
@@ -339,16 +341,19 @@ impl Session<'_> {
             if !address.has_asked {
                 self.befriend().await;
             }
-            return self.outbox.try_again();
+            return self.transcript.release();
         }
         if is_missing {
+            let guessed = self.peer_chat();
             self.peer_node = self.people.find(&self.client, &self.peer).await;
+            let found = self.peer_chat();
+            self.transcript.redirect(&guessed, &found);
             self.accounts.learn(&self.peer_node, &self.peer);
-        } else if !self.outbox.waits_for_friend() {
+        } else if !self.transcript.is_held(&self.peer_chat()) {
             return;
         }
         self.befriend().await;
-        self.outbox.try_again();
+        self.transcript.release();
     }
 
     /// Records that the peer has no account, and reports it once. The timer retries.
@@ -391,31 +396,20 @@ impl Session<'_> {
         }
     }
 
-    async fn send_next(&mut self) {
-        if self.on_its_way.is_some() {
-            return;
+    fn connection(&self) -> Connection {
+        Connection {
+            client: self.client.clone(),
+            encryption: self.keys.as_ref().map(|keys| keys.encryption.clone()),
         }
-        let Some(line) = self.outbox.next() else {
-            return;
-        };
-        let chat = (line.recipient.clone()).map_or_else(|| self.chat(line.conversation.clone()), Chat::Peer);
-        let started = Instant::now();
-        if let Some(keys) = &self.keys {
-            self.on_its_way = Some((started, keys.send(chat, line)));
-            return;
-        }
-        let message = TimMessage {
-            id: Some(line.id),
-            data_string: Some(line.text),
-            ..chat.message(operation::NORMAL)
-        };
-        let receipt = self.client.submit(message).await;
-        let sent = async { Ok((receipt?.await?, Vec::new())) };
-        self.on_its_way = Some((started, sent.boxed()));
     }
 
-    fn chat(&self, conversation: Conversation) -> Chat {
-        conversation.map_or_else(|| Chat::Peer(self.peer_node.clone()), Chat::Room)
+    fn peer_chat(&self) -> Chat {
+        Chat::Peer(self.peer_node.clone())
+    }
+
+    /// Returns the conversation that typed lines go to.
+    fn chat(&self) -> Chat {
+        self.room.clone().map_or_else(|| self.peer_chat(), Chat::Room)
     }
 
     /// Returns the ID of an account that the user has named.
@@ -428,83 +422,6 @@ impl Session<'_> {
             self.accounts.learn(&node, name);
         }
         node
-    }
-
-    async fn outcome(&mut self, (sent, outcome): (Instant, SendResult)) {
-        self.on_its_way = None;
-        match outcome {
-            Ok((stored, excluded)) => {
-                let line = self.finish_line();
-                let to = line
-                    .recipient
-                    .as_deref()
-                    .map(|account| format!(" (to {})", sanitize(&self.accounts.of(account))));
-                let number = stored.mid.map_or_else(String::new, |mid| format!(" #{mid}"));
-                let state = format!("sent → stored{number} ({} ms)", sent.elapsed().as_millis());
-                self.terminal.result(format!(
-                    "you{}: {}   {}",
-                    to.unwrap_or_default(),
-                    sanitize(&line.text),
-                    Painted::new(state, Colour::Quiet)
-                ));
-                self.report_excluded(&line.conversation, excluded);
-                if let (Some(mid), None) = (stored.mid, line.recipient) {
-                    self.last_own.insert(line.conversation, mid);
-                }
-            }
-            Err(error) => Box::pin(self.not_sent(&error)).await,
-        }
-    }
-
-    /// Keeps a line to the peer if it can be sent later, and otherwise reports it.
-    async fn not_sent(&mut self, error: &encryption::Error) {
-        let rejection = error.rejection();
-        let needs_keys = (rejection.as_ref())
-            .is_some_and(|rejection| rejection.info.starts_with(protocol::ENCRYPTION_REQUIRED.code));
-        let is_for_peer = self.outbox.is_for_peer();
-        if is_for_peer && self.waits_for_keys(error).await {
-            self.outbox.not_friends();
-            return;
-        }
-        let code = rejection.and_then(|rejection| rejection.code());
-        let line = self.outbox.in_flight().cloned().unwrap_or_default();
-        let is_final = code.is_some_and(|code| {
-            !code.is_temporary() && !matches!(code, ErrorCode::Account | ErrorCode::PermissionDenied)
-        }) || matches!(error, encryption::Error::Send(SendError::TooLarge { .. }));
-        if let (Some(recipient), false) = (&line.recipient, is_final) {
-            self.keep_lines(Some(recipient));
-            self.outbox.finished();
-            return self.outbox.remove_lines_to(recipient);
-        }
-        match code {
-            _ if needs_keys => {
-                self.finish_line();
-                self.note(&format!(
-                    "not sent: {} (this conversation is encrypted; restart tim chat with --encrypt)",
-                    line.text
-                ));
-            }
-            Some(ErrorCode::Account) if is_for_peer => {
-                self.outbox.not_friends();
-                self.peer_is_missing();
-            }
-            Some(ErrorCode::PermissionDenied) if is_for_peer => {
-                if self.outbox.not_friends() {
-                    let peer = &self.peer;
-                    self.note(&format!(
-                        "the message will be sent when {peer} accepts your friend request"
-                    ));
-                }
-            }
-            _ if line.keeping == Keeping::Kept && !is_final => {
-                self.outbox.finished();
-                self.note(&format!("kept for the next run: {} ({error})", line.text));
-            }
-            _ => {
-                self.finish_line();
-                self.note(&format!("not sent: {} ({error})", line.text));
-            }
-        }
     }
 
     fn note(&self, text: &str) {

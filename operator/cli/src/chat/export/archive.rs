@@ -5,7 +5,7 @@ use super::record::{Header, Message, NANOS_PER_MILLI, Record};
 use crate::failure::{Failure, Outcome};
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
-use tim_client::wire::TimMessage;
+use tim_app::Item;
 use tim_local::file::create_folder;
 
 const DIRECTORY: &str = "archive";
@@ -77,9 +77,9 @@ pub(in crate::chat) fn latest(
     account_directory: &Path,
     names: &[&str],
     count: usize,
-    except: &[TimMessage],
+    except: &[Item],
 ) -> Outcome<Vec<Archived>> {
-    let position = |message: &TimMessage| Some((message.timestamp? / NANOS_PER_MILLI, message.mid?));
+    let position = |message: &Item| Some((message.timestamp / NANOS_PER_MILLI, message.mid?));
     let except: Vec<(i64, i64)> = except.iter().filter_map(position).collect();
     let (mut senders, mut latest) = (HashMap::<String, String>::new(), BTreeMap::new());
     for path in files(account_directory).iter().filter(|_| count > 0) {

@@ -3,9 +3,10 @@
 use super::{MARK_READ_MAX, Session};
 use crate::terminal::{Colour, Painted, sanitize};
 use std::time::{Duration, Instant};
+use tim_app::Item;
+use tim_app::transcript::{Entry, Kind};
 use tim_client::Event;
 use tim_client::messenger::{Chat, Update};
-use tim_client::wire::extension::message::{ATTACHMENT_NAME, FORWARDED, INCOMPLETE, REPLY_TO};
 use tim_client::wire::structs::{business, node_kind, operation};
 use tim_client::wire::{Command, ErrorCode, TimAck, TimMessage, TimNodes, TimPresence};
 
@@ -49,7 +50,7 @@ impl Session<'_> {
                         place.unwrap_or_default(),
                         lost.elapsed().as_secs_f64()
                     ));
-                    self.outbox.try_again();
+                    self.transcript.release();
                     self.client.request_offline().await.ok();
                     // Requests of the lost connection get no acknowledgement.
                     self.set_asked(false);
@@ -80,24 +81,20 @@ impl Session<'_> {
         }
     }
 
-    /// Drops the message numbers, which the server assigns again.
     async fn rewound(&mut self) {
-        self.last_own.clear();
-        self.shown.clear();
+        self.transcript.rewind();
         self.note("the server may have lost recent data; /history shows the messages that it still has");
         self.check_invitations().await;
-        self.outbox.try_again();
+        self.transcript.release();
     }
 
     /// Shows an action of this account that is not the response to a line typed here.
     async fn echo(&mut self, message: &TimMessage) {
-        if let Some(erased) = erased(message) {
-            self.note(&format!("you {erased}"));
-        } else if let Some(update) = Update::of_message(message, self.client.node()) {
-            self.update("you", update).await;
-        } else if message.od_type != operation::BUSINESS {
-            let text = sanitize(&self.describe(message, content(message)));
-            self.terminal.result(format!("you (other device): {text}"));
+        if message.od_type != operation::BUSINESS {
+            if let Some(item) = Box::pin(self.receive(message, "you")).await {
+                let text = sanitize(&self.describe(&item.protection, content(&item)));
+                self.terminal.result(format!("you (other device): {text}"));
+            }
         } else if let (Some(business::FRIEND), Some(friend)) = (message.bn_type, message.to_node()) {
             self.notice(business::FRIEND, friend).await;
         }
@@ -117,59 +114,56 @@ impl Session<'_> {
                 None => self.notice(message.bn_type.unwrap_or_default(), &from).await,
             };
         }
-        if let Some(erased) = erased(message) {
-            let name = self.accounts.of(&from);
-            return self.note(&format!("{name} {erased}"));
-        }
-        if let Some(update) = Update::of_message(message, self.client.node()) {
-            return self.update(&self.accounts.of(&from), update).await;
-        }
-        self.show(message, if waited { "   (offline message)" } else { "" });
-        if let (Some(chat), Some(mid)) = (Chat::of_message(message, self.client.node()), message.mid) {
-            let newest = self.shown.entry(chat).or_default();
-            *newest = mid.max(*newest);
+        let name = self.accounts.of(&from);
+        if let Some(item) = Box::pin(self.receive(message, &name)).await {
+            let remark = if waited { "   (offline message)" } else { "" };
+            self.show(&item, message.room_node(), remark);
         }
     }
 
-    /// Shows an edit or a reaction.
-    async fn update(&self, name: &str, update: Update) {
-        match update {
-            Update::Edited {
-                content: Some(edit), ..
-            } => self.show(&edit, "   (edited)"),
-            Update::Edited { chat, mid, .. } => {
-                let item = match &self.keys {
-                    Some(keys) => Box::pin(keys.encryption.fetch_message(&chat, mid)).await.ok(),
-                    None => self.client.fetch_message(&chat, mid).await.ok(),
-                };
-                if let Some(item) = item.flatten() {
-                    self.show(&item.message, "   (edited)");
+    /// Adds a delivery to the transcript. Shows a change by `name`, and returns a new message.
+    async fn receive(&mut self, message: &TimMessage, name: &str) -> Option<Item> {
+        let Entry { kind, item } = self.transcript.receive(message)?;
+        let (room, mid) = (message.room_node(), item.mid.unwrap_or_default());
+        match kind {
+            Kind::Message => {
+                // Another run may have sent a kept line.
+                if item.sender == self.client.node() {
+                    self.remove_kept(item.id);
+                }
+                return Some(item);
+            }
+            Kind::Edit => self.show(&item, room, "   (edited)"),
+            Kind::WithheldEdit(chat) => {
+                let connection = self.connection();
+                if let Ok(Some(item)) = connection.fetch(&chat, mid).await {
+                    self.show(&item, room, "   (edited)");
                 }
             }
-            Update::Reaction { chat, mid, text, .. } => {
-                let room = match chat {
-                    Chat::Room(room) => format!("[{}] ", self.accounts.of(&room)),
-                    Chat::Peer(_) => String::new(),
-                };
-                self.note(&match text.as_str() {
+            Kind::Reaction => {
+                let room = self.room_label(room);
+                self.note(&match item.text.as_deref().unwrap_or_default() {
                     "" => format!("{room}{name} removed a reaction to #{mid}"),
                     text => format!("{room}{name} reacted to #{mid} with {text}"),
                 });
             }
-            _ => {}
+            Kind::Revoke => self.note(&format!("{name} revoked message #{mid}")),
+            Kind::Burn => self.note(&format!("{name} burnt message #{mid}")),
         }
+        None
     }
 
-    pub(super) fn show(&self, message: &TimMessage, remark: &str) {
-        let name = self.accounts.of(message.from_node().unwrap_or_default());
-        let text = self.describe(message, content(message));
-        let number = message.mid.map_or_else(String::new, |mid| format!("#{mid} "));
-        let room = message
-            .room_node()
-            .map_or_else(String::new, |room| format!("[{}] ", self.accounts.of(room)));
+    pub(super) fn show(&self, item: &Item, room: Option<&str>, remark: &str) {
+        let (room, name) = (self.room_label(room), self.accounts.of(&item.sender));
+        let text = self.describe(&item.protection, content(item));
+        let number = item.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let said = sanitize(&format!("{room}{number}{name}: {text}"));
         self.terminal
             .result(format!("{said}{}", Painted::new(remark, Colour::Quiet)));
+    }
+
+    fn room_label(&self, room: Option<&str>) -> String {
+        room.map_or_else(String::new, |room| format!("[{}] ", self.accounts.of(room)))
     }
 
     fn presence(&self, presence: &TimPresence) {
@@ -197,7 +191,7 @@ impl Session<'_> {
         match kind {
             business::ADD_ROSTER if from == self.peer_node => {
                 self.befriend().await;
-                self.outbox.try_again();
+                self.transcript.release();
             }
             business::ADD_ROSTER => self.note(&format!(
                 "{name} sent a friend request; answer with /chat, /decline or /block"
@@ -207,7 +201,7 @@ impl Session<'_> {
                     self.note(&format!("you and {name} are friends"));
                 }
                 self.queue_kept();
-                self.outbox.try_again();
+                self.transcript.release();
             }
             _ => {}
         }
@@ -292,30 +286,21 @@ impl Session<'_> {
 }
 
 /// Returns the message's text, prefixed with the number that it replies to and its attachment's name.
-fn content(message: &TimMessage) -> String {
-    let key = |key| message.extend.as_ref().and_then(|keys| keys.get(key));
+pub(super) fn content(item: &Item) -> String {
     let parts = [
-        key(FORWARDED).map(|_| "(forwarded)".to_owned()),
-        key(REPLY_TO).map(|mid| format!("(reply to #{mid})")),
-        key(ATTACHMENT_NAME).map(|name| format!("(file {name})")),
-        message.data_string.clone(),
-        key(INCOMPLETE).map(|_| "(incomplete)".to_owned()),
+        item.is_forwarded.then(|| "(forwarded)".to_owned()),
+        item.reply_to.map(|mid| format!("(reply to #{mid})")),
+        item.attachment
+            .as_ref()
+            .map(|file| format!("(file {})", file.name)),
+        item.text.clone(),
+        item.is_incomplete.then(|| "(incomplete)".to_owned()),
     ];
     let text = parts
         .into_iter()
         .flatten()
         .reduce(|text, part| format!("{text} {part}"));
     text.unwrap_or_else(|| "(no text)".to_owned())
-}
-
-/// Describes a revoke or burn notice, with the number of the affected message.
-fn erased(message: &TimMessage) -> Option<String> {
-    let does = match message.od_type {
-        operation::REVOKE => "revoked",
-        operation::BURN => "burnt",
-        _ => return None,
-    };
-    Some(format!("{does} message #{}", message.mid.unwrap_or_default()))
 }
 
 /// Describes a lost connection or a failed reconnect attempt.
@@ -336,16 +321,6 @@ fn reconnecting(attempt: u32, wait: Duration, reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn erased_message_is_named_by_its_number() {
-        let revoke = TimMessage {
-            mid: Some(5),
-            ..TimMessage::direct("bob", operation::REVOKE)
-        };
-        assert_eq!(erased(&revoke).as_deref(), Some("revoked message #5"));
-        assert_eq!(erased(&TimMessage::direct("bob", operation::NORMAL)), None);
-    }
 
     #[test]
     fn reconnect_notice_shows_reason_and_delay() {

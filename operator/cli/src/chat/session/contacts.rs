@@ -135,10 +135,10 @@ impl Session<'_> {
 
     /// The lines that were typed for the earlier peer still go to it.
     fn set_peer(&mut self, name: String, account: String) {
-        self.outbox.change_peer(&self.peer_node, &account);
+        self.transcript.release();
         (self.peer, self.peer_node) = (name, account);
         (self.peer_is_missing, self.missing_said, self.friends_said) = (false, false, false);
-        self.last_own.remove(&None);
+        self.peer_refuses = false;
         if let Some(keys) = &mut self.keys {
             keys.change_peer();
         }

@@ -1,18 +1,13 @@
-//! End-to-end encryption in a chat: enabling it, sending, and the commands for fingerprints and devices.
+//! End-to-end encryption in a chat: enabling it, and the commands for fingerprints and devices.
 
 use super::account::Question;
-use super::{MARK_READ_MAX, SendResult, Session};
+use super::{MARK_READ_MAX, Session};
 use crate::chat::command::KeysLine;
-use crate::chat::conversation::{Conversation, Keeping, Typed};
-use futures::future::{BoxFuture, FutureExt as _};
 use std::collections::{HashMap, VecDeque};
-use tim_client::SendError;
-use tim_client::encryption::{
-    Access, Content, Encryption, Error, Member, Protection, RecoveryKey, Trust, e2ee,
-};
+use tim_app::Protection;
+use tim_client::encryption::{Access, Encryption, Error, Member, RecoveryKey, Trust, e2ee};
 use tim_client::messenger::Chat;
-use tim_client::wire::structs::operation;
-use tim_client::wire::{ErrorCode, TimMessage};
+use tim_client::wire::ErrorCode;
 
 pub(super) const NO_KEYS: &str = "this device has no encryption keys; restart tim chat with --encrypt";
 
@@ -22,7 +17,7 @@ pub(super) struct Keys {
     /// Nothing is sent in plain text.
     is_required: bool,
     /// The conversation with the peer is encrypted, and that was reported.
-    is_started: bool,
+    pub(super) is_started: bool,
     /// Why lines to the peer wait, as last reported.
     obstacle: String,
     /// The fingerprints that were shown, by account. Only those can be verified or accepted.
@@ -30,7 +25,7 @@ pub(super) struct Keys {
     /// The device IDs that were listed last, in order.
     devices: Vec<String>,
     /// The members that were last reported as unable to decrypt.
-    excluded: HashMap<Conversation, Vec<String>>,
+    excluded: HashMap<Chat, Vec<String>>,
     /// Whether to encrypt each requested room that has no acknowledgement yet.
     pub(super) new_rooms: VecDeque<bool>,
 }
@@ -53,35 +48,6 @@ impl Keys {
         self.is_started = false;
         self.obstacle.clear();
     }
-
-    /// Sends in a task of its own, which releases the device's lock even while the session waits for it.
-    pub(super) fn send(&self, chat: Chat, line: Typed) -> BoxFuture<'static, SendResult> {
-        let (encryption, is_required) = (self.encryption.clone(), self.is_required || line.must_encrypt);
-        let is_started = self.is_started && line.recipient.is_none();
-        let must_enable = is_required && !is_started && matches!(chat, Chat::Peer(_));
-        let task = tokio::spawn(async move {
-            if must_enable {
-                encryption.enable(&chat).await?;
-            }
-            if is_required || encryption.is_encrypted(&chat).await? {
-                let outcome = match (Content::text(line.text), line.keeping) {
-                    (content, Keeping::Kept) => {
-                        encryption.send_with_id(&chat, line.id, content, None).await?
-                    }
-                    (content, _) => encryption.send(&chat, content).await?,
-                };
-                return Ok((outcome.sent, outcome.excluded));
-            }
-            let message = TimMessage {
-                id: Some(line.id),
-                data_string: Some(line.text),
-                ..chat.message(operation::NORMAL)
-            };
-            Ok((encryption.client().send_message(message).await?, Vec::new()))
-        });
-        task.map(|result| result.unwrap_or_else(|_| Err(SendError::Closed.into())))
-            .boxed()
-    }
 }
 
 impl Session<'_> {
@@ -97,7 +63,7 @@ impl Session<'_> {
         if keys.is_started || !self.has_peer() || !self.client.is_connected() {
             return;
         }
-        let (encryption, chat) = (&keys.encryption, self.chat(None));
+        let (encryption, chat) = (&keys.encryption, self.peer_chat());
         let start = async {
             if keys.is_required {
                 encryption.enable(&chat).await?;
@@ -137,7 +103,7 @@ impl Session<'_> {
             keys.is_started = true;
             keys.obstacle.clear();
         }
-        self.outbox.try_again();
+        self.transcript.release();
     }
 
     /// Reports an error that the peer or the user can resolve, and returns whether it is one.
@@ -188,7 +154,7 @@ impl Session<'_> {
     }
 
     /// Reports the members that could not decrypt a message, whenever they differ from the last time.
-    pub(super) fn report_excluded(&mut self, conversation: &Conversation, members: Vec<Member>) {
+    pub(super) fn report_excluded(&mut self, chat: Chat, members: Vec<Member>) {
         let describe = |member: Member| {
             let name = self.accounts.of(&member.account);
             let cause = match member.access {
@@ -202,17 +168,17 @@ impl Session<'_> {
         let Some(keys) = &mut self.keys else {
             return;
         };
-        if keys.excluded.insert(conversation.clone(), lines.clone()).as_ref() != Some(&lines) {
+        if keys.excluded.insert(chat, lines.clone()).as_ref() != Some(&lines) {
             lines.iter().for_each(|line| self.note(line));
         }
     }
 
     /// Adds a warning to the text of a message that is not protected as usual.
-    pub(super) fn describe(&self, message: &TimMessage, text: String) -> String {
+    pub(super) fn describe(&self, protection: &Protection, text: String) -> String {
         if self.keys.is_none() {
             return text;
         }
-        match Protection::of(message) {
+        match protection {
             Protection::Unreadable { reason } => format!("(unreadable: {reason})"),
             Protection::Plain => format!("(not encrypted) {text}"),
             Protection::Retired => {
@@ -312,7 +278,7 @@ impl Session<'_> {
             Box::pin(device.accept(&account, fingerprint)).await?;
             self.note(&format!("accepted the identity of {name}"));
         }
-        self.outbox.try_again();
+        self.transcript.release();
         Ok(())
     }
 

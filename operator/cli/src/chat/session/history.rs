@@ -4,13 +4,13 @@ use super::Session;
 use crate::chat::command::HISTORY_MAX;
 use crate::chat::export::archive::{self, Archived};
 use crate::terminal::{Colour, Painted, sanitize};
-use tim_client::encryption::Error;
-use tim_client::wire::TimMessage;
+use tim_app::Item;
 
 impl Session<'_> {
     /// Fills up with archived messages if the server has fewer than `count`.
     pub(super) async fn history(&self, count: u32) {
-        let messages = match self.server_history(count).await {
+        let (connection, chat) = (self.connection(), self.chat());
+        let messages = match connection.history(&chat, count).await {
             Ok(messages) => messages,
             Err(error) => return self.note(&format!("history: {error}")),
         };
@@ -22,21 +22,9 @@ impl Session<'_> {
         if self.show_archived(&names, missing, &messages) == 0 && messages.is_empty() {
             self.note("no messages yet");
         }
-        for message in messages.iter().rev() {
-            self.show(message, "   (history)");
+        for message in &messages {
+            self.show(message, self.room.as_deref(), "   (history)");
         }
-    }
-
-    async fn server_history(&self, count: u32) -> Result<Vec<TimMessage>, Error> {
-        Ok(match (&self.keys, &self.room) {
-            (Some(keys), room) => {
-                let chat = self.chat(room.clone());
-                let page = Box::pin(keys.encryption.history_page(&chat, None, count)).await?;
-                page.messages.into_iter().map(|item| item.message).collect()
-            }
-            (None, Some(room)) => self.client.room_history(room, None, count).await?,
-            (None, None) => self.client.history(&self.peer_node, None, count).await?,
-        })
     }
 
     pub(super) fn archive(&self, id: Option<&str>) {
@@ -54,7 +42,7 @@ impl Session<'_> {
     }
 
     /// Returns how many messages it showed.
-    fn show_archived(&self, names: &[&str], count: usize, except: &[TimMessage]) -> usize {
+    fn show_archived(&self, names: &[&str], count: usize, except: &[Item]) -> usize {
         let messages = archive::latest(&self.directory, names, count, except).unwrap_or_else(|failure| {
             self.note(&failure.to_string());
             Vec::new()

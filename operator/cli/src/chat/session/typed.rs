@@ -5,6 +5,7 @@ use super::contacts::NO_PEER;
 use super::encrypted::NO_KEYS;
 use crate::chat::command::{self, Line, RoomLine};
 use std::time::Instant;
+use tim_app::transcript;
 use tim_client::messenger::Chat;
 
 impl Session<'_> {
@@ -13,8 +14,8 @@ impl Session<'_> {
         let peer = self.peer_node.clone();
         let outcome = match command::read(line) {
             line if !self.has_peer() && line.needs_peer(self.room.is_some()) => return self.note(NO_PEER),
-            Line::Text(text) => return self.outbox.push(self.room.clone(), text),
-            Line::Back(number) => match (number.or(self.last_own.get(&self.room).copied()), &self.room) {
+            Line::Text(text) => return self.queue(text),
+            Line::Back(number) => match (number.or(self.transcript.last_sent(&self.chat())), &self.room) {
                 (Some(number), None) => self.client.revoke(&peer, number).await.map(|_| ()),
                 (Some(number), Some(room)) => self.client.revoke_in_room(room, number).await.map(|_| ()),
                 (None, _) => {
@@ -54,6 +55,17 @@ impl Session<'_> {
             Ok(()) => self.note(&format!("done: {line}")),
             Err(error) => self.note(&format!("{line}: {error}")),
         }
+    }
+
+    /// The line goes to the current conversation, even if the user switches before it is sent.
+    fn queue(&mut self, text: String) {
+        let line = transcript::Line {
+            chat: self.chat(),
+            id: tim_client::new_message_id(),
+            text,
+            must_encrypt: self.requires_encryption(),
+        };
+        self.transcript.queue(line);
     }
 
     async fn rooms(&mut self, line: RoomLine) {

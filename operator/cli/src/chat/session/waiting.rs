@@ -1,72 +1,81 @@
 //! Keeps the lines that wait for a recipient, and queues those that an earlier run has kept.
 
 use super::Session;
-use crate::chat::conversation::{Keeping, Typed};
 use crate::chat::kept::KeptLine;
 use crate::failure::Outcome;
+use tim_app::transcript::Line;
+use tim_client::messenger::Chat;
 
 impl Session<'_> {
     /// Queues the kept lines. The server refuses those whose recipient has not accepted yet, and they stay kept.
     pub(super) fn queue_kept(&mut self) {
-        let lines = self.report(self.kept.all()).unwrap_or_default();
-        for line in lines
-            .into_iter()
-            .filter(|line| self.keys.is_some() || !line.must_encrypt)
-        {
-            let is_for_peer = [&self.peer_node, &self.peer].contains(&&line.recipient);
-            self.outbox.restore(Typed {
-                conversation: None,
-                text: line.text,
-                id: line.id,
-                recipient: (!is_for_peer).then_some(line.recipient),
-                must_encrypt: line.must_encrypt,
-                keeping: Keeping::Kept,
-            });
-        }
-    }
-
-    /// Writes the lines to `recipient`, or to the peer, to disk.
-    pub(super) fn keep_lines(&mut self, recipient: Option<&str>) {
-        let is_required = self.requires_encryption();
-        let mut outcomes = Vec::new();
-        for line in self
-            .outbox
-            .lines_to(recipient)
-            .filter(|line| line.keeping == Keeping::No)
-        {
-            let outcome = self.kept.add(&KeptLine {
-                id: line.id,
-                recipient: recipient.unwrap_or(&self.peer_node).to_owned(),
-                text: line.text.clone(),
-                must_encrypt: is_required,
-            });
-            line.keeping = if outcome.is_ok() {
-                Keeping::Kept
+        let mut lines = self.report(self.kept.all()).unwrap_or_default();
+        lines.retain(|line| self.keys.is_some() || !line.must_encrypt);
+        for line in lines {
+            let chat = if line.recipient == self.peer {
+                self.peer_chat()
             } else {
-                Keeping::Failed
+                Chat::Peer(line.recipient)
             };
-            outcomes.push((line.text.clone(), outcome));
-        }
-        for (text, outcome) in outcomes {
-            self.note(&match outcome {
-                Ok(()) => format!("kept on this machine until it can be sent: {text}"),
-                Err(failure) => format!("not kept for a later run: {text} ({failure})"),
+            let must_encrypt = line.must_encrypt || self.requires_encryption();
+            self.keeping.insert(line.id, true);
+            self.transcript.queue(Line {
+                chat,
+                id: line.id,
+                text: line.text,
+                must_encrypt,
             });
         }
     }
 
-    /// Ends the line in flight, which was stored or refused for good.
-    pub(super) fn finish_line(&mut self) -> Typed {
-        let line = self.outbox.finished().unwrap_or_default();
-        if line.keeping == Keeping::Kept {
-            self.report(self.kept.remove(line.id));
+    pub(super) fn is_kept(&self, id: i64) -> bool {
+        self.keeping.get(&id) == Some(&true)
+    }
+
+    /// Makes the peer's lines wait, after it has refused this one.
+    pub(super) fn hold(&mut self, line: &Line) {
+        self.transcript.hold(&line.chat);
+        self.peer_refuses = true;
+    }
+
+    /// Writes the lines to an account to disk.
+    pub(super) fn keep_lines(&mut self, recipient: &str) {
+        let (chat, must_encrypt) = (Chat::Peer(recipient.to_owned()), self.requires_encryption());
+        let new: Vec<KeptLine> = (self.transcript.unsent())
+            .filter(|(to, line)| **to == chat && !self.keeping.contains_key(&line.id))
+            .map(|(_, line)| KeptLine {
+                id: line.id,
+                recipient: recipient.to_owned(),
+                text: line.text.clone().unwrap_or_default(),
+                must_encrypt,
+            })
+            .collect();
+        for line in new {
+            let outcome = self.kept.add(&line);
+            self.keeping.insert(line.id, outcome.is_ok());
+            self.note(&match outcome {
+                Ok(()) => format!("kept on this machine until it can be sent: {}", line.text),
+                Err(failure) => format!("not kept for a later run: {} ({failure})", line.text),
+            });
         }
-        line
+    }
+
+    /// Ends a line that was stored or refused for good.
+    pub(super) fn end_line(&mut self, line: &Line) {
+        self.transcript.cancel(line);
+        self.peer_refuses &= line.chat != self.peer_chat();
+        self.remove_kept(line.id);
+    }
+
+    pub(super) fn remove_kept(&mut self, id: i64) {
+        if self.keeping.remove(&id) == Some(true) {
+            self.report(self.kept.remove(id));
+        }
     }
 
     /// Discards the lines that wait for an account other than the peer.
     pub(super) fn discard_lines(&mut self, recipient: &str) {
-        self.outbox.remove_lines_to(recipient);
+        self.transcript.cancel_all(&Chat::Peer(recipient.to_owned()));
         let lines = self.report(self.kept.all()).unwrap_or_default();
         for line in lines.iter().filter(|line| line.recipient == recipient) {
             if self.report(self.kept.remove(line.id)).is_some() {
