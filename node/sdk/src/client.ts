@@ -140,8 +140,8 @@ export class Client extends Management {
   }
 
   /**
-   * Finds the messages that contain `text`, ignoring case. Encrypted conversations are searched on this device. The
-   * server sees `text`, unless `conversation` is an encrypted one.
+   * Finds the messages that have each word of `text` in their text or file name, ignoring case, accents and width.
+   * Encrypted conversations are searched on this device. The server sees `text`, unless `conversation` is one of them.
    */
   async search(text: string, { conversation, cursor, limit = 50 }: SearchOptions = {}): Promise<SearchPage> {
     checkSearch(text, limit);

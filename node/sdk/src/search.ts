@@ -2,6 +2,7 @@
 
 import type { HistoryMessage, HistoryPage } from "./extension.ts";
 import type { Conversation } from "./model.ts";
+import { matcher } from "./needle.ts";
 import { clock, toUtf8 } from "./platform.ts";
 
 /** One call ends after this many requests, or with the first response after this time. */
@@ -46,9 +47,6 @@ interface Host {
   history(conversation: Conversation, before: number | undefined): Promise<HistoryPage>;
 }
 
-/** The server folds case in the same way. */
-const fold = (text: string) => text.toLowerCase().replaceAll("ς", "σ");
-
 const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;
 
 export function checkSearch(text: string, limit: number): void {
@@ -69,19 +67,19 @@ export async function searchPage(host: Host, text: string, cursor: SearchCursor,
   for (let requests = 0; sources.length > 0 && messages.length < limit; ) {
     const source = sources.reduce((first, other) => (upperBound(other) > upperBound(first) ? other : first));
     if (source.matches.length > 0) messages.push(...source.matches.splice(0, 1));
-    else if (requests++ < REQUESTS_MAX && clock() < deadline) await advance(host, fold(text), source);
+    else if (requests++ < REQUESTS_MAX && clock() < deadline) await advance(host, text, source);
     else break;
     sources = sources.filter(({ matches, isExhausted }) => matches.length > 0 || !isExhausted);
   }
   return sources.length > 0 ? { messages, cursor: { sources } } : { messages };
 }
 
-async function advance(host: Host, folded: string, source: Source): Promise<void> {
+async function advance(host: Host, text: string, source: Source): Promise<void> {
   const { conversation, position } = source;
   if (conversation) {
     const { messages, more } = await host.history(conversation, position as number | undefined);
     const oldest = messages.at(-1);
-    source.matches = messages.filter(({ text = "" }) => fold(text).includes(folded));
+    source.matches = messages.filter(matcher(text));
     source.isExhausted = !more || !oldest || oldest.mid >= Number(position ?? Infinity);
     source.position = oldest?.mid;
     source.newest = oldest?.timestamp ?? source.newest;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { searchPage, startSearch } from "../dist/search.js";
 
@@ -31,5 +32,14 @@ test("sources are merged newest first, within the budget and despite failures", 
       cursor = page.cursor;
     }
     assert.deepEqual(found, ALL.filter(({ text }) => text));
+  }
+});
+
+test("an encrypted conversation is searched by the server's rule", async () => {
+  const vectors = JSON.parse(readFileSync(new URL("search_vectors.json", import.meta.url)));
+  for (const [query, text, name, isFound] of vectors) {
+    const history = async () => ({ messages: [{ mid: 1, timestamp: 1, text, attachment: name ? { name } : undefined }] });
+    const { messages } = await searchPage({ history }, query, startSearch([{ conversation: { room: "r" } }]), 10);
+    assert.equal(messages.length > 0, isFound, query);
   }
 });

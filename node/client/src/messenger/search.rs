@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use tim_wire::ErrorCode;
-use tim_wire::extension::{TimHistoryItem, TimRequest, TimResponse, op};
+use tim_wire::extension::{Needle, TimHistoryItem, TimRequest, TimResponse, op};
 use tokio::time::Instant;
 
 use super::{Chat, request};
@@ -17,7 +17,7 @@ const BUDGET: Duration = Duration::from_millis(500);
 const PAGE_SIZE: i32 = 100;
 const TEXT_BYTES_MAX: usize = 256;
 
-/// A search for a substring, ignoring case, and its cursor. Pass it to [`Client::search`] or
+/// A search for the words of a [`Needle`], and its cursor. Pass it to [`Client::search`] or
 /// [`Encryption::search`](crate::encryption::Encryption::search) until it [is finished](Self::is_finished).
 #[derive(Clone)]
 pub struct Search {
@@ -106,7 +106,7 @@ impl Search {
     where
         F: Future<Output = Result<TimResponse, E>>,
     {
-        let (folded, deadline, mut requests) = (fold(&self.text), Instant::now() + BUDGET, 0);
+        let (needle, deadline, mut requests) = (Needle::new(&self.text), Instant::now() + BUDGET, 0);
         let sources = self.sources.get_or_insert_default();
         while self.found.len() < limit.max(1)
             && let Some(source) = sources.iter_mut().max_by_key(|source| source.upper_bound())
@@ -118,7 +118,7 @@ impl Search {
             } else if let Some(request) = source.next.clone() {
                 requests += 1;
                 let page = Box::pin(fetch(request.clone())).await?;
-                source.advance(request, page, &folded);
+                source.advance(request, page, &needle);
             }
             sources.retain(|source| source.next.is_some() || !source.matches.is_empty());
         }
@@ -134,7 +134,7 @@ impl Source {
             .unwrap_or(self.newest)
     }
 
-    fn advance(&mut self, mut request: TimRequest, page: TimResponse, folded: &str) {
+    fn advance(&mut self, mut request: TimRequest, page: TimResponse, needle: &Needle) {
         let (mut items, mut more) = (page.messages.unwrap_or_default(), page.more == Some(true));
         let oldest = items.last().map(|item| &item.message);
         self.newest = oldest
@@ -146,18 +146,13 @@ impl Source {
             request.mid = lowest;
             items.retain_mut(|item| {
                 (item.peer, item.room) = (request.peer.clone(), request.room.clone());
-                (item.message.data_string.as_ref()).is_some_and(|text| fold(text).contains(folded))
+                needle.is_in(&item.message)
             });
         } else {
             request.token = page.token;
         }
         (self.matches, self.next) = (items.into(), more.then_some(request));
     }
-}
-
-/// The server folds case in the same way.
-fn fold(text: &str) -> String {
-    text.to_lowercase().replace('ς', "σ")
 }
 
 impl Client {

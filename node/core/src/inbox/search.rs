@@ -13,34 +13,6 @@ use crate::id::Mid;
 
 const VERSION: u8 = 1;
 
-/// A substring to find, whatever its case.
-#[derive(Debug, Clone)]
-pub struct Needle(String);
-
-impl Needle {
-    /// Prepares a search for `text`.
-    #[must_use]
-    pub fn new(text: &str) -> Self {
-        Self(folded(text))
-    }
-
-    /// Returns whether `text` contains it.
-    #[must_use]
-    pub fn is_in(&self, text: &str) -> bool {
-        folded(text).contains(&self.0)
-    }
-}
-
-/// Lowercases text for matching. Final sigma is normalised, because it is the only lower case that depends on
-/// neighbouring characters, which a substring may lack.
-fn folded(text: &str) -> String {
-    let lower = text.to_lowercase();
-    match lower.contains('ς') {
-        true => lower.replace('ς', "σ"),
-        false => lower,
-    }
-}
-
 /// A message, or the start of the messages that remain to be scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
@@ -301,26 +273,6 @@ mod tests {
             if let Ok(cursor) = Cursor::decode(&forged, b"one") {
                 prop_assert_eq!(Cursor::decode(&cursor.encode(b"one"), b"one"), Ok(cursor));
             }
-        }
-
-        #[test]
-        fn every_substring_is_found(before in "\\PC{0,4}|Α", part in "\\PC{1,4}|[ΣςİA]{1,2}", after in "\\PC{0,4}|Α") {
-            let text = format!("{before}{part}{after}");
-            prop_assert!(Needle::new(&part).is_in(&text));
-        }
-    }
-
-    #[test]
-    fn case_is_ignored_and_no_character_is_special() {
-        for (needle, text, is_found) in [
-            ("ärger", "Kein ÄRGER", true),
-            ("ΟΔΟΣ", "οδοσήμανση", true),
-            ("吃饭", "明天一起吃饭吧", true),
-            ("吃饭", "吃了饭", false),
-            ("a.c", "abc", false),
-            ("%", "abc", false),
-        ] {
-            assert_eq!(Needle::new(needle).is_in(text), is_found, "{needle}");
         }
     }
 }

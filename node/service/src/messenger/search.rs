@@ -15,10 +15,10 @@ use std::collections::HashMap;
 use std::time::Duration;
 use tim_core::conversation::Refusal;
 use tim_core::id::{AccountId, Mid};
-use tim_core::inbox::search::{Cursor, Needle, Position, Search, Step};
+use tim_core::inbox::search::{Cursor, Position, Search, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
 use tim_store::{AnnotatedPage, PageShape};
-use tim_wire::extension::{TimHistoryItem, TimResponse, op};
+use tim_wire::extension::{Needle, TimHistoryItem, TimResponse, op};
 use tokio::time::Instant;
 
 /// The longest text to search for.
@@ -83,7 +83,7 @@ struct Scanner<'a> {
 }
 
 impl Service {
-    /// Returns the messages that contain `text`, newest first, from one conversation or from all. Encrypted conversations are
+    /// Returns the messages that match `text`, newest first, from one conversation or from all. Encrypted conversations are
     /// skipped. The page ends early when a budget of `[search]` is spent.
     #[crate::boxed]
     pub async fn search(
@@ -253,10 +253,7 @@ impl Scanner<'_> {
                 mid: entry.mid(),
             };
             (last, done) = (Some(position), done + 1);
-            let has_text = |item: &TimHistoryItem| {
-                let text = item.message.data_string.as_deref();
-                text.is_some_and(|text| self.needle.is_in(text))
-            };
+            let has_text = |item: &TimHistoryItem| self.needle.is_in(&item.message);
             let item = history_item::item(entry, annotated, self.viewer);
             matches.extend(item.filter(has_text).map(|item| (position, in_chat(item, chat))));
         }

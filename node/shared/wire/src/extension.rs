@@ -6,6 +6,7 @@
 mod encryption;
 mod fetch;
 pub mod mailbox;
+mod needle;
 mod network;
 mod request;
 mod response;
@@ -16,6 +17,7 @@ use crate::{Encoding, WireStruct as _};
 
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
 pub use fetch::TimFetch;
+pub use needle::Needle;
 pub use network::{TimHost, TimNetwork, hosting};
 pub use request::{TimRequest, op};
 pub use response::{

@@ -81,7 +81,7 @@ wire_struct! {
         optional 33 "rooms" rooms: Vec<String>,
         /// `history`: only newer messages are returned, oldest first. 0 starts at the beginning.
         optional 34 "after" after: i64,
-        /// `search`: the substring to find. `appendMessage`: the piece.
+        /// `search`: the words to find. `appendMessage`: the piece.
         optional 35 "text" text: String,
         /// `configureRoom`: whether only the founder and the managers can send.
         optional 36 "announcement" announcement: bool,
@@ -176,7 +176,7 @@ pub mod op {
         LEAVE_NETWORK = "leaveNetwork";
         /// Returns a single-use login `token` for the caller's address.
         ADDRESS_TOKEN = "addressToken";
-        /// Returns the `messages` that contain `text`, newest first, from one conversation or from all of the caller's.
+        /// Returns the `messages` that contain the words of `text`, newest first, from one conversation or from all of the caller's.
         SEARCH = "search";
         /// Removes a conversation from the caller's list until it has a message after `mid`.
         HIDE = "hide";
