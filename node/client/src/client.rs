@@ -400,6 +400,11 @@ impl Client {
         self.orders.send(order).await.map_err(|_| RequestError::Closed)
     }
 
+    /// Like [`Self::order`], but drops the command if the queue is full.
+    pub(crate) fn try_order(&self, order: Order) {
+        drop(self.orders.try_send(order));
+    }
+
     pub(crate) fn frame(&self, command: Command, payload: &impl WireStruct) -> Result<Bytes, SendError> {
         self.checked(client_frame(
             command,

@@ -1,7 +1,7 @@
 //! A message that grows piece by piece: its text, its limits, and which sessions are sent which part of it.
 //!
 //! The shell checks the writer's permission and finds the recipients, and reports both with [`Stream::checked`]. Text is sent only
-//! while the last check is recent. Once [`Stream::ending`] is set, the shell stores the text and calls [`Stream::close`].
+//! while the last check is recent, and in a moderated stream only after [`Stream::approve`]. Once [`Stream::ending`] is set, the shell stores the text and calls [`Stream::close`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,6 +16,8 @@ const CHECK_VALID_MS: u64 = 2_000;
 const KEEPALIVE_MS: u64 = 10_000;
 /// The maximum bytes of text in one piece.
 const PIECE_BYTES_MAX: usize = 4 << 10;
+/// A longer run of letters is not held back as an unfinished word, because some scripts have no spaces.
+const WORD_BYTES_MAX: usize = 32;
 
 /// The limits of one stream.
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +30,8 @@ pub struct Config {
     pub duration_ms: u64,
     /// How often text is sent. Text that arrives faster is merged.
     pub rate: Option<Rate>,
+    /// Whether recipients get only the text of [`Stream::approve`].
+    pub is_moderated: bool,
 }
 
 /// Why a stream takes no more text.
@@ -35,6 +39,10 @@ pub struct Config {
 pub enum Ending {
     /// The writer has finished. Only this ending leaves a complete message.
     Finished,
+    /// The writer has given up.
+    Aborted,
+    /// A reader has stopped it.
+    Stopped,
     /// The writer is gone.
     Disconnected,
     /// The writer has paused for too long.
@@ -79,6 +87,8 @@ pub enum Effect<R> {
 pub struct Stream<R> {
     config: Config,
     text: String,
+    /// In a moderated stream, what recipients get instead of `text`.
+    approved: Option<String>,
     /// Every recipient has been sent this many bytes.
     sent: usize,
     recipients: BTreeMap<SessionId, R>,
@@ -98,6 +108,7 @@ impl<R: Clone> Stream<R> {
         Self {
             config,
             text: String::new(),
+            approved: config.is_moderated.then(String::new),
             sent: 0,
             recipients: BTreeMap::new(),
             meter: Meter::default(),
@@ -176,6 +187,20 @@ impl<R: Clone> Stream<R> {
         self.send(now, effects);
     }
 
+    /// Sends the moderated form of the text so far. If that changes what recipients have, they start again.
+    pub fn approve(&mut self, now: Moment, mut text: String, effects: &mut Vec<Effect<R>>) {
+        if self.ending.is_some() {
+            return;
+        }
+        text.truncate(text.floor_char_boundary(self.config.bytes_max));
+        if !text.starts_with(&self.shown()[..self.sent]) {
+            self.discard(self.recipients.values().cloned().collect(), effects);
+            self.sent = 0;
+        }
+        self.approved = Some(text);
+        self.send(now, effects);
+    }
+
     /// Applies the time limits, and sends what is due.
     pub fn timer(&mut self, now: Moment, effects: &mut Vec<Effect<R>>) {
         if now >= self.started.plus_ms(self.config.duration_ms) {
@@ -212,7 +237,11 @@ impl<R: Clone> Stream<R> {
         if !is_stored {
             self.discard(recipients.into_values().collect(), effects);
         }
-        (self.text, self.sent) = (String::new(), 0);
+        (self.text, self.approved, self.sent) = (String::new(), None, 0);
+    }
+
+    fn shown(&self) -> &str {
+        self.approved.as_deref().unwrap_or(&self.text)
     }
 
     fn require_open(&self) -> Result<(), Rejection> {
@@ -227,16 +256,17 @@ impl<R: Clone> Stream<R> {
 
     fn send(&mut self, now: Moment, effects: &mut Vec<Effect<R>>) {
         self.send_at = None;
-        if self.ending.is_some() || now >= self.permitted_until || self.text.is_empty() {
+        let length = self.shown().len();
+        if self.ending.is_some() || now >= self.permitted_until || length == 0 {
             return;
         }
-        if self.sent < self.text.len() {
+        if self.sent < length {
             if let Some(Err(too_fast)) = self.config.rate.map(|rate| self.meter.take(&rate, now)) {
                 self.send_at = Some(now.plus_ms(too_fast.wait_ms));
                 return;
             }
-            self.split(None, self.sent..self.text.len(), effects);
-            (self.sent, self.last_sent) = (self.text.len(), now);
+            self.split(None, self.sent..length, effects);
+            (self.sent, self.last_sent) = (length, now);
         } else if now >= self.last_sent.plus_ms(KEEPALIVE_MS) {
             effects.push(Effect::Piece {
                 to: None,
@@ -252,15 +282,26 @@ impl<R: Clone> Stream<R> {
         let mut offset = range.start;
         while offset < range.end {
             let end = self
-                .text
+                .shown()
                 .floor_char_boundary(range.end.min(offset + PIECE_BYTES_MAX));
             effects.push(Effect::Piece {
                 to: to.map(<[R]>::to_vec),
                 offset,
-                text: self.text[offset..end].to_owned(),
+                text: self.shown()[offset..end].to_owned(),
             });
             offset = end;
         }
+    }
+}
+
+/// Returns the start of `text` that can be moderated. While the text grows, its last word may be unfinished, and is left out.
+#[must_use]
+pub fn batch(text: &str, is_growing: bool) -> &str {
+    let words = text.trim_end_matches(char::is_alphanumeric);
+    if is_growing && text.len() - words.len() <= WORD_BYTES_MAX {
+        words
+    } else {
+        text
     }
 }
 

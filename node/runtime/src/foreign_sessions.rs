@@ -82,16 +82,34 @@ impl ForeignSessions {
         if count == 0 {
             return true;
         }
-        let (queues, size) = (
-            self.queues.read(),
-            relayed.content_bytes() + count * size_of::<u64>(),
-        );
-        let Some(queue) = queues.get(&peer).filter(|queue| queue.bytes.take(size)) else {
-            return false;
+        let size = relayed.content_bytes() + count * size_of::<u64>();
+        let queues = self.queues.read();
+        queues.get(&peer).is_some_and(|queue| queue.push(frame, size))
+    }
+
+    /// Queues a frame without recipients, which is for all nodes, for each data centre. Returns how many were dropped.
+    pub(crate) fn broadcast(&self, relayed: &Relayed) -> u64 {
+        let frame = ForwardedFrame {
+            content: Some(relay_entry(relayed)),
+            recipients: Vec::new(),
         };
-        let is_queued = queue.frames.try_send((frame, size)).is_ok();
+        let mut dropped = 0;
+        for queue in self.queues.read().values() {
+            dropped += u64::from(!queue.push(frame.clone(), relayed.content_bytes()));
+        }
+        dropped
+    }
+}
+
+impl FrameQueue {
+    /// Returns false if the frame was dropped.
+    fn push(&self, frame: ForwardedFrame, size: usize) -> bool {
+        if !self.bytes.take(size) {
+            return false;
+        }
+        let is_queued = self.frames.try_send((frame, size)).is_ok();
         if !is_queued {
-            queue.bytes.give_back(size);
+            self.bytes.give_back(size);
         }
         is_queued
     }

@@ -1,7 +1,7 @@
 // The operations of the tim protocol, one method each, and those that combine several requests.
 
 import { isMeantAsAddress, readAddress, toAccount } from "./address.ts";
-import { outdatedMid, TimError } from "./errors.ts";
+import { outdatedMid, streamStopped, TimError } from "./errors.ts";
 import { exportLines } from "./export.ts";
 import { type HistoryPage, required, toHistoryMessage, toTarget } from "./extension.ts";
 import { type ForwardOptions, forwardedContent } from "./forward.ts";
@@ -12,6 +12,7 @@ import {
   asContent,
   type Content,
   type Conversation,
+  type GrowingMessage,
   type Message,
   newMessageId,
   OdType,
@@ -109,21 +110,48 @@ export class Client extends Management {
       messageId,
       extend: toWire(to, OdType.Message, content).extend,
     });
+    const end = async (op: string, offset?: number) =>
+      (await this.request(op, { messageId, offset }).finally(() => this.writers.delete(id))).mid;
     return new MessageWriter(id, {
       append: (offset, text) => this.request("appendMessage", { messageId, offset, text }),
-      finish: async (offset) => required((await this.request("finishMessage", { messageId, offset })).mid, "mid"),
+      finish: async (offset) => required(await end("finishMessage", offset), "mid"),
+      // A stream ends with its connection.
+      abort: async () => (this.writers.has(id) ? end("abortMessage") : undefined),
+      stopped: new Promise((resolve) => this.writers.set(id, (account) => resolve(streamStopped(account)))),
     });
   }
 
-  /** Streams a message, and resolves once it is stored. If `pieces` fails, the server stores it as incomplete. */
+  /**
+   * Streams a message, and resolves once it is stored. If `pieces` fails or a reader stops the message (`TIM-P180`), it is
+   * stored as incomplete, and the call rejects at once.
+   */
   async streamMessage(
     to: Conversation,
     pieces: AsyncIterable<string> | Iterable<string>,
     options?: StreamOptions,
   ): Promise<{ id: string; mid: number }> {
     const writer = await this.startMessage(to, options);
-    for await (const piece of pieces) await writer.write(piece);
-    return writer.finish();
+    const copy = async () => {
+      for await (const piece of pieces) await writer.write(piece);
+    };
+    try {
+      const stop = await Promise.race([copy(), writer.stopped]);
+      if (stop) throw stop;
+      return await writer.finish();
+    } catch (error) {
+      // If this fails too, the server's idle timeout ends the stream.
+      await writer.abort().catch(() => {});
+      throw error;
+    }
+  }
+
+  /**
+   * Stops a growing message. Its text so far is stored as incomplete, and its writer is notified. In a room, that needs a
+   * leader, the writer's account, or the author of the message that it replies to.
+   */
+  async stopStream({ conversation, from, id }: Pick<GrowingMessage, "conversation" | "from" | "id">): Promise<void> {
+    if (!/^-?[1-9]\d{0,18}$/.test(id)) throw new RangeError(`id must be that of a growing message; got ${id}`);
+    await this.request("stopMessage", { ...toTarget(conversation), account: from, messageId: id });
   }
 
   /** Sends a copy of a message and its file, without its reply target and mentions. */

@@ -41,7 +41,7 @@ export class TimError extends Error {
   readonly status?: number;
   /** The cause of an `encryption` error, such as `identityChanged`, or `rewind` for a call whose `mid` is outdated. */
   readonly reason?: string;
-  /** The account that an `encryption` error is about. */
+  /** The account that an `encryption` error is about, or that has stopped a streamed message. */
   readonly account?: string;
 
   constructor(
@@ -72,6 +72,13 @@ export function outdatedMid(): TimError {
     "the server's database was rewound, so this call's mid may name another message; reload the history before you repeat it";
   return new TimError("rejected", text, { reason: "rewind" });
 }
+
+/** What the server responds to a piece after a reader's stop. */
+export const streamStopped = (account: string) =>
+  new TimError("rejected", "TIM-P180 a reader has stopped the streamed message; do not send the remaining text", {
+    code: Code.Limit,
+    account,
+  });
 
 export const rejection = ({ error }: Payload) =>
   new TimError("rejected", error?.info ?? "the server rejected the request", { code: error?.code });

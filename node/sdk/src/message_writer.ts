@@ -1,5 +1,6 @@
 // Writes a streamed message.
 
+import type { TimError } from "./errors.ts";
 import type { Content } from "./model.ts";
 import { toUtf8 } from "./platform.ts";
 
@@ -16,6 +17,10 @@ export interface Sink {
   append(offset: number, text: string): Promise<unknown>;
   /** Returns the `mid`. */
   finish(offset: number): Promise<number>;
+  /** Returns the `mid` if it has stored the text so far. */
+  abort?(): Promise<number | undefined>;
+  /** Resolves if a reader stops the message. */
+  stopped?: Promise<TimError>;
 }
 
 /** Collects the text, and sends it as one message at the end. */
@@ -35,6 +40,8 @@ export function collect(send: (text: string) => Promise<number>): Sink {
 export class MessageWriter {
   /** The `id` of the message. */
   readonly id: string;
+  /** Resolves, with the error of later calls, as soon as a reader has stopped the message. Otherwise it stays pending. */
+  readonly stopped: Promise<TimError>;
   #sink: Sink;
   #buffer = "";
   #offset = 0;
@@ -43,10 +50,15 @@ export class MessageWriter {
   #sent = Promise.resolve();
   #failure?: unknown;
   #finished?: Promise<{ id: string; mid: number }>;
+  #aborted?: Promise<{ id: string; mid?: number }>;
 
   constructor(id: string, sink: Sink) {
     this.id = id;
     this.#sink = sink;
+    this.stopped = sink.stopped ?? new Promise(() => {});
+    void this.stopped.then((error) => {
+      this.#failure ??= error;
+    });
   }
 
   /**
@@ -55,7 +67,7 @@ export class MessageWriter {
    */
   async write(text: string): Promise<void> {
     if (typeof text !== "string") throw new TypeError("a piece must be a string; decode bytes with a TextDecoder");
-    if (this.#finished) throw new TypeError("the message is finished; start another one");
+    if (this.#finished || this.#aborted) throw new TypeError("the message is finished; start another one");
     if (this.#failure) throw this.#failure;
     this.#buffer += text;
     if (!this.#isSending) {
@@ -70,11 +82,20 @@ export class MessageWriter {
   /** Resolves once the message is stored. */
   finish(): Promise<{ id: string; mid: number }> {
     this.#finished ??= this.#sent.then(async () => {
+      if (this.#aborted) throw new TypeError("the message is aborted; start another one");
+      if (this.#failure) throw this.#failure;
       if (this.#buffer) await this.#send(true);
       if (this.#offset === 0) throw new RangeError("the message has no text; write some before finish");
       return { id: this.id, mid: await this.#sink.finish(this.#offset) };
     });
     return this.#finished;
+  }
+
+  /** Stores the text so far as incomplete. There is no `mid` if it has no text, is encrypted or has ended already. */
+  abort(): Promise<{ id: string; mid?: number }> {
+    const end = async () => ({ id: this.id, mid: await this.#sink.abort?.() });
+    this.#aborted ??= this.#sent.then(end, end);
+    return this.#aborted;
   }
 
   /** One request at a time. The text that is written meanwhile becomes one piece. */

@@ -49,6 +49,8 @@ export abstract class Session {
   /** The same as the application knows them. They lag while a `rewind` event waits behind earlier deliveries. */
   #announced: { epoch?: number; rewinds: number };
   #repairs: Repair[] = [];
+  /** The messages that this connection is streaming, by ID, and what to call when a reader stops one. */
+  protected readonly writers = new Map<string, (account: string) => void>();
 
   constructor(options: SessionOptions, savedEpoch?: number) {
     const { timeoutMs = 60_000, outboxSize = 1000 } = options;
@@ -194,7 +196,10 @@ export abstract class Session {
     if (change.state === "online") {
       this.#learnEpoch(this.#connection.rewindEpoch);
       this.post(Command.Offline);
-    } else this.#growing.discardAll();
+    } else {
+      this.#growing.discardAll();
+      this.writers.clear();
+    }
     if (change.state === "reconnecting") this.#outbox.disconnected();
     if (change.state === "closed") {
       this.#outbox.close(change.error ?? closed());
@@ -247,6 +252,7 @@ export abstract class Session {
     const name = { conversation: fromTarget(event), from: event.account ?? "", id: String(event.messageId) };
     if (event.kind === "piece") this.#growing.piece(name, event.offset ?? 0, event.text ?? "");
     if (event.kind === "discarded") this.#growing.discard(name);
+    if (event.kind === "stopped") this.writers.get(name.id)?.(name.from);
   }
 
   #learnEpoch(epoch: number): void {

@@ -109,7 +109,7 @@ export class TimelineState<Extra extends object = object> {
       if (from !== item.from || isOlder(edit, { timestamp: item.editedAt ?? 0, timestampNs: item.editedAtNs })) return;
       // Nothing authenticates a plain attachment.
       if (encrypted && !item.attachment?.key) item.attachment = undefined;
-      Object.assign(item, { text, data, extend, editedAt, editedAtNs, encrypted, unreadable });
+      Object.assign(item, { text, data, extend, editedAt, editedAtNs, encrypted, unreadable, incomplete: undefined });
     });
   }
 

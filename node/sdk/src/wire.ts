@@ -85,8 +85,12 @@ function join(command: number, payload: Uint8Array): Bytes {
   return frame;
 }
 
-export const encode = (command: number, payload?: object): Bytes =>
-  join(command, toUtf8(payload ? JSON.stringify(payload) : ""));
+/** A `messageId` may be a decimal string, because a number cannot hold every 64-bit ID. The server needs it unquoted. */
+export function encode(command: number, payload?: object): Bytes {
+  const json = payload ? JSON.stringify(payload) : "";
+  const isQuoted = typeof (payload as { messageId?: unknown } | undefined)?.messageId === "string";
+  return join(command, toUtf8(isQuoted ? json.replace(/"messageId":"(-?\d+)"/, '"messageId":$1') : json));
+}
 
 export const confirmation = (syncId: Bytes): Bytes => join(Command.Ack, syncId);
 

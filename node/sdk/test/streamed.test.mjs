@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrowingMessages } from "../dist/growing_messages.js";
 import { collect, MessageWriter } from "../dist/message_writer.js";
+import { TimelineState } from "../dist/timeline_state.js";
+import { setUp } from "./fake_server.mjs";
 
 const name = (id) => ({ conversation: { room: "r" }, from: "bot", id: String(id) });
 
@@ -85,4 +87,57 @@ test("a writer reports a failed piece later, and stores nothing after it", async
   await assert.rejects(collecting().finish(), /no text/);
   await assert.rejects(collecting().write("a".repeat(1 << 20)), /exceeds/);
   await assert.rejects(collecting().write(new Uint8Array(1)), TypeError);
+});
+
+/** Returns a client whose requests all succeed, and their JSON. */
+async function online(context) {
+  const [{ client, login }, requests] = [setUp(context), []];
+  const connected = client.connect();
+  const [socket] = await login();
+  socket.answer();
+  await connected;
+  socket.on("sent", () => {
+    const json = socket.sent.at(-1).subarray(1).toString();
+    requests.push(json);
+    setImmediate(() => socket.push([98], { id: JSON.parse(json).id, mid: 7 }));
+  });
+  return { client, socket, requests, ops: () => requests.map((json) => JSON.parse(json).op) };
+}
+
+test("a failing source aborts its stream after the text so far", async (context) => {
+  const { client, ops } = await online(context);
+  async function* pieces() {
+    yield "half ";
+    throw new Error("model failed");
+  }
+  await assert.rejects(client.streamMessage({ room: "r" }, pieces()), /model failed/);
+  assert.deepEqual(ops(), ["startMessage", "appendMessage", "abortMessage"]);
+  const writer = await client.startMessage({ room: "r" });
+  assert.deepEqual(await writer.abort(), { id: writer.id, mid: 7 });
+  await assert.rejects(writer.write("more"), TypeError);
+  await assert.rejects(writer.finish(), /aborted/);
+});
+
+test("a reader's stop rejects a stream whose source stalls", async (context) => {
+  const { client, socket, requests } = await online(context);
+  async function* pieces() {
+    yield "half ";
+    socket.push([98], { event: { kind: "stopped", account: "bob", messageId: JSON.parse(requests[0]).messageId } });
+    await new Promise(() => {});
+  }
+  await assert.rejects(client.streamMessage({ room: "r" }, pieces()), { timCode: "TIM-P180", account: "bob" });
+});
+
+test("a stop names a 64-bit ID exactly", async (context) => {
+  const { client, requests } = await online(context);
+  await client.stopStream(name("-9007199254740993"));
+  assert.match(requests[0], /"op":"stopMessage","room":"r","account":"bot","messageId":-9007199254740993}$/);
+  await assert.rejects(client.stopStream(name("x")), RangeError);
+});
+
+test("an edit completes a message", () => {
+  const [timeline, message] = [new TimelineState(), { mid: 1, id: "1", from: "bot", timestamp: 1, odType: 1 }];
+  timeline.add({ ...message, text: "half", incomplete: true });
+  timeline.edit({ ...message, text: "whole", timestamp: 2 });
+  assert.deepEqual([timeline.items[0].text, timeline.items[0].incomplete], ["whole", undefined]);
 });

@@ -4,7 +4,7 @@
 //! Other clusters' events must pass the stricter check of [`tim_peer::federation`].
 
 use crate::command::Body;
-use crate::edit::{RESERVED_PREFIX, merge_edit};
+use crate::edit::{RESERVED_PREFIX, with_content};
 use crate::principal::Principal;
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -236,7 +236,7 @@ pub(crate) fn replaced(ids: &IdScheme, mut original: TimMessage, content: TimMes
         }
     }
     let sender = Allowed::REPLACED.sender(&session);
-    Envelope::seal(merge_edit(kept, content), &sender, to, target).0
+    Envelope::seal(with_content(kept, content), &sender, to, target).0
 }
 
 /// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because members who cannot read

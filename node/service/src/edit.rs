@@ -4,12 +4,21 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_node_runtime::session::Envelope;
 use tim_wire::TimMessage;
+use tim_wire::extension::message::INCOMPLETE;
 
 /// An edit cannot change the keys of `extend` with this prefix.
 pub(crate) const RESERVED_PREFIX: &str = "tim.";
 
-/// Returns a message with the content of its edit. It names every field, so that a new one needs a decision.
-pub fn merge_edit(original: TimMessage, edit: TimMessage) -> TimMessage {
+/// Returns a message with the content of its edit, which completes an interrupted stream.
+pub fn merge_edit(mut original: TimMessage, edit: TimMessage) -> TimMessage {
+    if let Some(extend) = &mut original.extend {
+        extend.remove(INCOMPLETE);
+    }
+    with_content(original, edit)
+}
+
+/// Returns a message with the content of another. It names every field, so that a new one needs a decision.
+pub(crate) fn with_content(original: TimMessage, edit: TimMessage) -> TimMessage {
     let kept = original.extend.into_iter().flatten();
     let kept = kept.filter(|(key, _)| key.starts_with(RESERVED_PREFIX));
     let replaced = edit.extend.into_iter().flatten();

@@ -20,6 +20,7 @@ mod push;
 mod read_events;
 pub mod receipts;
 mod search;
+mod streams;
 mod typing;
 
 pub use crate::allow_list::edit_for_others;
@@ -30,13 +31,14 @@ pub use dispatch::op_name;
 use crate::service::Service;
 use std::sync::Arc;
 
-/// Sends the queued events, and withdraws ended invitations, until the process ends.
+/// Sends the queued events, withdraws ended invitations and stops streamed messages, until the process ends.
 #[crate::boxed]
 pub async fn send_events(service: Arc<Service>) {
     tokio::select! {
         () = events::send_events(&service) => {}
         () = pins::send_events(&service) => {}
         () = read_events::send_events(&service) => {}
+        () = crate::streamed::serve_stops(&service) => {}
         () = crate::withdrawal::follow(&service.runtime) => {}
     }
 }

@@ -3,6 +3,7 @@
 //! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
 
 use crate::allow_list;
+use crate::chat::Chat;
 use crate::command::{Body, Command};
 use crate::draft::Draft;
 use crate::error::Error;
@@ -92,6 +93,7 @@ impl Subject {
             room: room.clone(),
             client_id: submission.client_id,
             target: submission.operation.target(),
+            is_partial: false,
             content,
         })
     }
@@ -118,6 +120,9 @@ fn decode(body: &Bytes) -> Result<TimMessage, Error> {
 fn replace(ids: &IdScheme, body: &Bytes, content: TimMessage) -> Result<Bytes, Error> {
     Ok(allow_list::replaced(ids, decode(body)?, content))
 }
+
+/// The reason of a refusal that the hook has not explained.
+const NOT_ALLOWED: &str = "this content is not allowed";
 
 fn refusal(reason: &str) -> Error {
     let detail = format!("refused by moderation: {reason}");
@@ -154,9 +159,7 @@ impl Service {
                 replace(&self.runtime.ids, &submission.body, *content.0)
             }
             Ok(Verdict::Refuse { reason: Some(reason) }) => Err(refusal(&reason.0)),
-            Ok(Verdict::Refuse { reason: None } | Verdict::Replace { .. }) => {
-                Err(refusal("this content is not allowed"))
-            }
+            Ok(Verdict::Refuse { reason: None } | Verdict::Replace { .. }) => Err(refusal(NOT_ALLOWED)),
             Err(error) => Err(error),
         };
         if body.as_ref().is_ok_and(|body| *body == submission.body) {
@@ -165,6 +168,41 @@ impl Service {
         draft.submission.body = Box::pin(self.stored_body(&draft)).await?.map_or(body, Ok)?;
         draft.check_size()?;
         Ok(draft)
+    }
+
+    /// Calls the send hook for the start of a streamed message, and returns the text that recipients may see.
+    #[crate::boxed]
+    pub(crate) async fn moderate_partial(
+        &self,
+        from: &Principal,
+        chat: &Chat,
+        message: TimMessage,
+    ) -> Result<String, Error> {
+        let text = message.data_string.clone().unwrap_or_default();
+        let Some(hook) = &self.send_hook else {
+            return Ok(text);
+        };
+        let (to, room) = match chat {
+            Chat::Peer(peer) => (Some(peer), None),
+            Chat::Room(room) => (None, Some(room)),
+        };
+        let item = Item {
+            kind: Kind::Message,
+            by_administrator: from.is_administered,
+            from: from.account.clone(),
+            to: to.cloned(),
+            room: room.cloned(),
+            client_id: message.id,
+            target: None,
+            is_partial: true,
+            content: decode(&Body::new(message, room).seal(from, to, None).0)?,
+        };
+        match hook.check(item, None).await? {
+            Verdict::Allow => Ok(text),
+            Verdict::Replace { content } => Ok(content.0.data_string.unwrap_or_default()),
+            Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
+            Verdict::Refuse { reason: None } => Err(refusal(NOT_ALLOWED)),
+        }
     }
 
     /// If a draft is the retry of a stored entry, returns that entry's body. A home of 0.3 delivers a retry's own body.

@@ -1,6 +1,7 @@
-//! The state that a node's streamed messages share: their count, and the batches in which they are checked.
+//! The state that a node's streamed messages share: their count, their names, and the batches in which they are checked.
 
 use crate::error::Error;
+use crate::streamed::Registry;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ pub(crate) struct OpenStreams {
     counts: Mutex<Counts>,
     /// The next batch. Its first poll starts the task that runs it.
     polls: Mutex<Vec<Poll>>,
+    pub(crate) registry: Registry,
     open: UpDownCounter,
     ended: Counter,
 }
@@ -53,6 +55,7 @@ impl Default for OpenStreams {
         Self {
             counts: Mutex::default(),
             polls: Mutex::default(),
+            registry: Registry::default(),
             open: up_down_counter(&names::STREAMED_COUNT),
             ended: counter(&names::STREAMED_ENDED),
         }

@@ -22,6 +22,7 @@ pub enum StreamStep {
     Start,
     Append,
     Finish,
+    Abort,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +48,9 @@ pub enum Ordering {
 impl Ordering {
     pub fn of(op: &str) -> Self {
         match op {
-            op::CONVERSATIONS | op::HISTORY | op::SEARCH | op::RECEIPTS | op::READ => Self::Background,
+            op::CONVERSATIONS | op::HISTORY | op::SEARCH | op::RECEIPTS | op::READ | op::STOP_MESSAGE => {
+                Self::Background
+            }
             op::TYPING => Self::Immediate,
             _ => Self::Exclusive,
         }
@@ -61,6 +64,7 @@ impl Route {
             op::START_MESSAGE => Self::Stream(StreamStep::Start),
             op::APPEND_MESSAGE => Self::Stream(StreamStep::Append),
             op::FINISH_MESSAGE => Self::Stream(StreamStep::Finish),
+            op::ABORT_MESSAGE => Self::Stream(StreamStep::Abort),
             op::MAILBOX_INFO => Self::MailboxInfo,
             op::CREATE_MAILBOX => Self::Mailbox(MailboxOp::Create),
             op::PUT => Self::Mailbox(MailboxOp::Put),

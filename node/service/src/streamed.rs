@@ -5,15 +5,20 @@
 
 mod audience;
 pub mod input;
+mod registry;
 mod repeat;
 mod shared;
+mod stop;
 mod task;
 
 pub use input::Start;
+pub(crate) use registry::Registry;
+pub(crate) use stop::serve_stops;
 
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use registry::Name;
 use repeat::Repeated;
 use shared::Shared;
 use std::sync::Arc;
@@ -25,6 +30,7 @@ use tim_core::id::Mid;
 use tim_core::rate::{Meter, Rate};
 use tim_core::streamed::{Config, Ending};
 use tim_node_runtime::clock;
+use tim_wire::extension::TimEvent;
 use tokio::sync::oneshot;
 
 /// How long a drain waits for open streams to be stored, and how often it checks.
@@ -37,6 +43,7 @@ pub struct Writer {
     rate: Option<Rate>,
     meter: Meter,
     outcome: oneshot::Receiver<Result<Mid, Error>>,
+    stopped: Option<oneshot::Receiver<TimEvent>>,
 }
 
 impl Service {
@@ -59,15 +66,22 @@ impl Service {
         };
         let (audience, recipients) = Box::pin(audience::find(&self, &from, &start.chat, None)).await?;
         let repeated = Repeated::find(&self, &from.account, &start).await?;
+        let asker = self.asker(&from.account, &start).await?;
         let shared = Arc::new(Shared::new(
             Arc::clone(&self.runtime),
             &from.account,
-            (&start, repeated),
+            (&start, repeated, asker),
             config,
         ));
         shared.checked(audience.since, recipients);
-        let (reply, outcome) = oneshot::channel();
+        let name = Name {
+            conversation: start.chat.conversation(&from.account),
+            writer: from.account.clone(),
+            id: start.id,
+        };
+        let ((reply, outcome), (notify, stopped)) = (oneshot::channel(), oneshot::channel());
         let task = task::Task {
+            storing: self.streamed.registry.insert(name.clone(), &shared),
             service: self,
             shared: Arc::clone(&shared),
             from,
@@ -76,8 +90,12 @@ impl Service {
         };
         tokio::spawn(async move {
             let outcome = Box::pin(task.run(audience)).await;
+            task.service.streamed.registry.remove(&name, &task.shared);
             drop(slot);
             // The writer may be gone.
+            if let Some(event) = task.shared.stop_event() {
+                drop(notify.send(event));
+            }
             drop(reply.send(outcome));
         });
         Ok(Writer {
@@ -85,6 +103,7 @@ impl Service {
             rate: config.rate,
             meter: Meter::default(),
             outcome,
+            stopped: Some(stopped),
         })
     }
 
@@ -101,6 +120,12 @@ impl Service {
 
     fn is_draining(&self) -> bool {
         !self.runtime.takes_logins.load(Ordering::Relaxed)
+    }
+
+    /// How often the send hook sees the text of an open stream, if it does.
+    fn moderation_interval(&self) -> Option<Duration> {
+        let millis = self.runtime.config.streamed_messages.moderation_interval_millis;
+        (millis > 0 && self.has_send_hook()).then(|| Duration::from_millis(millis.into()))
     }
 
     fn stream_config(&self, start: &Start) -> Result<Config, Error> {
@@ -122,6 +147,7 @@ impl Service {
             idle_ms: u64::from(config.idle_timeout_seconds) * 1_000,
             duration_ms: u64::from(config.duration_seconds_max) * 1_000,
             rate: Rate::per_second(config.pieces_per_second),
+            is_moderated: self.moderation_interval().is_some(),
         })
     }
 }
@@ -141,8 +167,23 @@ impl Writer {
         result.map_err(|rejection| self.shared.error(rejection))
     }
 
-    /// Waits until the stream has ended for any reason, and succeeds if the complete message is stored. It is cancel-safe, but
-    /// must not be called again after it has returned.
+    /// Ends the message as incomplete, unless it has ended already.
+    pub fn abort(&self) {
+        self.shared.update(|stream, _, _| stream.end(Ending::Aborted));
+    }
+
+    /// The first call returns a channel that gets the event `stopped` if a reader stops the stream. It closes at any other end.
+    pub fn take_stop_event(&mut self) -> Option<oneshot::Receiver<TimEvent>> {
+        self.stopped.take()
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.shared
+            .update(|stream, _, _| stream.ending() == Some(Ending::Stopped))
+    }
+
+    /// Waits until the stream has ended for any reason, and succeeds if [`Self::finish`] or [`Self::abort`] has stored the
+    /// message. It is cancel-safe, but must not be called again after it has returned.
     pub async fn outcome(&mut self) -> Result<Mid, Error> {
         let outcome = (&mut self.outcome).await;
         outcome.unwrap_or_else(|_| Err(Error::overloaded("the node is shutting down")))

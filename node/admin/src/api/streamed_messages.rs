@@ -23,6 +23,8 @@ use utoipa::{IntoParams, ToSchema};
 /// How long, how much and for how many requests at once a body is still read after an error.
 const LINGER: Duration = Duration::from_secs(60);
 const LINGER_BYTES_MAX: usize = 1 << 20;
+/// After a reader's stop, the connection closes soon, because a simple client would otherwise go on producing text.
+const LINGER_AFTER_STOP: Duration = Duration::from_millis(200);
 static LINGERING: Semaphore = Semaphore::const_new(256);
 
 /// The conversation and the message's fields.
@@ -69,7 +71,7 @@ impl StreamTarget {
 
 /// A request body that is read to its end even after an error. Simple clients read the response only after they have sent
 /// everything, and would otherwise see a broken connection instead of the error.
-struct Upload(Option<BodyDataStream>);
+struct Upload(Option<BodyDataStream>, Duration);
 
 impl Upload {
     async fn next(&mut self) -> Option<Result<Bytes, axum::Error>> {
@@ -88,7 +90,7 @@ impl Drop for Upload {
         ) else {
             return;
         };
-        runtime.spawn(tokio::time::timeout(LINGER, async move {
+        runtime.spawn(tokio::time::timeout(self.1, async move {
             let mut bytes = 0;
             while bytes < LINGER_BYTES_MAX
                 && let Some(Ok(chunk)) = body.next().await
@@ -109,6 +111,7 @@ pub(super) fn routes() -> Router<AdminState> {
 ///
 /// Send the text as a chunked body. Online devices show each chunk as it arrives, and the end of the body stores the message.
 /// If the request breaks off or reaches a limit of `[streamed_messages]`, the text so far is stored and marked as incomplete.
+/// If a reader stops the message, the same holds, and the response is sent at once: 409 with `TIM-P180`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
     security(("token" = ["admin"]), ("token" = ["bot"])), operation_id = "streamMessage",
     params(("account" = String, Path, description = "Account ID of the author."), StreamTarget),
@@ -119,7 +122,7 @@ pub(super) async fn write(
     target: Result<Params<StreamTarget>, Problem>,
     body: Body,
 ) -> Result<Json<StreamedMessage>, Problem> {
-    let upload = Upload(Some(body.into_data_stream()));
+    let upload = Upload(Some(body.into_data_stream()), LINGER);
     let (
         Actor {
             caller, principal, ..
@@ -146,14 +149,15 @@ async fn copy(mut upload: Upload, mut writer: Writer) -> Result<Mid, Problem> {
     let (mut offset, mut undecoded) = (0, Vec::new());
     loop {
         let chunk = tokio::select! {
-            outcome = writer.outcome() => return Ok(outcome?),
+            outcome = writer.outcome() => return ended(&mut upload, &writer, outcome),
             chunk = upload.next() => chunk,
         };
         let Some(chunk) = chunk else { break };
         undecoded.extend_from_slice(&chunk.map_err(|_| Problem::field("body", "the request broke off"))?);
         let (text, is_valid) = decode(&undecoded);
         if writer.append(offset, text).is_err() {
-            return Ok(writer.outcome().await?);
+            let outcome = writer.outcome().await;
+            return ended(&mut upload, &writer, outcome);
         }
         if !is_valid {
             break;
@@ -171,6 +175,18 @@ async fn copy(mut upload: Upload, mut writer: Writer) -> Result<Mid, Problem> {
     // If the stream has just ended for another reason, the outcome names it.
     drop(writer.finish(None));
     Ok(writer.outcome().await?)
+}
+
+/// Handles the end of a stream whose body is still open.
+fn ended(
+    upload: &mut Upload,
+    writer: &Writer,
+    outcome: Result<Mid, tim_node_service::Error>,
+) -> Result<Mid, Problem> {
+    if writer.is_stopped() {
+        upload.1 = LINGER_AFTER_STOP;
+    }
+    Ok(outcome?)
 }
 
 /// Returns the valid start of `bytes`, and whether the rest can be the start of a character.

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use tim_client::encryption::Protection as Mark;
-use tim_client::messenger::MessageWriter;
+use tim_client::messenger::{MessageKey, MessageWriter};
 use tim_client::new_message_id;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -245,6 +245,17 @@ impl Timeline {
         Ok(Arc::new(StreamWriter(Some(writer).into())))
     }
 
+    /// Stops a growing item. In a room, that needs a leader, or the author of the message that it replies to.
+    pub async fn stop_stream(&self, sender: String, id: i64) -> Result<()> {
+        let (chat, link) = (self.id.chat()?, self.core.link()?);
+        let message = MessageKey {
+            chat,
+            account: sender,
+            id,
+        };
+        Ok(link.client().stop_stream(&message).await?)
+    }
+
     async fn queue(&self, mut unsent: Unsent) -> Result<i64> {
         self.id.chat()?;
         check_size(unsent.item.text.as_deref().unwrap_or_default())?;
@@ -334,7 +345,7 @@ fn check_size(text: &str) -> Result<()> {
 pub struct StreamWriter(tokio::sync::Mutex<Option<MessageWriter>>);
 
 impl StreamWriter {
-    /// Appends text.
+    /// Appends text. It fails with `TIM-P180` once a reader has stopped the message.
     pub async fn write(&self, text: String) -> Result<()> {
         Ok(self
             .0
@@ -350,6 +361,12 @@ impl StreamWriter {
     pub async fn finish(&self) -> Result<i64> {
         let writer = self.0.lock().await.take().ok_or_else(finished)?;
         Ok(writer.finish().await?)
+    }
+
+    /// Stores the text so far as incomplete, and returns its `mid`, unless it has no text or has ended already.
+    pub async fn abort(&self) -> Result<Option<i64>> {
+        let writer = self.0.lock().await.take().ok_or_else(finished)?;
+        Ok(writer.abort().await?)
     }
 }
 

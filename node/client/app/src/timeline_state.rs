@@ -408,6 +408,7 @@ fn edit(item: &mut Item, new: Item) {
         (item.attachment, item.reply_to, item.mentions) = (new.attachment, new.reply_to, new.mentions);
     }
     (item.text, item.edited_at, item.protection) = (new.text, Some(new.timestamp), new.protection);
+    item.is_incomplete = false;
 }
 
 /// A removed reaction stays with an empty text, so that an older one cannot return.

@@ -46,6 +46,11 @@ pub(crate) enum Order {
         frame: Bytes,
         waiting: Waiting<TimResponse>,
     },
+    /// Set a flag when a reader stops the streamed message with this ID on the current connection.
+    WatchStop {
+        id: i64,
+        is_stopped: watch::Sender<bool>,
+    },
     /// Send this request of command 98 after each rewind, in place of the previous one.
     KeepPush { id: i64, frame: Bytes },
     /// Confirm a delivery.
@@ -245,7 +250,7 @@ impl Driver {
             Order::Call { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
             Order::ReportDuplicates => self.session.report_duplicates(),
-            Order::Frame(_) | Order::Confirm(_) | Order::Close(_) => {}
+            Order::Frame(_) | Order::WatchStop { .. } | Order::Confirm(_) | Order::Close(_) => {}
         }
     }
 

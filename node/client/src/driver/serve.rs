@@ -174,6 +174,7 @@ impl Driver {
                     self.session.operate_room(&request, waiting, now);
                 }
                 Order::Call { id, frame, waiting } => self.session.call(id, frame, waiting, now),
+                Order::WatchStop { id, is_stopped } => self.session.watch_stop(id, is_stopped),
                 Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
                 Order::Confirm(confirmation) => self.session.confirm(confirmation),
                 Order::ReportDuplicates => self.session.report_duplicates(),

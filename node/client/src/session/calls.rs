@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use tim_wire::extension::TimResponse;
+use tim_wire::extension::{TimResponse, event};
 use tim_wire::{ErrorCode, TimAck};
 
 use super::Waiting;
@@ -29,6 +30,8 @@ pub(crate) struct Calls {
     timeout: Duration,
     /// In the order sent, which is also the order of their deadlines.
     pending: VecDeque<Call>,
+    /// The writers of streamed messages, by the message's ID. A reader's stop is the server's only other response to them.
+    writers: Vec<(i64, watch::Sender<bool>)>,
 }
 
 impl Calls {
@@ -36,6 +39,7 @@ impl Calls {
         Self {
             timeout,
             pending: VecDeque::new(),
+            writers: Vec::new(),
         }
     }
 
@@ -48,8 +52,19 @@ impl Calls {
         });
     }
 
-    /// Returns whether the response belongs to a pending request.
+    pub(crate) fn watch_stop(&mut self, id: i64, is_stopped: watch::Sender<bool>) {
+        self.writers.retain(|(_, writer)| !writer.is_closed());
+        self.writers.push((id, is_stopped));
+    }
+
+    /// Returns whether the response belongs to a pending request or to a writer.
     pub(crate) fn responded(&mut self, mut response: TimResponse) -> bool {
+        if let Some(stop) = response.event.as_ref().filter(|one| one.kind == event::STOPPED) {
+            for (_, is_stopped) in self.writers.iter().filter(|(id, _)| Some(*id) == stop.message_id) {
+                is_stopped.send_replace(true);
+            }
+            return true;
+        }
         let place = self.pending.iter().position(|call| Some(call.id) == response.id);
         let Some(call) = place.and_then(|place| self.pending.remove(place)) else {
             return false;
@@ -85,6 +100,7 @@ impl Calls {
     }
 
     pub(crate) fn disconnected(&mut self) {
+        self.writers.clear();
         for call in self.pending.drain(..) {
             call.end(Err(RequestError::Disconnected));
         }

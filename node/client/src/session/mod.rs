@@ -173,6 +173,11 @@ impl Session {
         self.calls.push(id, waiting, now);
     }
 
+    /// Reports a reader's stop of the streamed message `id`, until the connection ends.
+    pub(crate) fn watch_stop(&mut self, id: i64, is_stopped: tokio::sync::watch::Sender<bool>) {
+        self.calls.watch_stop(id, is_stopped);
+    }
+
     /// Confirms a delivery, unless it arrived on an earlier connection.
     pub(crate) fn confirm(&mut self, confirmation: Confirmation) {
         if confirmation.connection == self.connection {

@@ -57,6 +57,7 @@ impl World {
             idle_ms: IDLE_MS,
             duration_ms: DURATION_MS,
             rate: Rate::per_second(PER_SECOND),
+            is_moderated: false,
         };
         Self {
             stream: Stream::new(config, now),
@@ -201,4 +202,46 @@ proptest! {
         world.deliver(effects);
         prop_assert!(world.views.is_empty());
     }
+}
+
+#[test]
+fn moderated_stream_sends_only_approved_text() {
+    let config = Config {
+        bytes_max: 12,
+        idle_ms: IDLE_MS,
+        duration_ms: DURATION_MS,
+        rate: None,
+        is_moderated: true,
+    };
+    let (now, mut effects) = (Moment(1), Vec::new());
+    let mut stream = Stream::new(config, now);
+    let sessions = |count: u64| (now, (0..count).map(|id| (SessionId(id), id)).collect());
+    stream.checked(now, sessions(1), &mut effects);
+    stream.append(now, (0, "oh darn it"), &mut effects).unwrap();
+    for text in ["oh ", "oh dar"] {
+        stream.approve(now, text.to_owned(), &mut effects);
+    }
+    stream.checked(now, sessions(2), &mut effects);
+    stream.approve(now, "oh [removed] it".to_owned(), &mut effects);
+    let piece = |to: Option<Vec<u64>>, offset, text: &str| {
+        let text = text.to_owned();
+        Effect::Piece { to, offset, text }
+    };
+    let expected = [
+        piece(None, 0, "oh "),
+        piece(None, 3, "dar"),
+        piece(Some(vec![1]), 0, "oh dar"),
+        Effect::Discard(vec![0, 1]),
+        piece(None, 0, "oh [removed]"),
+    ];
+    assert_eq!(effects, expected);
+    assert_eq!(stream.text(), "oh darn it");
+}
+
+#[test]
+fn batch_holds_back_an_unfinished_word() {
+    let unspaced = "文".repeat(11);
+    assert_eq!(batch("a tur", true), "a ");
+    assert_eq!(batch("a tur", false), "a tur");
+    assert_eq!(batch(&unspaced, true), unspaced);
 }

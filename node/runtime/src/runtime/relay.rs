@@ -1,7 +1,7 @@
 //! Sends transient frames to sessions anywhere.
 
 use super::Runtime;
-use crate::session::{Hint, Input, Relayed, SessionLocations};
+use crate::session::{Hint, Input, NODE_INBOX, Relayed, SessionLocations};
 use std::sync::Arc;
 use tim_core::id::{NodeName, SessionId};
 
@@ -17,6 +17,24 @@ impl Runtime {
             if !self.foreign_sessions.forward(peer, sessions, without, relayed) {
                 self.metrics.frames_dropped.add(1, &[]);
             }
+        }
+    }
+
+    /// Sends a transient frame to the [`NODE_INBOX`] of every node in every data centre. Delivery is best effort.
+    pub fn broadcast(&self, relayed: &Arc<Relayed>) {
+        self.broadcast_locally(relayed);
+        let dropped = self.foreign_sessions.broadcast(relayed);
+        if dropped > 0 {
+            self.metrics.frames_dropped.add(dropped, &[]);
+        }
+    }
+
+    /// Like [`Self::broadcast`], within this data centre.
+    pub fn broadcast_locally(&self, relayed: &Arc<Relayed>) {
+        let view = self.view.load_full();
+        let others = view.with_sessions().filter(|node| **node != self.name);
+        for node in others.chain([&self.name]) {
+            self.relay_to_node(node, std::iter::once(NODE_INBOX), relayed);
         }
     }
 

@@ -24,11 +24,14 @@ pub use tim_peer::relays::Relayed;
 
 use std::sync::Arc;
 use tim_core::conversation::Entry;
-use tim_core::id::{ConversationId, MessageKey, Seq, VirtualRoomId};
+use tim_core::id::{ConversationId, MessageKey, Seq, SessionId, VirtualRoomId};
 use tim_core::stream::Form;
 use tim_core::{session, submit};
 use tim_telemetry::TraceContext;
 use tokio::sync::oneshot;
+
+/// The guest that receives what is relayed to a node itself. Nodes of version 0.3 have none, and drop such a frame.
+pub const NODE_INBOX: SessionId = SessionId(u64::MAX);
 
 /// The trace contexts of sampled messages. Nearly always empty.
 pub type Traces = Vec<(MessageKey, TraceContext)>;

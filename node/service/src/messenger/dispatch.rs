@@ -3,7 +3,7 @@
 use super::operation::{Handler, Reply};
 use super::{
     accounts, attachments, conversations, devices, encryption, history, invitations, moderation, network,
-    pins, push, receipts, search, typing,
+    pins, push, receipts, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -32,6 +32,7 @@ const FEATURES: &[Start] = &[
     start::<push::Request>,
     start::<receipts::Request>,
     start::<search::Request>,
+    start::<streams::Request>,
     start::<typing::Request>,
 ];
 

@@ -30,6 +30,8 @@ pub(crate) struct Item {
     pub(crate) room: Option<RoomId>,
     pub(crate) client_id: Option<i64>,
     pub(crate) target: Option<Mid>,
+    /// The content is the start of a streamed message.
+    pub(crate) is_partial: bool,
     pub(crate) content: TimMessage,
 }
 
@@ -49,6 +51,8 @@ struct Head<'a> {
     id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mid: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial: Option<bool>,
 }
 
 /// A request that is being written.
@@ -69,6 +73,7 @@ impl RequestBody {
             room: item.room.as_ref().map(RoomId::as_str),
             id: item.client_id.map(|id| id.to_string()),
             mid: item.target.map(|mid| mid.0),
+            partial: item.is_partial.then_some(true),
         };
         // Writing plain data to memory cannot fail.
         drop(serde_json::to_writer(&mut self.0, &head));
@@ -174,6 +179,7 @@ mod tests {
             room: None,
             client_id: Some(i64::MAX),
             target: Some(Mid(3)),
+            is_partial: false,
             content: TimMessage {
                 data_string: Some(text.to_owned()),
                 ..TimMessage::default()

@@ -8,7 +8,7 @@ use crate::error::Error;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tim_catalogue::protocol::STREAM_INTERRUPTED;
+use tim_catalogue::protocol::{STREAM_INTERRUPTED, STREAM_STOPPED};
 use tim_core::id::AccountId;
 use tim_core::streamed::{Config, Effect, Ending, Rejection, Stream};
 use tim_core::time::Moment;
@@ -37,7 +37,11 @@ pub(super) struct Shared {
     rescheduled: Notify,
     /// Set before [`Ending::Forbidden`].
     refusal: OnceLock<Error>,
+    /// The reader that has caused [`Ending::Stopped`].
+    stopper: OnceLock<AccountId>,
     pub(super) repeated: Option<Repeated>,
+    /// The member of a room that may stop the stream without being a leader.
+    pub(super) asker: Option<AccountId>,
 }
 
 fn route<'a>(recipients: impl Iterator<Item = &'a Recipient>) -> Route {
@@ -52,7 +56,7 @@ impl Shared {
     pub(super) fn new(
         runtime: Arc<Runtime>,
         writer: &AccountId,
-        (start, repeated): (&Start, Option<Repeated>),
+        (start, repeated, asker): (&Start, Option<Repeated>, Option<AccountId>),
         config: Config,
     ) -> Self {
         let (peers, room) = match &start.chat {
@@ -75,7 +79,9 @@ impl Shared {
             }),
             rescheduled: Notify::new(),
             refusal: OnceLock::new(),
+            stopper: OnceLock::new(),
             repeated,
+            asker,
         }
     }
 
@@ -98,6 +104,25 @@ impl Shared {
     pub(super) fn forbid(&self, refusal: Error) {
         self.refusal.get_or_init(|| refusal);
         self.update(|stream, _, _| stream.end(Ending::Forbidden));
+    }
+
+    pub(super) fn stop(&self, reader: &AccountId) {
+        self.update(|stream, _, _| {
+            if stream.ending().is_none() {
+                self.stopper.get_or_init(|| reader.clone());
+                stream.end(Ending::Stopped);
+            }
+        });
+    }
+
+    /// Returns the event for the writer, if a reader has stopped the stream.
+    pub(super) fn stop_event(&self) -> Option<TimEvent> {
+        let ([_, own], reader) = (&self.templates, self.stopper.get()?);
+        Some(TimEvent {
+            kind: event::STOPPED.to_owned(),
+            account: Some(reader.as_str().to_owned()),
+            ..own.clone()
+        })
     }
 
     pub(super) fn close(&self, is_stored: bool) {
@@ -169,6 +194,10 @@ impl Shared {
                 );
                 return Error::refused(ErrorCode::Parameters, &STREAM_INTERRUPTED, detail);
             }
+            (Rejection::Ended(Ending::Stopped), _) => {
+                let detail = "a reader has stopped the streamed message; do not send the remaining text";
+                return Error::refused(ErrorCode::OverEntry, &STREAM_STOPPED, detail);
+            }
             (_, Some(refusal)) => return refusal.clone(),
             (Rejection::Ended(Ending::Idle), _) => limit("idle_timeout_seconds", config.idle_timeout_seconds),
             (Rejection::Ended(Ending::TooLarge), _) => limit("message_bytes_max", config.message_bytes_max),
@@ -176,9 +205,12 @@ impl Shared {
                 limit("duration_seconds_max", config.duration_seconds_max)
             }
             (Rejection::Ended(Ending::Drain), _) => "the node is shutting down".to_owned(),
-            (Rejection::Ended(Ending::Finished | Ending::Disconnected | Ending::Forbidden), _) => {
-                "its writer has closed it".to_owned()
-            }
+            (
+                Rejection::Ended(
+                    Ending::Finished | Ending::Aborted | Ending::Disconnected | Ending::Forbidden,
+                ),
+                _,
+            ) => "its writer has closed it".to_owned(),
         };
         let detail =
             format!("the streamed message has ended ({cause}); send the remaining text as a new message");

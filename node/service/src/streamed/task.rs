@@ -1,7 +1,9 @@
-//! The task of one stream: rechecks it while it is open, then stores it.
+//! The task of one stream: rechecks and moderates it while it is open, then stores it.
 
 use super::Start;
 use super::audience::Audience;
+use super::registry::StoreLock;
+use super::repeat::Repeated;
 use super::shared::Shared;
 use crate::accounts::access::Access;
 use crate::chat::Chat;
@@ -16,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::NOT_AUTHENTICATED;
 use tim_core::id::Mid;
-use tim_core::streamed::{Ending, Rejection};
+use tim_core::streamed::{Ending, Rejection, batch};
 use tim_node_runtime::clock;
 use tim_wire::extension::message::INCOMPLETE;
 use tim_wire::structs::message_kind;
@@ -36,14 +38,16 @@ pub(super) struct Task {
     pub(super) start: Start,
     /// The access of the writer's session or bot credential. An administrator has none.
     pub(super) access: Option<Access>,
+    pub(super) storing: StoreLock,
 }
 
 impl Task {
-    /// Succeeds if the complete message was stored.
-    pub(super) async fn run(self, audience: Audience) -> Result<Mid, Error> {
+    /// Succeeds if the writer has ended the stream, and the message was stored.
+    pub(super) async fn run(&self, audience: Audience) -> Result<Mid, Error> {
         let ending = tokio::select! {
             ending = self.shared.until_ended() => ending,
             () = Box::pin(self.recheck(audience)) => self.shared.until_ended().await,
+            () = Box::pin(self.moderate()) => self.shared.until_ended().await,
         };
         let text = self.shared.update(|stream, _, _| stream.text().to_owned());
         let (is_finished, interrupted) = (
@@ -64,10 +68,45 @@ impl Task {
         self.shared.close(stored.is_ok());
         self.service.streamed.count_ended(match stored {
             Ok(_) if is_finished => "complete",
+            Ok(_) if ending == Ending::Stopped => "stopped",
             Ok(_) => "incomplete",
             Err(_) => "discarded",
         });
-        stored.and_then(|mid| if is_finished { Ok(mid) } else { Err(interrupted) })
+        let is_wanted = is_finished || ending == Ending::Aborted;
+        stored.and_then(|mid| if is_wanted { Ok(mid) } else { Err(interrupted) })
+    }
+
+    /// Shows the send hook the whole text so far, so that it sees words that span pieces. Returns after it has ended the stream.
+    async fn moderate(&self) {
+        let interval = self.service.moderation_interval();
+        let Some(interval) = interval.filter(|_| self.shared.repeated.is_none()) else {
+            return std::future::pending().await;
+        };
+        let (mut written, mut moderated) = (0, 0);
+        loop {
+            sleep(interval).await;
+            let text = self.shared.update(|stream, _, _| stream.text().to_owned());
+            let part = batch(&text, text.len() > written);
+            written = text.len();
+            if part.len() <= moderated {
+                continue;
+            }
+            let partial = message(&self.start, part.to_owned());
+            match self
+                .service
+                .moderate_partial(&self.from, &self.start.chat, partial)
+                .await
+            {
+                Ok(shown) => {
+                    moderated = part.len();
+                    self.shared
+                        .update(|stream, now, effects| stream.approve(now, shown, effects));
+                }
+                Err(refusal) if !refusal.is_temporary() => return self.shared.forbid(refusal),
+                // The text is held back until a call succeeds.
+                Err(_) => {}
+            }
+        }
     }
 
     /// Returns after it has ended the stream.
@@ -114,27 +153,29 @@ impl Task {
         Ok(())
     }
 
-    /// The home recognises a retry by the message's ID and content.
+    /// The home recognises a retry only by the message's ID and content, and another attempt may have taken the ID meanwhile.
     async fn store(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
-        let mut backoff = STORE_BACKOFF_MS.into_iter();
-        loop {
-            match (self.submit(text, is_incomplete).await, backoff.next()) {
-                (Err(error), Some(wait_ms)) if error.is_temporary() => {
-                    sleep(Duration::from_millis(wait_ms)).await
-                }
-                (result, _) => return result,
-            }
-        }
+        let _storing = self.storing.lock().await;
+        let repeated = match self.shared.repeated {
+            None => retried(|| Repeated::find(&self.service, &self.from.account, &self.start)).await?,
+            known => known,
+        };
+        retried(|| self.submit(text, is_incomplete, repeated)).await
     }
 
-    async fn submit(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
+    async fn submit(
+        &self,
+        text: &str,
+        is_incomplete: bool,
+        repeated: Option<Repeated>,
+    ) -> Result<Mid, Error> {
         if is_incomplete {
             // Deleting an account disconnects its writers, which must then leave nothing.
             self.service.accounts.require(&self.from.account).await?;
         }
         self.require_access().await?;
         let command = command(&self.service, &self.start, text.to_owned(), is_incomplete)?;
-        if let Some(repeated) = self.shared.repeated {
+        if let Some(repeated) = repeated {
             return repeated.confirm(command);
         }
         match self.service.submit(&self.from, command).await? {
@@ -144,13 +185,21 @@ impl Task {
     }
 }
 
-/// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added afterwards.
-pub(super) fn command(
-    service: &Service,
-    start: &Start,
-    text: String,
-    is_incomplete: bool,
-) -> Result<Command, Error> {
+async fn retried<T, F>(attempt: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut backoff = STORE_BACKOFF_MS.into_iter();
+    loop {
+        let wait_ms = match (attempt().await, backoff.next()) {
+            (Err(error), Some(wait_ms)) if error.is_temporary() => wait_ms,
+            (result, _) => return result,
+        };
+        sleep(Duration::from_millis(wait_ms)).await;
+    }
+}
+
+fn message(start: &Start, text: String) -> TimMessage {
     let mut message = TimMessage {
         od_type: NORMAL,
         id: Some(start.id),
@@ -166,7 +215,17 @@ pub(super) fn command(
             (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())))
         }
     }
-    let mut command = tim::message_command(&service.runtime.ids, message)?;
+    message
+}
+
+/// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added afterwards.
+pub(super) fn command(
+    service: &Service,
+    start: &Start,
+    text: String,
+    is_incomplete: bool,
+) -> Result<Command, Error> {
+    let mut command = tim::message_command(&service.runtime.ids, message(start, text))?;
     if is_incomplete && let Command::SendDirect { body, .. } | Command::SendToRoom { body, .. } = &mut command
     {
         body.0

@@ -512,4 +512,14 @@ causes! {
         remedy: "edit the stored message, or stream the text with a new ID",
         severity: Stays,
     }
+
+    STREAM_STOPPED = "TIM-P180" {
+        name: "stream_stopped",
+        reason: "StreamStopped",
+        what: "A reader has stopped the streamed message.",
+        why: "An account in the conversation has sent stopMessage.",
+        meaning: "The text so far is stored and marked as incomplete. Further pieces are refused.",
+        remedy: "stop producing the text, and do not send it again",
+        severity: Stays,
+    }
 }

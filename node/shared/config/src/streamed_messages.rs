@@ -26,6 +26,9 @@ pub struct StreamedMessages {
     /// Delivers pieces even if `send_hook.url` is set. The hook sees only the finished message, so recipients can
     /// then read text that it refuses or replaces.
     pub unmoderated_pieces: bool,
+    /// If not 0, the send hook sees the text so far at this interval in milliseconds, and recipients get the pieces that it has
+    /// accepted. With 0, they get no pieces while `send_hook.url` is set. It excludes `unmoderated_pieces`.
+    pub moderation_interval_millis: u32,
 }
 
 impl Default for StreamedMessages {
@@ -39,6 +42,7 @@ impl Default for StreamedMessages {
             streams_per_node_max: 2_000,
             room_members_max: 1_000,
             unmoderated_pieces: false,
+            moderation_interval_millis: 0,
         }
     }
 }
@@ -60,6 +64,38 @@ impl StreamedMessages {
         ] {
             LoadError::in_range(&format!("streamed_messages.{key}"), value.into(), valid)?;
         }
-        Ok(())
+        let valid = match (self.moderation_interval_millis, self.unmoderated_pieces) {
+            (0, _) | (50..=60_000, false) => return Ok(()),
+            (_, false) => "0, or 50 to 60000",
+            (_, true) => "0 while streamed_messages.unmoderated_pieces is true",
+        };
+        let value = self.moderation_interval_millis.to_string();
+        Err(LoadError::invalid(
+            "streamed_messages.moderation_interval_millis",
+            &value,
+            valid,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn moderation_interval_is_bounded_and_excludes_unmoderated_pieces() {
+        for (moderation_interval_millis, unmoderated_pieces, is_valid) in [
+            (0, true, true),
+            (50, false, true),
+            (49, false, false),
+            (50, true, false),
+        ] {
+            let config = StreamedMessages {
+                unmoderated_pieces,
+                moderation_interval_millis,
+                ..StreamedMessages::default()
+            };
+            assert_eq!(config.validate().is_ok(), is_valid, "{config:?}");
+        }
     }
 }

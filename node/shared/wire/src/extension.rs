@@ -1,7 +1,7 @@
 //! Command 98: the requests, responses and events that TimCluster adds to the tim protocol.
 //!
 //! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client receives this
-//! command only in response to a request, or after it has set [`login::EXTENSIONS`].
+//! command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
 
 mod encryption;
 mod fetch;

@@ -4,12 +4,13 @@
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
-use crate::support::messenger::{request, with_peer};
+use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::extension::message::INCOMPLETE;
+use tim_wire::extension::message::{INCOMPLETE, REPLY_TO};
 use tim_wire::extension::{COMMAND, TimRequest, TimResponse, event, op};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -47,6 +48,14 @@ fn append(id: i64, offset: i64, text: &str) -> TimRequest {
         offset: Some(offset),
         text: Some(text.to_owned()),
         ..about(op::APPEND_MESSAGE, id)
+    }
+}
+
+fn stop(conversation: TimRequest, writer: &str, id: i64) -> TimRequest {
+    TimRequest {
+        account: Some(writer.to_owned()),
+        message_id: Some(id),
+        ..conversation
     }
 }
 
@@ -98,7 +107,11 @@ async fn end_body(mut socket: TcpStream) -> String {
 
 impl Scene {
     async fn start(more: &str) -> Self {
-        let admin = Administered::start_steady(2, &format!("{CONFIG}\n{DEVICES}{more}")).await;
+        Self::start_with(&format!("{CONFIG}\n{DEVICES}{more}")).await
+    }
+
+    async fn start_with(config: &str) -> Self {
+        let admin = Administered::start_steady(2, config).await;
         let (alice_id, bob_id) = (admin.register("alice").await, admin.register("bob").await);
         let (alice, bob) = (
             log_in(&admin, 0, "alice", "laptop").await,
@@ -256,6 +269,70 @@ impl Scene {
         assert!(since.elapsed() < Duration::from_secs(4), "on virtual time");
     }
 
+    async fn peer_stops(&mut self) {
+        let (alice_id, of_alice) = (self.alice_id.clone(), with_peer(op::STOP_MESSAGE, &self.alice_id));
+        let request = |id| stop(of_alice.clone(), &alice_id, id);
+        self.begin(1, "half").await;
+        self.bob.call(request(1)).await;
+        let stopped = self.alice.event(event::STOPPED).await;
+        assert_eq!(
+            (stopped.message_id, stopped.account.as_ref()),
+            (Some(1), Some(&self.bob_id))
+        );
+        assert_error(self.alice.try_call(append(1, 4, "more")).await, 4111, "TIM-P180");
+        receives(&mut self.bob, 1, "half", true).await;
+        self.bob.call(request(1)).await;
+        assert_error(self.bob.try_call(request(99)).await, 4109, "TIM-P131");
+
+        // The response needs no further chunk.
+        let mut socket = self.post(2, (b"half", "half")).await;
+        self.bob.call(request(2)).await;
+        let mut response = String::new();
+        while !response.contains("TIM-P180") {
+            response.push(char::from(socket.read_u8().await.unwrap()));
+        }
+        assert!(response.starts_with("HTTP/1.1 409"), "{response}");
+        receives(&mut self.bob, 2, "half", true).await;
+    }
+
+    async fn writer_aborts(&mut self) {
+        self.begin(3, "half").await;
+        let mid = self.alice.call(about(op::ABORT_MESSAGE, 3)).await.mid;
+        assert_eq!(receives(&mut self.bob, 3, "half", true).await, mid);
+    }
+
+    async fn first_of_two_open_attempts_wins(&mut self) {
+        self.begin(4, "first").await;
+        let second = self.post(4, (b"second", "second")).await;
+        self.alice.call(about(op::FINISH_MESSAGE, 4)).await;
+        assert!(end_body(second).await.contains("TIM-P160"));
+        receives(&mut self.bob, 4, "first", false).await;
+    }
+
+    /// Bob asks, Carol only reads, and Dave leads the room.
+    async fn asker_and_leaders_stop_in_a_room(&mut self) {
+        let carol_id = self.admin.register("carol").await;
+        self.admin.register("dave").await;
+        let mut carol = log_in(&self.admin, 1, "carol", "laptop").await;
+        let mut dave = log_in(&self.admin, 0, "dave", "laptop").await;
+        let members = [&self.alice_id, &self.bob_id, &carol_id].map(String::as_str);
+        let room = dave.new_room(OPEN, &members).await;
+        let question = self.bob.send_text_in(&room, "why?").await.mid.unwrap();
+        for (id, reader) in [(5, &mut self.bob), (6, &mut dave)] {
+            let start = TimRequest {
+                message_id: Some(id),
+                extend: Some([(REPLY_TO.to_owned(), question.to_string())].into()),
+                ..in_room(op::START_MESSAGE, &room)
+            };
+            self.alice.call(start).await;
+            let request = stop(in_room(op::STOP_MESSAGE, &room), &self.alice_id, id);
+            assert_error(carol.try_call(request.clone()).await, 4105, "leaders");
+            self.alice.call(append(id, 0, "because")).await;
+            reader.call(request).await;
+            assert_eq!(self.alice.event(event::STOPPED).await.message_id, Some(id));
+        }
+    }
+
     async fn block_discards(&mut self) {
         self.begin(9, "spam").await;
         let path = format!("/accounts/{}/blocked-accounts/{}", self.bob_id, self.alice_id);
@@ -287,6 +364,15 @@ async fn streamed_message_grows_on_all_devices_and_is_stored_once() {
         .unwrap();
     let ids: Vec<_> = history.iter().filter_map(|item| item.message.id).collect();
     assert_eq!(ids, [8, 7, 6, 5, 2, 3, 1]);
+}
+
+#[tim_macros::scenario]
+async fn stream_is_stopped_by_a_reader_or_aborted_by_its_writer() {
+    let mut scene = Scene::start("").await;
+    Box::pin(scene.peer_stops()).await;
+    Box::pin(scene.writer_aborts()).await;
+    Box::pin(scene.first_of_two_open_attempts_wins()).await;
+    Box::pin(scene.asker_and_leaders_stop_in_a_room()).await;
 }
 
 #[tim_macros::scenario]
@@ -355,6 +441,33 @@ async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
 }
 
 #[tim_macros::scenario]
+async fn send_hook_moderates_pieces_in_batches() {
+    let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&secret, "only the two of us know").unwrap();
+    hook.says(br#"{"results": [{"action": "allow"}]}"#);
+    let (port, secret) = (hook.port, secret.path());
+    let config = format!(
+        "moderation_interval_millis = 100\n[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}"
+    );
+    let mut scene = Scene::start_with(&format!("{CONFIG}\n{config}\n{DEVICES}")).await;
+    scene.begin(1, "oh ").await;
+
+    hook.says(br#"{"results": [{"action": "replace", "content": {"dataString": "oh **** "}}]}"#);
+    scene.alice.call(append(1, 3, "darn ")).await;
+    sees(&mut scene.bob, 1, 3, "**** ").await;
+    let seen: Value = serde_json::from_slice(&hook.requests("/").pop().unwrap().body).unwrap();
+    assert_eq!(seen["messages"][0]["partial"], true);
+    assert_eq!(seen["messages"][0]["content"]["dataString"], "oh darn ");
+
+    hook.says(br#"{"results": [{"action": "refuse", "reason": "no vegetables"}]}"#);
+    scene.alice.call(append(1, 8, "turnip ")).await;
+    let next = scene.bob.event_where(|event| event.message_id == Some(1)).await;
+    assert_eq!(next.kind, event::DISCARDED);
+    let finish = scene.alice.try_call(about(op::FINISH_MESSAGE, 1)).await;
+    assert_error(finish, 4105, "no vegetables");
+}
+
+#[tim_macros::scenario]
 async fn pieces_reach_another_data_center() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {
@@ -366,15 +479,19 @@ async fn pieces_reach_another_data_center() {
     let mut writer = Raw::messenger(east, "alice", Some("laptop"), Encoding::Json).await;
     deployment.in_sync().await;
     let mut reader = Raw::online(west, "alice", Some("phone"), Encoding::Json).await;
-    let start = TimRequest {
-        message_id: Some(1),
+    let start = |message_id| TimRequest {
+        message_id: Some(message_id),
         ..with_peer(op::START_MESSAGE, &id)
     };
-    writer.call(start).await;
+    writer.call(start(1)).await;
     for (offset, text) in [(0, "far "), (4, "away")] {
         writer.call(append(1, offset, text)).await;
         sees(&mut reader, 1, offset, text).await;
     }
     writer.call(about(op::FINISH_MESSAGE, 1)).await;
     receives(&mut reader, 1, "far away", false).await;
+
+    writer.call(start(2)).await;
+    reader.call(stop(with_peer(op::STOP_MESSAGE, &id), &id, 2)).await;
+    assert_eq!(writer.event(event::STOPPED).await.message_id, Some(2));
 }

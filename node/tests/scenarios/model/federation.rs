@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 
 const FOUNDER: User = 0;
 const ROOM: Chat = Chat::Room(PRIVATE);
-const UNSUPPORTED: &str = "startMessage pinMessage pins removeReaction configureRoom acceptInvitation declineInvitation \
+const UNSUPPORTED: &str = "startMessage stopMessage pinMessage pins removeReaction configureRoom acceptInvitation declineInvitation \
     createLink revokeLinks joinByLink findAccount deviceCredential";
 
 /// The last two users share a cluster.

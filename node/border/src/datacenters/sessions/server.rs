@@ -46,9 +46,12 @@ impl Server {
     }
 }
 
-/// Delivers to sessions of this data centre only, so a frame cannot loop.
+/// Delivers to sessions of this data centre only, so a frame cannot loop. One without recipients is for all its nodes.
 fn deliver(border: &Border, frame: ForwardedFrame) -> Option<()> {
     let (runtime, content) = (&border.runtime, Arc::new(relayed(frame.content?)?));
+    if frame.recipients.is_empty() {
+        runtime.broadcast_locally(&content);
+    }
     for recipients in frame.recipients {
         let node = NodeName::new(recipients.node).ok()?;
         if runtime.members.borrow().get(&node).is_some() {

@@ -1,4 +1,4 @@
-//! `startMessage`, `appendMessage` and `finishMessage`. A stream belongs to its connection.
+//! `startMessage`, `appendMessage`, `finishMessage` and `abortMessage`. A stream belongs to its connection.
 
 use crate::connection::{Connection, Continuation, Operation};
 use futures::stream::FuturesUnordered;
@@ -9,8 +9,9 @@ use tim_catalogue::protocol::STREAM_INTERRUPTED;
 use tim_node_service::Error;
 use tim_node_service::route::{Route, StreamStep};
 use tim_node_service::streamed::{Writer, input};
-use tim_wire::extension::{COMMAND, TimRequest, TimResponse, response_frame};
+use tim_wire::extension::{COMMAND, TimEvent, TimRequest, TimResponse, response_frame};
 use tim_wire::{ClientFrame, ErrorCode, WireStruct as _};
+use tokio::sync::oneshot;
 
 /// The request ID of a piece that needs a response only if it fails.
 const UNACKNOWLEDGED: i64 = 0;
@@ -23,12 +24,13 @@ pub(super) type Respond = Box<dyn FnOnce(&mut Connection, Result<TimResponse, Er
 pub(crate) struct Writers {
     /// A stream that the server has ended stays, so that its next request gets the reason.
     open: HashMap<i64, Writer>,
-    /// Later frames do not wait for these, so that a commit does not delay the connection's other streams.
+    /// Later frames do not wait for these, so that a commit does not delay the connection's other streams. Each open
+    /// stream also has one that waits for a reader's stop.
     finishing: FuturesUnordered<Operation>,
 }
 
 impl Writers {
-    /// Ready when a `finishMessage` can be answered.
+    /// Ready when a `finishMessage` can be answered, or a stream has ended.
     pub(crate) fn poll_finished(&mut self, context: &mut Context<'_>) -> Poll<Continuation> {
         match self.finishing.poll_next_unpin(context) {
             Poll::Ready(Some(respond)) => Poll::Ready(respond),
@@ -58,7 +60,7 @@ pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bo
     is_appended
 }
 
-/// Runs any of the three requests.
+/// Runs any of the four requests.
 pub(super) fn begin(connection: &mut Connection, step: StreamStep, request: TimRequest, respond: Respond) {
     let id = match input::message_id(&request) {
         Ok(id) => id,
@@ -75,14 +77,20 @@ pub(super) fn begin(connection: &mut Connection, step: StreamStep, request: TimR
         (StreamStep::Finish, Some(writer)) => {
             input::offset(&request).and_then(|length| writer.finish(length))
         }
-        (StreamStep::Append | StreamStep::Finish, None) => {
+        (StreamStep::Abort, Some(writer)) => {
+            writer.abort();
+            Ok(())
+        }
+        (StreamStep::Append | StreamStep::Finish | StreamStep::Abort, None) => {
             let detail =
                 "request.messageId: no such message is open on this connection; begin with startMessage";
             Err(Error::refused(ErrorCode::NotExist, &STREAM_INTERRUPTED, detail))
         }
     };
     match result {
-        Ok(()) if step == StreamStep::Finish => respond_when_stored(connection, (id, request.id), respond),
+        Ok(()) if step != StreamStep::Append => {
+            respond_when_stored(connection, step, (id, request.id), respond)
+        }
         Ok(()) if request.id == UNACKNOWLEDGED => {}
         result => respond(connection, result.map(|()| success(request.id))),
     }
@@ -98,8 +106,12 @@ fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond:
     connection.call(
         |service, principal| service.start_message(principal, start),
         move |connection, writer| {
-            let result = writer.map(|writer| {
-                let open = &mut connection.writers.get_or_insert_default().open;
+            let result = writer.map(|mut writer| {
+                let writers = connection.writers.get_or_insert_default();
+                if let Some(event) = writer.take_stop_event() {
+                    writers.finishing.push(report_stop(event).boxed());
+                }
+                let open = &mut writers.open;
                 if open.len() >= open_max {
                     open.retain(|_, writer| !writer.has_ended());
                 }
@@ -111,14 +123,39 @@ fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond:
     );
 }
 
-fn respond_when_stored(connection: &mut Connection, (message_id, request_id): (i64, i64), respond: Respond) {
+/// The event follows from the connection's own request, so it needs no opt-in.
+async fn report_stop(event: oneshot::Receiver<TimEvent>) -> Continuation {
+    let event = event.await.ok();
+    Box::new(move |connection: &mut Connection| {
+        if let (Some(event), Some(live)) = (event, &connection.live) {
+            let response = TimResponse {
+                event: Some(event),
+                ..TimResponse::default()
+            };
+            let frame = response_frame(&response, live.encoding);
+            connection.out.push(frame);
+        }
+    })
+}
+
+fn respond_when_stored(
+    connection: &mut Connection,
+    step: StreamStep,
+    (message_id, request_id): (i64, i64),
+    respond: Respond,
+) {
     let writers = connection.writers.get_or_insert_default();
     let Some(mut writer) = writers.open.remove(&message_id) else {
         return;
     };
     let stored = async move {
-        let result = writer.outcome().await.map(|mid| TimResponse {
-            mid: Some(mid.0.cast_signed()),
+        let stored = match writer.outcome().await {
+            // However it has ended, the stream is over.
+            Err(_) if step == StreamStep::Abort => Ok(None),
+            outcome => outcome.map(Some),
+        };
+        let result = stored.map(|mid| TimResponse {
+            mid: mid.map(|mid| mid.0.cast_signed()),
             ..success(request_id)
         });
         let then: Continuation = Box::new(move |connection| {

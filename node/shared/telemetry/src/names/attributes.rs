@@ -187,7 +187,7 @@ attributes! {
     }
 
     STREAMED_OUTCOME = "tim.streamed.outcome" {
-        description: "`complete`, `incomplete`, `discarded` (nothing was stored)",
+        description: "`complete`, `incomplete`, `stopped` (by a reader), `discarded` (nothing was stored)",
     }
 
     PUSH_PROVIDER = "tim.push.provider" {

@@ -31,7 +31,7 @@ wire_struct! {
         optional 8 "pinned" pinned: bool,
         /// `preferences`: whether notifications are off.
         optional 9 "muted" muted: bool,
-        /// `muteMember`: the member. `removeReaction`: the reaction's author.
+        /// `muteMember`: the member. `removeReaction`: the reaction's author. `stopMessage`: the writer.
         optional 10 "account" account: String,
         /// `muteMember`: the duration in seconds. 0 ends the mute. `createLink`: how long the link is valid.
         optional 11 "seconds" seconds: i64,
@@ -89,7 +89,7 @@ wire_struct! {
         optional 37 "toPeer" to_peer: String,
         /// `copyAttachment`: the room that the copy is for.
         optional 38 "toRoom" to_room: String,
-        /// `startMessage`, `appendMessage`, `finishMessage`: the `id` of the streamed message, chosen by the client.
+        /// `startMessage`, `appendMessage`, `finishMessage`, `abortMessage`, `stopMessage`: the `id` of the streamed message, chosen by its writer.
         optional 39 "messageId" message_id: i64,
         /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of the whole text.
         optional 40 "offset" offset: i64,
@@ -212,6 +212,10 @@ pub mod op {
         APPEND_MESSAGE = "appendMessage";
         /// Stores the streamed message `messageId`, and returns its `mid`.
         FINISH_MESSAGE = "finishMessage";
+        /// Stores the text so far of the caller's streamed message `messageId` as incomplete, and returns its `mid` if there is any.
+        ABORT_MESSAGE = "abortMessage";
+        /// Ends the streamed message `messageId` that an `account` is writing to a conversation of the caller.
+        STOP_MESSAGE = "stopMessage";
         /// Returns `mailboxTokens` for the `blinded` IDs. The only mailbox operation that needs a login.
         MAILBOX_TOKENS = "mailboxTokens";
         /// Returns `mailboxInfo`, and dedicates a connection without a login to mailboxes.

@@ -61,7 +61,7 @@ wire_struct! {
         optional 24 "room" room: String,
         /// `createLink`, `deviceCredential`: when the `token` expires, in Unix nanoseconds.
         optional 25 "expiresAt" expires_at: i64,
-        /// `finishMessage`: the stored message.
+        /// `finishMessage`, `abortMessage`: the stored message.
         optional 26 "mid" mid: i64,
         /// `fetch` and the event `mailbox`: the page.
         optional 27 "mailbox" mailbox: TimMailbox,
@@ -249,17 +249,17 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent {
-        /// `changed`, `read`, `typing`, `piece`, `discarded`, `pins`, `profile`, `mailbox` or `rewind`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or `rewind`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
         /// The room.
         optional 3 "room" room: String,
-        /// The account that reads, types, streams a message or has changed its profile.
+        /// The account that reads, types, streams a message, has stopped one or has changed its profile.
         optional 4 "account" account: String,
         /// `read`: the new read position. `rewind`: the new rewind epoch.
         optional 5 "mid" mid: i64,
-        /// `piece`, `discarded`: the `id` of the streamed message.
+        /// `piece`, `discarded`, `stopped`: the `id` of the streamed message.
         optional 6 "messageId" message_id: i64,
         /// `piece`: the length in UTF-8 bytes of the text before this piece.
         optional 7 "offset" offset: i64,
@@ -281,6 +281,8 @@ pub mod event {
     pub const PIECE: &str = "piece";
     /// A streamed message has ended without being stored.
     pub const DISCARDED: &str = "discarded";
+    /// A reader has stopped a message that this connection was streaming.
+    pub const STOPPED: &str = "stopped";
     /// A conversation's pinned messages have changed.
     pub const PINS: &str = "pins";
     /// An account has changed its profile.

@@ -2,6 +2,7 @@
 
 use crate::support::raw::DOMAIN;
 use crate::support::{PATIENCE, TestCluster};
+use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Error, RecoveryKey};
@@ -106,6 +107,7 @@ async fn streams_search_forwarding_and_invitations_work_against_a_node() {
     Box::pin(forwarding(&alice, &bob, &room)).await;
     Box::pin(search_clear_and_hide(&alice, &bob, &room)).await;
     Box::pin(links_and_announcements(&mut alice, &carol)).await;
+    Box::pin(stops_and_aborts(&alice, &mut bob)).await;
     Box::pin(accounts(&cluster, &mut alice)).await;
 }
 
@@ -140,6 +142,37 @@ async fn streams_pins_and_forward_pages(alice: &User, bob: &mut User) {
         .await;
     let pinned = Box::pin(bob.keys.pins(&to_alice)).await.unwrap();
     assert_eq!(texts(&pinned), ["你好 Needle"]);
+}
+
+async fn stops_and_aborts(alice: &User, bob: &mut User) {
+    let to_bob = bob.chat();
+    let stalling = futures::stream::iter(["stalls".to_owned()]).chain(futures::stream::pending());
+    let writing = Box::pin(alice.client.stream_message(&to_bob, BTreeMap::new(), stalling));
+    let stopping = async {
+        let piece = |client: &Client, event: Event| match client.updates(&event).pop()? {
+            Update::Piece { key, text, .. } if text == "stalls" => Some(key),
+            _ => None,
+        };
+        let key = bob.event(piece).await;
+        bob.client.stop_stream(&key).await.unwrap();
+    };
+    let (written, ()) = tokio::join!(writing, stopping);
+    assert!(written.unwrap_err().to_string().contains("TIM-P180"));
+
+    let mut writer = alice
+        .client
+        .start_message(&to_bob, BTreeMap::new())
+        .await
+        .unwrap();
+    writer.write("dropped").await.unwrap();
+    let (id, since) = (Some(writer.id()), tokio::time::Instant::now());
+    drop(writer);
+    bob.event(|_, event| event.messages().iter().any(|one| one.id == id).then_some(()))
+        .await;
+    assert!(
+        since.elapsed() < Duration::from_secs(30),
+        "on virtual time, before the idle timeout"
+    );
 }
 
 /// Carol is no friend, so she is only invited. Adding Bob signs the member list again before she accepts.

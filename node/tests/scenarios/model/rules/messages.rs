@@ -138,6 +138,7 @@ impl Model {
         let mut recipients = self.participants(chat);
         let replaced = if request == Request::Edit(target) {
             require(message.is_by(user))?;
+            message.is_incomplete = false;
             recipients.retain(|recipient| self.has_access(*recipient, &message));
             Some(std::mem::replace(&mut message.text, marker))
         } else {
