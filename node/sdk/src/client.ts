@@ -20,6 +20,7 @@ import {
   type Profile,
   type Room,
   toMessage,
+  toRoom,
   toWire,
 } from "./model.ts";
 import { isNetworkId } from "./network.ts";
@@ -387,8 +388,8 @@ export class Client extends Management {
   }
 
   /** Unknown and dissolved rooms are omitted. Of a private room, only members and invitees get more than `gtype`. */
-  roomDetails(rooms: string[]): Promise<Map<string, Room>> {
-    return this.#details(Nodes.Rooms, rooms);
+  async roomDetails(rooms: string[]): Promise<Map<string, Room>> {
+    return new Map([...(await this.#details(Nodes.Rooms, rooms))].map(([id, room]) => [id, toRoom(room)]));
   }
 
   async updateRoom(room: string, details: Room): Promise<void> {

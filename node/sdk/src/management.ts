@@ -3,6 +3,7 @@
 import { Code, TimError } from "./errors.ts";
 import { type Device, type Limits, type PushInfo, type RoomInvitation, required } from "./extension.ts";
 import { type ClientOptions, Messenger } from "./messenger.ts";
+import { MENTION_EVERYONE, type Room } from "./model.ts";
 import { toMillis } from "./wire.ts";
 
 const isFinal = (error: unknown): error is TimError =>
@@ -32,9 +33,11 @@ export class Management extends Messenger {
   /** Omitted fields keep their values. */
   async configureRoom(
     room: string,
-    { closed, historyHidden, announcement }: { closed?: boolean; historyHidden?: boolean; announcement?: boolean },
+    settings: { closed?: boolean; historyHidden?: boolean; announcement?: boolean } & Pick<Room, "mentionEveryone">,
   ): Promise<void> {
-    await this.request("configureRoom", { room, closed, historyHidden, announcement });
+    const { closed, historyHidden, announcement, mentionEveryone } = settings;
+    const extend = mentionEveryone && { [MENTION_EVERYONE]: mentionEveryone };
+    await this.request("configureRoom", { room, closed, historyHidden, announcement, extend });
   }
 
   /** Removes the reaction of a member of lower rank, in a room that this account leads. */

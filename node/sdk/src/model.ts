@@ -163,6 +163,8 @@ export interface Room {
   cover?: string;
   /** 1 for a private room, 2 for an open one. */
   gtype?: number;
+  /** Who may mention everyone; absent means `members`. `configureRoom` sets it. */
+  readonly mentionEveryone?: "members" | "leaders";
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;
@@ -315,6 +317,14 @@ function fromWireExtend(keys: Record<string, string> = {}): Partial<Message> {
     replyTo: Number(replyTo) || undefined,
     attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
   };
+}
+
+/** The key of a room's `extend` that holds `mentionEveryone`. */
+export const MENTION_EVERYONE = "tim.mention_everyone";
+
+export function toRoom(wire: Room): Room {
+  const { [MENTION_EVERYONE]: rule, ...extend } = wire.extend ?? {};
+  return rule === "members" || rule === "leaders" ? { ...wire, extend, mentionEveryone: rule } : wire;
 }
 
 export function toEdit(message: Message): Edit {

@@ -28,6 +28,7 @@ mod history_item;
 mod listing;
 mod local_store;
 pub mod mailboxes;
+mod mention_rule;
 mod mentions;
 mod messaging;
 pub mod messenger;

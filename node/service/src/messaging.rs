@@ -5,6 +5,7 @@ use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::{list_both, list_own};
+use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::authorisation::{self, Basis};
@@ -199,10 +200,18 @@ impl Service {
         };
         let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
         let key_epoch = body.key_epoch();
+        let mentioned = mentions_everyone(body.0.extend.as_ref()).then(|| room.clone());
         let (bytes, hash) = body.seal(from, None, in_room.target());
         let sealed = (bytes, written_hash.unwrap_or(hash));
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
         let draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
+        if let Some(room) = mentioned
+            && let Err(refusal) = self.check_mention_rule(&room, &from.account).await
+        {
+            // Refusing a retry would tell its sender that nothing was stored.
+            let stored = self.runtime.databases.repeated_entry(&draft.submission).await?;
+            stored.ok_or(refusal)?;
+        }
         self.if_available(draft.with_key(key))
     }
 

@@ -83,13 +83,16 @@ impl Service {
         RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))
     }
 
-    pub(crate) fn update_room(
+    pub(crate) async fn update_room(
         &self,
         from: &Principal,
         room: RoomId,
-        change: &RoomChange,
+        mut change: Box<RoomChange>,
     ) -> Result<Draft, Error> {
         self.accounts.refuse_room_changes(&from.account)?;
+        if let Some(extend) = &mut change.profile.extend {
+            self.keep_mention_rule(&room, extend).await?;
+        }
         let body = change.to_body();
         if body.len() > MAX_PROFILE_BYTES {
             return Err(Error::Invalid(format!(

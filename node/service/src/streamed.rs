@@ -64,7 +64,7 @@ impl Service {
             true => None,
             false => Some(Box::pin(self.accounts.access_of(&from)).await?),
         };
-        let (audience, recipients) = Box::pin(audience::find(&self, &from, &start.chat, None)).await?;
+        let (audience, recipients) = Box::pin(audience::find(&self, &from, &start, None)).await?;
         let repeated = Repeated::find(&self, &from.account, &start).await?;
         let asker = self.asker(&from.account, &start).await?;
         let shared = Arc::new(Shared::new(

@@ -98,7 +98,9 @@ impl Service {
                 target,
                 text,
             } => Box::pin(self.change_membership(principal, (room, target), operation, text)).await?,
-            Command::UpdateRoom { room, change } => self.update_room(principal, room, &change)?,
+            Command::UpdateRoom { room, change } => {
+                Box::pin(self.update_room(principal, room, change)).await?
+            }
         };
         let draft = self.finish(draft).await?;
         self.budgets.admit(&draft.submission, prepaid).await?;

@@ -5,6 +5,7 @@
 use crate::audience::{AUDIENCE_TTL, Audience};
 use crate::command::Transient;
 use crate::error::Error;
+use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::sync::Arc;
@@ -36,6 +37,11 @@ impl Service {
         };
         if let Some(room) = &within {
             Box::pin(self.writable_room(room, &from.account)).await?;
+        }
+        if let (Receiver::Room(room), Transient::Message(body)) = (&to, &content)
+            && mentions_everyone(body.0.extend.as_ref())
+        {
+            self.check_mention_rule(room, &from.account).await?;
         }
         Ok(Relay { to, vouched, content })
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
 use tim_wire::extension::{TimRequest, op};
 
 use super::{ExpiringToken, request, required};
@@ -72,6 +73,23 @@ impl Client {
     pub async fn set_room_announcement(&self, room: &str, announcement: bool) -> Result<(), RequestError> {
         self.change(TimRequest {
             announcement: Some(announcement),
+            ..of_room(op::CONFIGURE_ROOM, room)
+        })
+        .await
+    }
+
+    /// Sets whether only a room's founder and managers can mention everyone. The room's details show it as [`MENTION_EVERYONE`].
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_mention_everyone_restricted(
+        &self,
+        room: &str,
+        restricted: bool,
+    ) -> Result<(), RequestError> {
+        let rule = if restricted { LEADERS } else { MEMBERS };
+        self.change(TimRequest {
+            extend: Some([(MENTION_EVERYONE.to_owned(), rule.to_owned())].into()),
             ..of_room(op::CONFIGURE_ROOM, room)
         })
         .await

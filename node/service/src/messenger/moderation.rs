@@ -6,6 +6,7 @@ use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
+use crate::mention_rule::given_rule;
 use crate::principal::Principal;
 use crate::reactions::{is_removed, reaction_of};
 use crate::service::Service;
@@ -35,7 +36,8 @@ pub(super) enum Request {
         member: AccountId,
         seconds: i64,
     },
-    Configure(RoomId, RoomConfiguration),
+    /// With the rule for mentioning everyone.
+    Configure(RoomId, RoomConfiguration, Option<&'static str>),
     RemoveReaction(RoomId, Mid, AccountId),
 }
 
@@ -55,7 +57,11 @@ impl Handler for Request {
                 announcement: fields.announcement,
                 link_epoch: None,
             };
-            Ok(Self::Configure(fields.room()?, change))
+            Ok(Self::Configure(
+                fields.room()?,
+                change,
+                given_rule(fields.extend.as_ref())?,
+            ))
         }),
         declare(op::REMOVE_REACTION, |fields| {
             let (room, mid) = (fields.room()?, fields.mid()?);
@@ -71,7 +77,17 @@ impl Handler for Request {
                 member,
                 seconds,
             } => service.mute_member(principal, &room, &member, seconds).await?,
-            Self::Configure(room, change) => service.configure_room(principal, &room, change).await?,
+            Self::Configure(room, change, mention_rule) => {
+                if mention_rule.is_none() || change != RoomConfiguration::default() {
+                    service.configure_room(principal, &room, change).await?;
+                }
+                if let Some(rule) = mention_rule {
+                    service
+                        .moderated_room(principal, &room, RoomOperation::Configure)
+                        .await?;
+                    service.set_mention_rule(principal, &room, rule).await?;
+                }
+            }
             Self::RemoveReaction(room, mid, author) => {
                 service.remove_reaction(principal, (&room, mid), &author).await?;
             }

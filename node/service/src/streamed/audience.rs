@@ -1,7 +1,9 @@
 //! Checks a writer's permission, and finds the sessions that may see its pieces.
 
+use super::Start;
 use crate::chat::Chat;
 use crate::error::Error;
+use crate::mention_rule::mentions_everyone;
 use crate::open_streams::{Sessions, look_up};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -44,7 +46,7 @@ pub(super) struct Audience {
 pub(super) async fn find(
     service: &Service,
     from: &Principal,
-    chat: &Chat,
+    Start { chat, extend, .. }: &Start,
     earlier: Option<&Audience>,
 ) -> Result<(Audience, Recipients), Error> {
     let (runtime, me, since) = (&*service.runtime, &from.account, clock::now());
@@ -75,6 +77,9 @@ pub(super) async fn find(
         }
         Chat::Room(room) => {
             let members = Box::pin(service.writable_room(room, me)).await?.members;
+            if mentions_everyone(extend.as_ref()) {
+                service.check_mention_rule(room, me).await?;
+            }
             if has_pieces && members <= config.room_members_max {
                 accounts = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
             }
@@ -107,17 +112,17 @@ impl Audience {
         &mut self,
         service: &Service,
         from: &Principal,
-        chat: &Chat,
+        start: &Start,
         now: Moment,
     ) -> Result<Recipients, Error> {
         if !self.is_due(now) {
-            let asked = (chat.conversation(&from.account), Arc::clone(&self.accounts));
+            let asked = (start.chat.conversation(&from.account), Arc::clone(&self.accounts));
             let polled = service.streamed.poll(&service.runtime, asked).await;
             if let Some((_, sessions)) = polled.filter(|(version, _)| *version == self.version) {
                 return Ok(self.recipients(from, &sessions));
             }
         }
-        let (audience, recipients) = Box::pin(find(service, from, chat, Some(&*self))).await?;
+        let (audience, recipients) = Box::pin(find(service, from, start, Some(&*self))).await?;
         let due = if self.is_due(now) {
             now.plus_ms(FULL_CHECK_MS)
         } else {

@@ -122,7 +122,7 @@ impl Task {
                     self.require_access().await?;
                 }
                 audience
-                    .refresh(&self.service, &self.from, &self.start.chat, since)
+                    .refresh(&self.service, &self.from, &self.start, since)
                     .await
             };
             match timeout(CHECK_TIMEOUT, refresh).await {

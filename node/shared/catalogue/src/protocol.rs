@@ -522,4 +522,14 @@ causes! {
         remedy: "stop producing the text, and do not send it again",
         severity: Stays,
     }
+
+    MENTION_RESTRICTED = "TIM-P181" {
+        name: "mention_restricted",
+        reason: "MentionRestricted",
+        what: "Only the room's founder and managers can mention everyone.",
+        why: "A leader has set tim.mention_everyone of the room to leaders.",
+        meaning: "The message was neither stored nor delivered.",
+        remedy: "mention accounts by their IDs, or ask a leader to send the message",
+        severity: Stays,
+    }
 }

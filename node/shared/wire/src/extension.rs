@@ -54,6 +54,17 @@ pub mod login {
     pub const INVITATION_CODE: &str = "tim.invitationCode";
 }
 
+pub mod room {
+    //! Additions to `TimRoomBean`.
+
+    /// Key of `extend`: who may mention [everyone](super::message::EVERYONE). An update without it keeps its value.
+    pub const MENTION_EVERYONE: &str = "tim.mention_everyone";
+    /// The default value of [`MENTION_EVERYONE`].
+    pub const MEMBERS: &str = "members";
+    /// The value of [`MENTION_EVERYONE`] for the founder and the managers.
+    pub const LEADERS: &str = "leaders";
+}
+
 pub mod message {
     //! Additions to `TimMessage`.
 

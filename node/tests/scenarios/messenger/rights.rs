@@ -10,10 +10,12 @@ use crate::support::people::{OPEN, PRIVATE, to_room};
 use crate::support::person::{befriend, business_request, direct, room_change};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
-use tim_wire::extension::message::REACTION;
+use std::collections::{BTreeMap, BTreeSet};
+use tim_wire::extension::message::{EVERYONE, MENTIONS, REACTION};
+use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::business::{ADD_ROOM, BLOCK_ROSTER, KICK_ROOM, PULL_ROOM};
+use tim_wire::structs::operation::{NORMAL, STREAM};
 use tim_wire::{Command, Encoding, TimMessage, TimRoomBean};
 
 const CONFIG: &str = "[sessions]\nlogin_interval_seconds = 0\n[rooms]\ninvitations_need_consent = true";
@@ -317,4 +319,43 @@ async fn account_can_free_the_pins_of_a_direct_conversation() {
     assert_eq!(error(&mut victim, pin(ours, mid, true)).await, Some(4105));
     let pins = pinner.call(with_peer(op::PINS, &scene.guest)).await.messages;
     assert_eq!(pins.unwrap().len(), 9);
+}
+
+#[tim_macros::scenario]
+async fn room_restricts_mentioning_everyone_to_its_leaders() {
+    let scene = Scene::start(OPEN).await;
+    scene.admit(&scene.guest).await;
+    let (mut manager, mut guest) = (scene.log_in("manager").await, scene.log_in("guest").await);
+    let entry = |key: &str, value: &str| Some(BTreeMap::from([(key.to_owned(), value.to_owned())]));
+    let configure = |rule: &str| TimRequest {
+        extend: entry(MENTION_EVERYONE, rule),
+        ..in_room(op::CONFIGURE_ROOM, &scene.room)
+    };
+    let mention = |id: i64, od_type: i8| TimMessage {
+        id: Some(id),
+        extend: entry(MENTIONS, EVERYONE),
+        ..to_room(&scene.room, od_type, &id.to_string())
+    };
+    let first = guest.echo_of(&mention(1, NORMAL)).await.mid;
+    assert_eq!(error(&mut guest, configure(LEADERS)).await, Some(4105));
+    assert_eq!(error(&mut manager, configure("nobody")).await, Some(4104));
+    manager.call(configure(LEADERS)).await;
+    scene.run(scene.change(json!({"extend": {"own": "1"}}))).await;
+
+    for message in [mention(2, NORMAL), mention(3, STREAM)] {
+        assert_eq!(guest.is_refused(Command::Message, &message).await, 4105);
+    }
+    let stream = TimRequest {
+        message_id: Some(4),
+        extend: entry(MENTIONS, EVERYONE),
+        ..in_room(op::START_MESSAGE, &scene.room)
+    };
+    assert_eq!(error(&mut guest, stream).await, Some(4105));
+    assert_eq!(guest.echo_of(&mention(1, NORMAL)).await.mid, first, "a retry");
+    manager.echo_of(&mention(5, NORMAL)).await;
+
+    manager.call(configure(MEMBERS)).await;
+    guest.echo_of(&mention(6, NORMAL)).await;
+    let details = scene.it.get(0, &format!("/rooms/{}", scene.room)).await.1;
+    assert_eq!(details["extend"], json!({"own": "1", MENTION_EVERYONE: MEMBERS}));
 }

@@ -93,7 +93,7 @@ wire_struct! {
         optional 39 "messageId" message_id: i64,
         /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of the whole text.
         optional 40 "offset" offset: i64,
-        /// `startMessage`: the message's `extend`.
+        /// `startMessage`: the message's `extend`. `configureRoom`: the key `tim.mention_everyone`.
         optional 41 "extend" extend: BTreeMap<String, String>,
         /// `findAccount`: the account's domain, if it has one.
         optional 42 "domain" domain: String,
@@ -134,7 +134,7 @@ pub mod op {
         TYPING = "typing";
         /// Stops an `account` from sending to a `room` for `seconds`.
         MUTE_MEMBER = "muteMember";
-        /// Sets `closed`, `historyHidden` or `announcement` of a `room`.
+        /// Sets `closed`, `historyHidden`, `announcement` or who may mention everyone in a `room`.
         CONFIGURE_ROOM = "configureRoom";
         /// Returns an `attachment` with the path to `PUT` its content to.
         UPLOAD = "upload";

@@ -1,0 +1,91 @@
+//! Who may mention everyone in a room.
+//!
+//! The setting is a key in the `extend` of the room's details, which every version stores, replicates and returns.
+
+use crate::command::Command;
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::service::Service;
+use std::collections::BTreeMap;
+use tim_catalogue::protocol::MENTION_RESTRICTED;
+use tim_core::conversation::{Rank, Room, RoomChange, RoomOperation};
+use tim_core::id::{AccountId, RoomId};
+use tim_wire::ErrorCode;
+use tim_wire::extension::message::{EVERYONE, MENTIONS};
+use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
+
+type Keys = BTreeMap<String, String>;
+
+/// Whether a message with this `extend` needs [`Service::check_mention_rule`].
+pub(crate) fn mentions_everyone(extend: Option<&Keys>) -> bool {
+    let list = extend.and_then(|extend| extend.get(MENTIONS));
+    list.is_some_and(|list| list.split(',').any(|id| id == EVERYONE))
+}
+
+/// Returns the setting, if `extend` has it.
+pub(crate) fn given_rule(extend: Option<&Keys>) -> Result<Option<&'static str>, Error> {
+    match extend
+        .and_then(|extend| extend.get(MENTION_EVERYONE))
+        .map(String::as_str)
+    {
+        None => Ok(None),
+        Some(MEMBERS) => Ok(Some(MEMBERS)),
+        Some(LEADERS) => Ok(Some(LEADERS)),
+        Some(_) => Err(Error::Invalid(format!(
+            "extend: {MENTION_EVERYONE} must be {MEMBERS} or {LEADERS}"
+        ))),
+    }
+}
+
+fn is_restricted(room: &Room) -> bool {
+    matches!(given_rule(room.profile.extend.as_ref()), Ok(Some(LEADERS)))
+}
+
+impl Service {
+    /// Fails if the account may not mention everyone. Membership is for the caller to check.
+    #[crate::boxed]
+    pub(crate) async fn check_mention_rule(&self, room: &RoomId, account: &AccountId) -> Result<(), Error> {
+        let found = self.room(room).await?;
+        if found.is_some_and(|found| is_restricted(&found) && found.rank(account) < Rank::Manager) {
+            let detail = "only the founder and the managers can mention everyone in this room; mention accounts instead";
+            return Err(Error::refused(
+                ErrorCode::PermissionDenied,
+                &MENTION_RESTRICTED,
+                detail,
+            ));
+        }
+        Ok(())
+    }
+
+    /// Changes the setting, and keeps the other keys of the room's `extend`. The principal is a leader.
+    #[crate::boxed]
+    pub(crate) async fn set_mention_rule(
+        &self,
+        principal: &Principal,
+        room: &RoomId,
+        rule: &str,
+    ) -> Result<(), Error> {
+        self.refuse_address(&principal.account, "restricting mentions")?;
+        let found = self.room(room).await?;
+        let found = found.ok_or(Error::NoSuchRoom(Some(RoomOperation::Modify)))?;
+        let mut extend = found.profile.extend.clone().unwrap_or_default();
+        extend.insert(MENTION_EVERYONE.to_owned(), rule.to_owned());
+        let mut change = Box::<RoomChange>::default();
+        change.profile.extend = Some(extend);
+        let room = room.clone();
+        self.submit(principal, Command::UpdateRoom { room, change })
+            .await
+            .map(drop)
+    }
+
+    /// An application that replaces a room's `extend` must not lift the restriction by accident.
+    #[crate::boxed]
+    pub(crate) async fn keep_mention_rule(&self, room: &RoomId, extend: &mut Keys) -> Result<(), Error> {
+        if given_rule(Some(&*extend))?.is_none()
+            && self.room(room).await?.is_some_and(|room| is_restricted(&room))
+        {
+            extend.insert(MENTION_EVERYONE.to_owned(), LEADERS.to_owned());
+        }
+        Ok(())
+    }
+}
