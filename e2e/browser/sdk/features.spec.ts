@@ -111,7 +111,9 @@ test("invitations, search and forwarding with encrypted rooms", async ({ logIn }
   const revoked = await alice.createLink(plain.room, 600);
   await alice.revokeLinks(plain.room);
   await expect(bob.joinByLink(revoked.token)).rejects.toMatchObject({ timCode: "TIM-P132" });
-  expect(await bob.joinByLink((await alice.createLink(plain.room, 600)).token)).toBe(plain.room);
+  const { token } = await alice.createLink(plain.room, 600);
+  expect(await bob.previewLink(token)).toMatchObject({ room: plain.room, inviter: alice.account });
+  expect(await bob.joinByLink(token)).toBe(plain.room);
 
   await alice.send(plain, "first needle");
   const { mid } = await alice.streamMessage(secret, ["marker ", "typo"], { mentions: "everyone" });
@@ -148,6 +150,9 @@ test("invitations, search and forwarding with encrypted rooms", async ({ logIn }
   }
   expect([keys.length, [...keys, "marker"].filter((text) => seen.sent.includes(text))]).toEqual([2, []]);
 
+  await alice.configureRoom(plain.room, { mentionEveryone: "leaders" });
+  expect((await bob.roomDetails([plain.room])).get(plain.room)?.mentionEveryone).toBe("leaders");
+  await expect(bob.send(plain, { text: "all", mentions: "everyone" })).rejects.toMatchObject({ timCode: "TIM-P181" });
   await alice.configureRoom(plain.room, { announcement: true });
   await expect.poll(summary(bob, plain)).toMatchObject({ announcement: true });
   await bob.hide(plain);

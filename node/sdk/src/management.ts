@@ -78,6 +78,13 @@ export class Management extends Messenger {
     await this.request("revokeLinks", { room });
   }
 
+  /** Describes the room of a link without joining it. `inviter` is the ID of the account that has created the link. */
+  async previewLink(token: string): Promise<{ room: string; name: string; members: number; inviter: string }> {
+    const { conversations } = await this.request("previewLink", { token });
+    const { room, topic = "", members = 0, invitedBy = "" } = required(conversations?.[0], "room");
+    return { room: required(room, "room"), name: topic, members, inviter: invitedBy };
+  }
+
   /** Returns the room. */
   async joinByLink(token: string): Promise<string> {
     return required((await this.request("joinByLink", { token })).room, "room");

@@ -152,7 +152,7 @@ impl Service {
         }
     }
 
-    fn count_relationship_change(&self, sender: &AccountId, addressee: &str) -> Result<(), Error> {
+    pub(crate) fn count_relationship_change(&self, sender: &AccountId, addressee: &str) -> Result<(), Error> {
         let (key, value) = (
             "limits.relationship_changes_per_minute",
             self.runtime.config.limits.relationship_changes_per_minute,

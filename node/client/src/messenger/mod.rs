@@ -69,7 +69,7 @@ pub use history::HistoryPage;
 pub use list::ConversationList;
 pub use markers::{Markers, Revision};
 pub use mentions::Mentions;
-pub use rooms::Invitation;
+pub use rooms::{Invitation, LinkPreview};
 pub use search::Search;
 pub use update::{MessageKey, Update};
 pub use writer::MessageWriter;

@@ -23,6 +23,20 @@ pub struct Invitation {
     pub timestamp: i64,
 }
 
+/// The room that a link leads to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkPreview {
+    /// The room's ID.
+    pub room: String,
+    /// The first 256 bytes of its topic.
+    pub name: String,
+    /// Its number of members.
+    pub members: i32,
+    /// The account that has created the link.
+    pub inviter: String,
+}
+
 impl Client {
     /// Stops a member from sending to a room, for a duration rounded up to seconds. Zero ends the mute.
     ///
@@ -168,6 +182,25 @@ impl Client {
     /// As [`Self::call`].
     pub async fn revoke_links(&self, room: &str) -> Result<(), RequestError> {
         self.change(of_room(op::REVOKE_LINKS, room)).await
+    }
+
+    /// Describes the room of a link's token without joining it.
+    ///
+    /// # Errors
+    /// As [`Self::join_by_link`].
+    pub async fn preview_link(&self, token: &str) -> Result<LinkPreview, RequestError> {
+        let request = TimRequest {
+            token: Some(token.to_owned()),
+            ..request(op::PREVIEW_LINK)
+        };
+        let item = self.call(request).await?.conversations.unwrap_or_default().pop();
+        let item = item.unwrap_or_default();
+        Ok(LinkPreview {
+            room: required(item.room, "room")?,
+            name: item.topic.unwrap_or_default(),
+            members: item.members.unwrap_or_default(),
+            inviter: item.invited_by.unwrap_or_default(),
+        })
     }
 
     /// Joins the room of a link's token, and returns the room.

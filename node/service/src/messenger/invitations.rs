@@ -19,6 +19,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use tim_catalogue::protocol::{INVITATION_INVALID, REFUSED_BY_A_RULE};
 use tim_core::conversation::{Invitation, Refusal, Room, RoomConfiguration, RoomOperation, Standing};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, RoomId};
@@ -33,6 +34,8 @@ const LINK_SECONDS_MAX: i64 = 30 * 86_400;
 /// The most invitations in a page, and the most bytes that one takes in a response, if JSON escapes every byte of its IDs.
 const PAGE_MAX: usize = 1_000;
 const INVITATION_BYTES_MAX: usize = 128 + 3 * 6 * MAX_NAME_BYTES;
+/// A preview has as much of the topic as the conversation list.
+const TOPIC_BYTES_MAX: usize = 256;
 /// Keeps links apart from other tickets.
 const PURPOSE: &str = "room link";
 
@@ -74,6 +77,9 @@ pub(super) enum Request {
     JoinByLink {
         token: String,
     },
+    PreviewLink {
+        token: String,
+    },
 }
 
 impl Handler for Request {
@@ -96,6 +102,9 @@ impl Handler for Request {
         declare(op::JOIN_BY_LINK, |fields| {
             required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })
         }),
+        declare(op::PREVIEW_LINK, |fields| {
+            required(fields.token.clone(), "token").map(|token| Self::PreviewLink { token })
+        }),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
@@ -117,6 +126,9 @@ impl Handler for Request {
             Self::RevokeLinks(room) => service.revoke_links(principal, &room).await?,
             Self::JoinByLink { token } => {
                 response.room = Some(service.join_by_link(principal, &token).await?.to_string());
+            }
+            Self::PreviewLink { token } => {
+                response.conversations = Some(vec![service.preview_link(principal, &token).await?]);
             }
         }
         Ok(response)
@@ -266,6 +278,35 @@ impl Service {
     /// Joins the room of a link, and returns it. It succeeds for a member too.
     #[crate::boxed]
     pub async fn join_by_link(&self, principal: &Principal, token: &str) -> Result<RoomId, Error> {
+        let (link, _) = self.valid_link(principal, token).await?;
+        if !self.standing(principal, &link.room).await?.is_member() {
+            self.enter(principal, (&link.room, &link.creator), RoomOperation::JoinByLink)
+                .await?;
+        }
+        Ok(link.room)
+    }
+
+    /// Describes the room of a link to an account that could use it.
+    #[crate::boxed]
+    async fn preview_link(&self, principal: &Principal, token: &str) -> Result<TimConversation, Error> {
+        let (link, room) = self.valid_link(principal, token).await?;
+        // Previews have the rate of joins, but their own count, so that they cannot use up the join.
+        self.count_relationship_change(&principal.account, &format!("|preview {}", link.room))?;
+        if self.standing(principal, &link.room).await?.is_banned() {
+            return Err(invalid("the room has banned this account"));
+        }
+        let topic = room.profile.topic.as_deref();
+        Ok(TimConversation {
+            room: Some(link.room.to_string()),
+            topic: topic.map(|topic| topic[..topic.floor_char_boundary(TOPIC_BYTES_MAX)].to_owned()),
+            members: Some(room.members.cast_signed()),
+            invited_by: Some(link.creator.to_string()),
+            ..TimConversation::default()
+        })
+    }
+
+    #[crate::boxed]
+    async fn valid_link(&self, principal: &Principal, token: &str) -> Result<(Link, Arc<Room>), Error> {
         self.require_invitations(principal, "an invitation link")?;
         let ticket = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let opened = match self.open_link::<(Link, Origin)>(&ticket) {
@@ -278,20 +319,14 @@ impl Service {
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }
-        let is_valid = match self.room(&link.room).await? {
-            Some(room) => Box::pin(self.is_link_valid(&room, &link, origin)).await?,
-            None => false,
-        };
-        if !is_valid {
-            return Err(invalid(
-                "the link was revoked, has ended with its creator's permissions, or the room was cancelled",
-            ));
+        if let Some(room) = self.room(&link.room).await?
+            && Box::pin(self.is_link_valid(&room, &link, origin)).await?
+        {
+            return Ok((link, room));
         }
-        if !self.standing(principal, &link.room).await?.is_member() {
-            self.enter(principal, (&link.room, &link.creator), RoomOperation::JoinByLink)
-                .await?;
-        }
-        Ok(link.room)
+        Err(invalid(
+            "the link was revoked, has ended with its creator's permissions, or the room was cancelled",
+        ))
     }
 
     fn open_link<T: DeserializeOwned>(&self, ticket: &[u8]) -> Option<T> {

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 const FOUNDER: User = 0;
 const ROOM: Chat = Chat::Room(PRIVATE);
 const UNSUPPORTED: &str = "startMessage stopMessage pinMessage pins removeReaction configureRoom acceptInvitation declineInvitation \
-    createLink revokeLinks joinByLink findAccount deviceCredential";
+    createLink revokeLinks previewLink joinByLink findAccount deviceCredential";
 
 /// The last two users share a cluster.
 fn host(user: User) -> usize {

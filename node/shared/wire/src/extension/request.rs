@@ -25,7 +25,7 @@ wire_struct! {
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
         /// `conversations`, `invitations`, `receipts`, `search`: the token from the previous response. `putKeys`: the token from `keys`.
-        /// `joinByLink`: the token from `createLink`.
+        /// `joinByLink`, `previewLink`: the token from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is pinned.
         optional 8 "pinned" pinned: bool,
@@ -200,6 +200,8 @@ pub mod op {
         REVOKE_LINKS = "revokeLinks";
         /// Joins the room of a link's `token`, and returns the `room`.
         JOIN_BY_LINK = "joinByLink";
+        /// Returns the room of a link's `token` as one of `conversations`, without joining it.
+        PREVIEW_LINK = "previewLink";
         /// Returns the `account` whose login name is exactly `name`.
         FIND_ACCOUNT = "findAccount";
         /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it is removed.

@@ -21,7 +21,7 @@ wire_struct! {
         optional 4 "more" more: bool,
         /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`, `createLink`: the credential.
         optional 5 "token" token: String,
-        /// `conversations`: those that are new or have changed. `invitations`: one per invitee, which is its `peer`.
+        /// `conversations`: those that are new or have changed. `invitations`: one per invitee, which is its `peer`. `previewLink`: the room.
         optional 6 "conversations" conversations: Vec<TimConversation>,
         /// `conversations`: the `key`s of those that are no longer listed.
         optional 7 "removed" removed: Vec<String>,

@@ -300,7 +300,15 @@ async fn links_and_announcements(alice: &mut User, carol: &User) {
     let revoked = link().await.unwrap();
     alice.client.revoke_links(&room).await.unwrap();
     assert!(carol.client.join_by_link(&revoked.token).await.is_err());
+    assert!(carol.client.preview_link(&revoked.token).await.is_err());
     let token = link().await.unwrap().token;
+    let preview = carol.client.preview_link(&token).await.unwrap();
+    assert_eq!(
+        (&preview.room, preview.name.as_str(), preview.members),
+        (&room, "news", 1)
+    );
+    assert_eq!(preview.inviter, alice.client.node());
+    assert_eq!(carol.listed(&chat).await, None);
     assert_eq!(carol.client.join_by_link(&token).await.unwrap(), room);
     alice.client.set_room_announcement(&room, true).await.unwrap();
     assert_eq!(carol.listed(&chat).await.unwrap().announcement, Some(true));
