@@ -359,3 +359,27 @@ async fn room_restricts_mentioning_everyone_to_its_leaders() {
     let details = scene.it.get(0, &format!("/rooms/{}", scene.room)).await.1;
     assert_eq!(details["extend"], json!({"own": "1", MENTION_EVERYONE: MEMBERS}));
 }
+
+#[tim_macros::scenario]
+async fn manager_can_pin_although_hidden_pins_fill_the_limit() {
+    let scene = Scene::start(OPEN).await;
+    let settings = format!("/rooms/{}/settings", scene.room);
+    scene
+        .run(("PATCH", settings, json!({"historyHidden": true})))
+        .await;
+    let (mut manager, room) = (
+        scene.log_in("manager").await,
+        in_room(op::PIN_MESSAGE, &scene.room),
+    );
+    for number in 0..10 {
+        let mid = manager.send_text_in(&scene.room, &number.to_string()).await.mid;
+        manager.call(pin(room.clone(), mid.unwrap(), true)).await;
+    }
+    scene.admit(&scene.guest).await;
+    scene.run(scene.change(json!({"managers": [scene.guest]}))).await;
+    let mut guest = scene.log_in("guest").await;
+    let mid = guest.send_text_in(&scene.room, "new").await.mid;
+    guest.call(pin(room, mid.unwrap(), true)).await;
+    let pins = guest.call(in_room(op::PINS, &scene.room)).await.messages.unwrap();
+    assert_eq!(Vec::from_iter(pins.iter().map(|item| item.message.mid)), [mid]);
+}
