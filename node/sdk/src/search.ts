@@ -2,7 +2,6 @@
 
 import type { HistoryMessage, HistoryPage } from "./extension.ts";
 import type { Conversation } from "./model.ts";
-import { matcher } from "./needle.ts";
 import { clock, toUtf8 } from "./platform.ts";
 
 /** One call ends after this many requests, or with the first response after this time. */
@@ -45,6 +44,39 @@ interface Host {
   server(token: string | undefined): Promise<HistoryPage & { token?: string }>;
   /** Returns decrypted messages, newest first. */
   history(conversation: Conversation, before: number | undefined): Promise<HistoryPage>;
+}
+
+/** Further words are ignored, because each costs a pass over the text. */
+const WORDS_MAX = 16;
+
+/** Accents, the optional vowel points of Hebrew and Arabic, invisible characters and variation selectors. */
+const IGNORED =
+  /[\u0300-\u036f\u0591-\u05bd\u05bf\u05c1\u05c2\u05c7\u064b-\u065f\u0670]|[\ufe00-\ufe0f]|[\u0640\xad\u200b-\u200f\u2060\ufeff]/g;
+const LETTERS: Record<string, string> = { ß: "ss", æ: "ae", œ: "oe", ς: "σ", ı: "i", ø: "o", ł: "l", đ: "d" };
+
+/** Decomposes each character by itself, except two ligatures that are whole phrases. */
+const fold = (text: string) =>
+  text
+    .replace(/[\xa0-\ufdf9\ufdfc-\u{10ffff}]/gu, (character) => character.normalize("NFKD"))
+    .toLowerCase()
+    .replace(IGNORED, "")
+    .replace(/[\u2018-\u201b\u02bc]/g, "'")
+    .replace(/[\u201c-\u201f]/g, '"')
+    .replace(/[\u2010-\u2015\u2212]/g, "-")
+    .replace(/[ßæœςıøłđ]/g, (letter) => LETTERS[letter] ?? letter);
+
+/**
+ * Returns whether a message has each word of `query` in its text or its file's name. Without words, it matches literally.
+ * The server has the same rule, and both must pass test/search_vectors.json.
+ */
+function matcher(query: string): (message: { text?: string; attachment?: { name: string } }) => boolean {
+  const words = (fold(query).match(/[^ \t\n\f\r]+/g) ?? []).slice(0, WORDS_MAX);
+  return ({ text = "", attachment }) => {
+    const texts = [text, attachment?.name ?? ""];
+    if (words.length === 0) return texts.some((one) => one.includes(query));
+    const folded = texts.map(fold);
+    return words.every((word) => folded.some((one) => one.includes(word)));
+  };
 }
 
 const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;
