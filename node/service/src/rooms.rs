@@ -87,7 +87,7 @@ impl Service {
         &self,
         from: &Principal,
         room: RoomId,
-        mut change: Box<RoomChange>,
+        change: &mut RoomChange,
     ) -> Result<Draft, Error> {
         self.accounts.refuse_room_changes(&from.account)?;
         if let Some(extend) = &mut change.profile.extend {

@@ -98,8 +98,8 @@ impl Service {
                 target,
                 text,
             } => Box::pin(self.change_membership(principal, (room, target), operation, text)).await?,
-            Command::UpdateRoom { room, change } => {
-                Box::pin(self.update_room(principal, room, change)).await?
+            Command::UpdateRoom { room, mut change } => {
+                Box::pin(self.update_room(principal, room, &mut change)).await?
             }
         };
         let draft = self.finish(draft).await?;
