@@ -259,7 +259,7 @@ impl DeviceList {
         })
     }
 
-    /// Removes the least recently used devices until `kept` remain. Those with a credential go last, because a bot never logs in.
+    /// Removes the least recently used devices until `kept` remain. Those with a credential go last, because a bot need not log in.
     fn evict(&mut self, kept: usize, online: &BTreeSet<DeviceClass>, now_ms: i64) -> Vec<DeviceClass> {
         let mut live: Vec<_> = self.live().collect();
         live.sort_by_key(|(class, device)| {

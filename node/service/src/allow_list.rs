@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, CONTENT_WITHHELD, EDIT,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, CONTENT_WITHHELD, EDIT,
     ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS, REACTION, REPLY_TO,
     TRUNCATED,
 };
@@ -20,7 +20,8 @@ use tim_wire::structs::operation::{APPLICATION_FIRST, BUSINESS, NORMAL, STREAM};
 use tim_wire::{IdScheme, Tid, TimMessage, TimPresence};
 
 /// The keys of `extend` that only the server sets.
-const SERVER_KEYS: [&str; 6] = [
+const SERVER_KEYS: [&str; 7] = [
+    BOT,
     ATTACHMENT_NAME,
     ATTACHMENT_TYPE,
     ATTACHMENT_SIZE,
@@ -197,14 +198,14 @@ impl Body {
         Self::new(notice, room)
     }
 
-    /// Encodes the message with its addresses. `target` is the message that it erases, edits or reacts to.
+    /// Encodes the message with its addresses and a bot's mark. `target` is the message that it erases, edits or reacts to.
     pub(crate) fn seal(
         self,
         from: &Principal,
         to: Option<&AccountId>,
         target: Option<Mid>,
     ) -> (Bytes, ContentHash) {
-        let message = *self.0;
+        let mut message = *self.0;
         let sender = Allowed::of(&message).sender(&from.address);
         // As in upstream tim, the recipient takes the sender's domain, except in a room's notice.
         let is_room_notice = message.od_type == BUSINESS && message.room_tid.is_some();
@@ -215,7 +216,14 @@ impl Body {
             termtyp: None,
             extend: None,
         });
-        Envelope::seal(message, &sender, to, target)
+        if !(from.is_bot && matches!(message.od_type, NORMAL | STREAM | APPLICATION_FIRST..)) {
+            return Envelope::seal(message, &sender, to, target);
+        }
+        // The hash covers only what the sender wrote, so that it can be compared without a principal.
+        let hash = Envelope::seal(message.clone(), &sender, None, target).1;
+        let extend = message.extend.get_or_insert_default();
+        extend.insert(BOT.to_owned(), "1".to_owned());
+        (Envelope::seal(message, &sender, to, target).0, hash)
     }
 }
 

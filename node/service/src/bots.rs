@@ -1,4 +1,6 @@
-//! Requests that carry a bot's credential instead of belonging to a session.
+//! Bots: what their credentials reach, and the requests that carry one instead of belonging to a session.
+
+pub mod scope;
 
 use crate::accounts::Requester;
 use crate::error::Error;
@@ -21,7 +23,8 @@ impl Service {
             domain: holder.domain,
             ..Tid::of(holder.account.as_str())
         });
-        Ok(Principal::user(holder.account, &sender, holder.class))
+        let is_bot = self.accounts.is_bot(&holder.account).await?;
+        Ok(Principal::user(holder.account, &sender, holder.class).with_bot(is_bot))
     }
 
     /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that account's sessions on this node.

@@ -11,7 +11,7 @@ pub mod address_rate;
 mod allow_list;
 pub mod attachments;
 mod audience;
-mod bots;
+pub mod bots;
 mod budget;
 mod ceiling;
 mod chat;

@@ -109,7 +109,7 @@ struct Outbox {
     database: DatabaseName,
 }
 
-async fn pause(millis: u64) {
+pub(crate) async fn pause(millis: u64) {
     if millis > 0 {
         tokio::time::sleep(Duration::from_millis(jittered_ms(millis))).await;
     }

@@ -16,6 +16,8 @@ pub struct Principal {
     pub(crate) session: Option<SessionId>,
     /// An administrator acts for the account, which may therefore not exist.
     pub(crate) is_administered: bool,
+    /// The account is a bot account. A bot credential of an ordinary account does not set it.
+    pub(crate) is_bot: bool,
     pub(crate) local_store: Option<LocalStore>,
 }
 
@@ -28,6 +30,7 @@ impl Principal {
             class,
             session: None,
             is_administered: false,
+            is_bot: false,
             local_store: None,
         }
     }
@@ -43,6 +46,17 @@ impl Principal {
     #[must_use]
     pub fn with_local_store(self, local_store: Option<LocalStore>) -> Self {
         Self { local_store, ..self }
+    }
+
+    /// Sets whether the account is a bot account.
+    #[must_use]
+    pub fn with_bot(self, is_bot: bool) -> Self {
+        Self { is_bot, ..self }
+    }
+
+    /// Returns whether an administrator acts for the account.
+    pub fn is_administered(&self) -> bool {
+        self.is_administered
     }
 
     /// An account that an administrator acts for.

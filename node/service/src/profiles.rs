@@ -2,21 +2,28 @@
 
 pub mod events;
 
+use crate::accounts::bots::is_bot;
 use crate::error::Error;
 use crate::service::Service;
 use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::id::AccountId;
 use tim_store::{Account, ProfileUpdate};
+use tim_wire::extension::message::BOT;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
-/// Returns the stored profile with the account's creation time. An unreadable one counts as empty, so that it can be
-/// overwritten.
+/// Returns the stored profile with the account's creation time, and with the mark of a bot only if it is one. An unreadable profile
+/// counts as empty, so that it can be overwritten.
 pub fn profile(account: &Account) -> TimUserBean {
     let stored = TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift);
-    TimUserBean {
-        create_time: Some(account.created_ns),
-        ..stored.unwrap_or_default()
+    let mut shown = stored.unwrap_or_default();
+    shown.create_time = Some(account.created_ns);
+    if is_bot(account) {
+        let extend = shown.extend.get_or_insert_default();
+        extend.insert(BOT.to_owned(), "1".to_owned());
+    } else if let Some(extend) = &mut shown.extend {
+        extend.remove(BOT);
     }
+    shown
 }
 
 impl Service {

@@ -1,5 +1,6 @@
 //! Friends and blocked accounts.
 
+use crate::bots::scope;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -7,7 +8,7 @@ use crate::listing::{list_both, list_direct};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::withdrawal;
-use tim_core::conversation::{Operation, Refusal};
+use tim_core::conversation::{Operation, Refusal, Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_node_runtime::databases::Acquaintance;
@@ -37,6 +38,9 @@ impl Service {
             if let Some(contact) = contact {
                 self.resolve_contact(contact, operation).await?;
             }
+            if from.is_bot && !from.is_administered {
+                Box::pin(self.require_friend_request(&peer, &from.account)).await?;
+            }
             self.accounts.require(&peer).await?;
             if operation == Operation::AddFriend && !from.is_administered {
                 Box::pin(self.open_requests.admit(&self.runtime, &from.account, &peer)).await?;
@@ -61,6 +65,18 @@ impl Service {
         );
         draft.submission.vouched = is_silent;
         Ok(draft)
+    }
+
+    /// A bot accepts friend requests, and sends none.
+    async fn require_friend_request(&self, sender: &AccountId, bot: &AccountId) -> Result<(), Error> {
+        let conversation = placement::direct_conversation(sender, bot);
+        let state = self.runtime.databases.conversation_state(&conversation).await?;
+        match state.relations.get(Side::of(sender, bot)) {
+            Relation::Added => Ok(()),
+            Relation::None | Relation::Blocked => Err(scope::refusal(
+                "a bot only accepts friend requests: let the other account send one",
+            )),
+        }
     }
 
     /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A block is never refused.

@@ -87,7 +87,7 @@ impl Service {
         Ok(first.unwrap_or_else(|| Sent::of(&entry, true, false)))
     }
 
-    /// A bot reads only what it has sent itself, although its account may use the same ID through other credentials.
+    /// The bot of an ordinary account reads only what it has sent itself, although the account may use the same ID elsewhere.
     #[crate::boxed]
     async fn sent_earlier(&self, principal: &Principal, chat: &Chat, id: i64) -> Result<Option<Sent>, Error> {
         let (sender, databases) = (&principal.account, &self.runtime.databases);
@@ -98,7 +98,9 @@ impl Service {
         // A removed device's class may be reused, so the class alone does not show that a bot has sent it.
         let is_own = (hash, entry.sender_class) == (ContentHash::ANY, principal.class);
         let is_readable = match self.readable(sender, chat).await {
-            Ok(visibility) => visibility.shows(&entry) && (is_own || principal.is_administered),
+            Ok(visibility) => {
+                visibility.shows(&entry) && (is_own || principal.is_administered || principal.is_bot)
+            }
             Err(Error::Rule(_)) => false,
             Err(error) => return Err(error),
         };

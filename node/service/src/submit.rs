@@ -56,9 +56,14 @@ impl Service {
     #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
         self.check_command(principal, &command)?;
+        let mut bot = None;
         if principal.is_administered {
             Box::pin(self.accounts.require(&principal.account)).await?;
+            if self.accounts.is_bot(&principal.account).await? {
+                bot = Some(principal.clone().with_bot(true));
+            }
         }
+        let principal = bot.as_ref().unwrap_or(principal);
         self.limit_unsolicited(principal, &command).await?;
         let prepaid = self.budgets.admit_command(&principal.account, &command).await?;
         let subject = self

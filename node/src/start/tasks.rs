@@ -236,6 +236,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("profile events", profile_events);
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
+    supervisor.run("bot webhooks", webhooks::bots::run(Arc::clone(&node.runtime)));
     supervisor.run("push", push::run(Arc::clone(&node.service.push)));
     supervisor.run(
         "presence feed",

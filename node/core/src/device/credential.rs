@@ -18,7 +18,7 @@ pub type TokenDigest = [u8; 32];
 pub enum Purpose {
     /// A client's login. The user requests it.
     Login,
-    /// A bot's requests to the admin API. An administrator issues it.
+    /// A bot's requests to the admin API, and the login of a bot account. An administrator issues it.
     Bot,
 }
 

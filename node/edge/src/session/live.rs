@@ -38,6 +38,8 @@ pub(crate) struct Live {
     pub(crate) encoding: Encoding,
     /// Whether the login opted in to edits, reactions and events.
     pub(crate) extensions: bool,
+    /// Whether it has logged in with a bot credential.
+    pub(crate) is_bot: bool,
     /// Set if its device stores messages.
     local_store: Option<LocalStore>,
     /// Largest frame that its client accepts, as inferred from its requests.
@@ -86,6 +88,7 @@ impl Live {
             sender,
             encoding,
             extensions: false,
+            is_bot: false,
             local_store: None,
             frame_bytes_max,
             field_bytes_max: usize::MAX,
@@ -118,6 +121,7 @@ impl Live {
         Principal::user(self.account.clone(), &self.sender, self.class)
             .in_session(self.id)
             .with_local_store(self.local_store)
+            .with_bot(self.is_bot)
     }
 
     /// Returns the next deadline of the delivery state machine or of the ping timeout.

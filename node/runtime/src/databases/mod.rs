@@ -12,6 +12,7 @@ mod append;
 mod attachments;
 
 mod blocks;
+mod bot_webhooks;
 mod budget;
 mod changes;
 mod cursor_load;
@@ -53,6 +54,7 @@ mod tokens;
 mod undelivered;
 mod waiting;
 
+pub use bot_webhooks::{BotWebhook, BotWebhooks};
 pub use inbox::Previews;
 pub use map::follow;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};

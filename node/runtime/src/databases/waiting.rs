@@ -1,4 +1,4 @@
-//! Reads and confirms the undelivered messages of a device class without a session, for the admin API.
+//! Reads and confirms the undelivered messages of a device class without a session, for the admin API and the webhooks of bots.
 
 use super::Databases;
 use super::shown::Reader;
@@ -15,6 +15,13 @@ pub struct Waiting {
     /// The last entry that was confirmed.
     pub cursor: Seq,
     position: Position,
+}
+
+impl Waiting {
+    /// Returns the newest entry that the account can see.
+    pub fn head(&self) -> Seq {
+        self.position.head
+    }
 }
 
 impl Databases {
@@ -70,7 +77,21 @@ impl Databases {
         waiting: &Waiting,
         limit: u32,
     ) -> Result<Vec<Entry>, Report> {
-        let (conversation, cursor, position) = (&waiting.conversation, waiting.cursor, &waiting.position);
+        let page = self.waiting_after(account, class, waiting, waiting.cursor, limit);
+        Ok(page.await?.0)
+    }
+
+    /// [`Self::waiting_entries`] after `cursor`. Also returns the last entry that the page covers, even if it is empty.
+    #[crate::boxed]
+    pub async fn waiting_after(
+        &self,
+        account: &AccountId,
+        class: DeviceClass,
+        waiting: &Waiting,
+        cursor: Seq,
+        limit: u32,
+    ) -> Result<(Vec<Entry>, Seq), Report> {
+        let (conversation, position) = (&waiting.conversation, &waiting.position);
         let mut next = self
             .at(&conversation.0, false, |database, epoch| async move {
                 let reader = Reader {
@@ -90,7 +111,8 @@ impl Databases {
         {
             *entry = entry.erased();
         }
-        Ok(next.entries)
+        let last = next.entries.last().map_or(next.nothing_until, |entry| entry.seq);
+        Ok((next.entries, last))
     }
 
     /// Advances a cursor if it is still at `from`.

@@ -1,4 +1,4 @@
-//! Long-lived credentials of named devices: a client's for logging in, and a bot's for the admin API.
+//! Long-lived credentials of named devices: a client's for logging in, and a bot's.
 //!
 //! A token holds a random secret, its account and its domain. The account's device list stores the token's hash; see
 //! [`tim_core::device::credential`].
@@ -6,7 +6,7 @@
 use super::grants::Proof;
 use super::login::Authenticated;
 use super::named_devices::LoginDevice;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, revocation};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, devices, revocation};
 use crate::error::Error;
 use crate::principal::Principal;
 use base64::Engine as _;
@@ -161,7 +161,13 @@ impl Accounts {
             device: device.to_owned(),
             class,
         };
-        Box::pin(self.issue(holder, Purpose::Bot, seconds, None)).await
+        let is_bot = self.is_bot(account).await?;
+        let issued = Box::pin(self.issue(holder, Purpose::Bot, seconds, None)).await?;
+        if is_bot {
+            // The session of the replaced credential.
+            Box::pin(devices::log_out_classes(&self.runtime, account, &[class])).await;
+        }
+        Ok(issued)
     }
 
     /// Checks a bot's token against the database, so that a revocation applies to the next request.
@@ -194,6 +200,26 @@ impl Accounts {
             stamp: Some(stamp),
             reread: Some(read),
             proof: Proof::Credential,
+            ..Authenticated::new(holder.account, auth)
+        })
+    }
+
+    /// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read its messages.
+    pub(super) async fn by_bot_credential(
+        &self,
+        (auth, token): (&TimAuth, &str),
+        requester: Requester,
+    ) -> Result<Authenticated, Error> {
+        let (holder, stamp, read) = Box::pin(self.verify_credential(Purpose::Bot, token, requester)).await?;
+        if !self.is_bot(&holder.account).await? {
+            return Err(Error::WrongToken);
+        }
+        Ok(Authenticated {
+            domain: holder.domain,
+            stamp: Some(stamp),
+            reread: Some(read),
+            proof: Proof::Credential,
+            bot_device: Some(holder.device),
             ..Authenticated::new(holder.account, auth)
         })
     }

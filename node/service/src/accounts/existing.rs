@@ -1,6 +1,6 @@
 //! Checks whether accounts exist, with a short-lived cache.
 
-use super::Accounts;
+use super::{Accounts, bots};
 use crate::error::Error;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -18,7 +18,8 @@ const DELETIONS_TTL_MAX: Duration = Duration::from_secs(10);
 /// Cached results about which accounts exist.
 #[derive(Debug)]
 pub(super) struct Existing {
-    there: ExpiringCache<AccountId, ()>,
+    /// Whether each is a bot account.
+    there: ExpiringCache<AccountId, bool>,
     /// Recently deleted accounts. A read from before the deletion must not be cached after it.
     deleted: ExpiringCache<AccountId, ()>,
     /// The results of [`Accounts::deleted_among`].
@@ -29,10 +30,9 @@ impl Existing {
     pub(super) fn new(config: &tim_config::Deletion) -> Self {
         // A stale result must expire before the deletion task erases what it let through.
         let ttl = DELETIONS_TTL_MAX.min(Duration::from_secs(config.settle_seconds) / 4);
-        let lately = |kept| ExpiringCache::new(EXISTING_MAX, kept);
         Self {
-            there: lately(EXISTING_TTL),
-            deleted: lately(2 * EXISTING_TTL),
+            there: ExpiringCache::new(EXISTING_MAX, EXISTING_TTL),
+            deleted: ExpiringCache::new(EXISTING_MAX, 2 * EXISTING_TTL),
             deletions: ExpiringCache::new(EXISTING_MAX, ttl),
         }
     }
@@ -91,8 +91,8 @@ impl Accounts {
         self.existing.deleted.contains_key(account)
     }
 
-    fn cache_existing(&self, account: &AccountId) {
-        self.existing.there.insert(account.clone(), ());
+    fn cache_existing(&self, account: &AccountId, is_bot: bool) {
+        self.existing.there.insert(account.clone(), is_bot);
         // Checked after the insert: either this sees a concurrent `forget`, or that sees the insert.
         if self.existing.deleted.contains_key(account) {
             self.existing.there.invalidate(account);
@@ -101,19 +101,29 @@ impl Accounts {
 
     #[crate::boxed]
     pub async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
-        if self.existing.there.contains_key(account) {
-            return Ok(true);
+        Ok(self.is_bot_if_exists(account).await?.is_some())
+    }
+
+    /// Returns whether a bot account has this ID.
+    #[crate::boxed]
+    pub async fn is_bot(&self, account: &AccountId) -> Result<bool, Error> {
+        Ok(!self.users.are_external() && self.is_bot_if_exists(account).await? == Some(true))
+    }
+
+    async fn is_bot_if_exists(&self, account: &AccountId) -> Result<Option<bool>, Error> {
+        if let Some(is_bot) = self.existing.there.get(account) {
+            return Ok(Some(is_bot));
         }
-        let exists = if self.users.are_external() && !self.is_address(account) {
+        let found = if self.users.are_external() && !self.is_address(account) {
             let deleted = self.runtime.databases.is_deleted(account).await;
-            !deleted? && self.users.exists(account).await?
+            (!deleted? && self.users.exists(account).await?).then_some(false)
         } else {
-            self.find(account).await?.is_some()
+            self.find(account).await?.as_ref().map(bots::is_bot)
         };
-        if exists {
-            self.cache_existing(account);
+        if let Some(is_bot) = found {
+            self.cache_existing(account, is_bot);
         }
-        Ok(exists)
+        Ok(found)
     }
 
     /// Returns whether an account has a row, bypassing the cache.
@@ -136,7 +146,7 @@ impl Accounts {
         let found = self.runtime.databases.find_accounts(&accounts).await?;
         let there: Vec<_> = found.iter().filter_map(AccountRow::account).collect();
         for account in &there {
-            self.cache_existing(&account.id);
+            self.cache_existing(&account.id, bots::is_bot(account));
         }
         for (account, row) in accounts.iter().zip(&found) {
             let exists = match row {

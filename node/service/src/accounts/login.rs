@@ -1,5 +1,6 @@
 //! Authenticates and admits logins.
 
+use super::credentials::BOT_PREFIX;
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
 use super::token_sessions::Presented;
@@ -29,6 +30,8 @@ pub(super) struct Authenticated {
     /// The login token, which is claimed only after every other check has passed.
     pub(super) token: Option<Presented>,
     pub(super) proof: Proof,
+    /// Set for a bot: the device of its credential, which replaces any that the login names.
+    pub(super) bot_device: Option<String>,
 }
 
 impl Authenticated {
@@ -42,6 +45,7 @@ impl Authenticated {
             reread: None,
             token: None,
             proof: Proof::Token,
+            bot_device: None,
         }
     }
 
@@ -70,12 +74,14 @@ pub struct LoggedIn {
     pub grant: Grant,
     /// Whether a used token resumed an earlier session.
     pub is_resumed: bool,
+    /// Whether [`crate::bots::scope`] limits the session.
+    pub is_bot: bool,
     /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one that a JWT
     /// login causes itself, do not concern this login.
     pub stamp_read: Option<Instant>,
 }
 
-/// Authenticates a login by device credential, token or password, and admits it.
+/// Authenticates a login by device credential, bot credential, token or password, and admits it.
 #[crate::boxed]
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let requester = Requester::client(from);
@@ -90,6 +96,12 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
             .ok_or(Error::WrongPassword)?;
         return Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await;
     };
+    if let Token::Text(text) = token
+        && text.starts_with(BOT_PREFIX)
+    {
+        let principal = Box::pin(accounts.by_bot_credential((auth, text.as_str()), requester)).await?;
+        return Box::pin(admit(accounts, auth, principal)).await;
+    }
     let by_token = Box::pin(accounts.by_token((auth, token), requester));
     if let Some(principal) = by_token.await? {
         match Box::pin(admit(accounts, auth, principal)).await {
@@ -195,6 +207,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         reread,
         token,
         proof,
+        bot_device,
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
     check_access(accounts, &account).await?;
@@ -205,7 +218,10 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
             .await?
             .ok_or(Error::WrongPassword)?,
     };
-    let device = Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?;
+    let device = match &bot_device {
+        Some(id) => Box::pin(LoginDevice::bot(&accounts.runtime, &account, id)).await?,
+        None => Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?,
+    };
     if let Some(token) = &token {
         Box::pin(token.check(accounts, &device)).await?;
     }
@@ -233,5 +249,6 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         grant,
         stamp_read,
         is_resumed: token.is_some_and(|token| token.previous.is_some()),
+        is_bot: bot_device.is_some(),
     })
 }

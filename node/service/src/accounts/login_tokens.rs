@@ -16,6 +16,10 @@ impl Accounts {
     /// `extend` from `owner`.
     #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
+        // An account whose password was checked is no bot.
+        if verified.stamp.is_none() {
+            self.refuse_bot(&verified.account, "login token").await?;
+        }
         // An external user may not have logged in yet, and needs a row for the stamp.
         if self.users.are_external() {
             self.ensure(&verified.account).await?;
@@ -136,6 +140,7 @@ impl Accounts {
             stamp: Some(current),
             reread: None,
             proof: Proof::Token,
+            bot_device: None,
             // Not claimed yet, so the client can retry after a wrong name, a rate limit or a database outage.
             token: Some(Presented {
                 token,

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 mod addresses;
 pub mod blocks;
+pub(crate) mod bots;
 mod callback;
 pub mod credentials;
 pub mod deletion;

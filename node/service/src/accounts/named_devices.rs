@@ -58,7 +58,7 @@ impl LoginDevice {
         })
     }
 
-    /// A bot's device, which never logs in.
+    /// The device of a bot credential.
     pub(super) async fn bot(runtime: &Runtime, account: &AccountId, id: &str) -> Result<Self, Error> {
         let identity = Identity::explicit(id, DeviceClass(0), Some("bot"));
         Ok(Self::Named {

@@ -43,6 +43,7 @@ impl Accounts {
                 new.len()
             )));
         }
+        self.refuse_bot(account, "password").await?;
         if self.replicates() && self.find(account).await?.is_none() {
             return Ok(false);
         }

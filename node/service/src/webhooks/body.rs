@@ -7,6 +7,7 @@ use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::session::Envelope;
 use tim_store::{Event, EventBody, MessageChange, RoomEvent};
+use tim_wire::extension::message::BOT;
 use tim_wire::{Encoding, WireStruct};
 
 /// Encodes a batch of events.
@@ -83,17 +84,26 @@ fn event(detailed: &Detailed) -> Option<Value> {
     Some(json)
 }
 
-fn message(detailed: &Detailed, entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
+/// Returns the `message` of a `message.sent` event, with the fields that every endpoint gets. `key` is `to` or `room`.
+pub(super) fn sent(entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
     let mut message = json!({
         // A string, because JavaScript rounds numbers of this size.
         "id": entry.wire_id().to_string(),
         "mid": entry.mid().0,
         "from": entry.sender.as_str(),
-        "deviceClass": detailed.termtyp.unwrap_or(entry.sender_class).0,
         "isApplication": matches!(entry.kind, EntryKind::Application | EntryKind::RoomApplication),
         "content": content(entry, shown_to),
     });
     message[key] = Value::from(to);
+    if message["content"]["extend"][BOT].is_string() {
+        message["bot"] = Value::Bool(true);
+    }
+    message
+}
+
+fn message(detailed: &Detailed, entry: &Entry, recipient: (&str, &str), shown_to: &AccountId) -> Value {
+    let mut message = sent(entry, recipient, shown_to);
+    message["deviceClass"] = Value::from(detailed.termtyp.unwrap_or(entry.sender_class).0);
     let (recipients, is_truncated) = match &detailed.offline {
         Some(offline) => offline_recipients(offline, &entry.sender),
         None => (Vec::new(), true),
@@ -140,7 +150,7 @@ fn message_change(
 }
 
 /// Returns the message in the client protocol's JSON, or `None` if its content is omitted or unreadable.
-fn content(entry: &Entry, to: &AccountId) -> Option<Value> {
+pub(super) fn content(entry: &Entry, to: &AccountId) -> Option<Value> {
     if entry.body.is_empty() {
         return None;
     }

@@ -1,6 +1,7 @@
 //! Webhooks: outbox consumers that post message, room and presence events to HTTP endpoints.
 
 mod body;
+pub mod bots;
 mod content;
 mod details;
 mod request;

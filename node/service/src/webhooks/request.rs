@@ -1,10 +1,17 @@
-//! Posts one webhook request, with a timeout.
+//! Posts one signed webhook request, with a timeout.
 
 use crate::outgoing::Outgoing;
+use crate::signing::signature;
 use bytes::Bytes;
 use hyper::{Method, Request};
 use std::time::Duration;
 use tim_core::webhook::Failure;
+use tim_node_runtime::{Runtime, clock};
+use tokio::time::Instant;
+
+pub(super) const CONTENT_TOO_LARGE: u16 = 413;
+/// A batch with more content is split. A larger message gets a request of its own.
+pub(super) const CONTENT_BYTES_PER_REQUEST_MAX: usize = 1 << 20;
 
 /// Why an endpoint did not accept a request.
 #[derive(Debug, thiserror::Error)]
@@ -33,8 +40,25 @@ impl Poster {
         Self(Outgoing::new(timeout))
     }
 
-    /// Posts a JSON body. An error never quotes the body.
+    /// Posts a JSON body, and returns its size if it is accepted. An error never quotes the body.
     pub(super) async fn post(
+        &self,
+        runtime: &Runtime,
+        (url, secret): (&str, Option<&[u8]>),
+        mut headers: Vec<(&'static str, String)>,
+        body: Vec<u8>,
+    ) -> Result<usize, Refusal> {
+        if let Some(secret) = secret {
+            headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
+        }
+        let (begun, bytes) = (Instant::now(), body.len());
+        let posted = self.send(url, headers, body).await;
+        let outcome = if posted.is_ok() { "accepted" } else { "failed" };
+        runtime.metrics.webhook_request(begun.elapsed(), outcome);
+        posted.map(|()| bytes)
+    }
+
+    async fn send(
         &self,
         url: &str,
         headers: Vec<(&'static str, String)>,

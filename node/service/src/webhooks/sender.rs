@@ -1,10 +1,10 @@
 //! The outbox consumer for one HTTP endpoint.
 
 use super::details::{self, Detailed};
-use super::request::{Poster, Refusal};
+use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal};
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
-use crate::signing::{secret, signature};
+use crate::signing::secret;
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +12,14 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::webhook::Kind;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect};
-use tim_node_runtime::{Runtime, clock};
 use tim_store::{Event, EventBody, Recipient};
-use tokio::time::Instant;
 
 /// Concurrent requests to the login state endpoint, which takes one event per request.
 const STATES_AT_ONCE: usize = 8;
-const CONTENT_TOO_LARGE: u16 = 413;
 /// A batch whose events name more offline recipients is split, which keeps their part of a request to about 500 kB.
 const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
-/// A batch with more content is split too. A larger message gets a request of its own.
-const CONTENT_BYTES_PER_REQUEST_MAX: usize = 1 << 20;
 
 /// Returns a consumer for each configured endpoint.
 pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
@@ -216,16 +212,11 @@ impl Endpoint {
         &self,
         url: &str,
         secret: Option<&[u8]>,
-        mut headers: Vec<(&'static str, String)>,
+        headers: Vec<(&'static str, String)>,
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
-        if let Some(secret) = secret {
-            headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
-        }
-        let (begun, bytes) = (Instant::now(), body.len());
-        let posted = self.poster.post(url, headers, body).await;
-        let outcome = if posted.is_ok() { "accepted" } else { "failed" };
-        self.runtime.metrics.webhook_request(begun.elapsed(), outcome);
-        posted.map(|()| bytes)
+        self.poster
+            .post(&self.runtime, (url, secret), headers, body)
+            .await
     }
 }

@@ -6,7 +6,7 @@ causes! {
     UNKNOWN_FIELD = "TIM-C101" {
         name: "unknown_field",
         reason: "UnknownField",
-        what: "A manifest or configuration file contains an unknown field.",
+        what: "A request, manifest or configuration file contains an unknown field.",
         why: "The name is misspelt, or belongs to another version.",
         meaning: "Nothing was changed.",
         remedy: "correct or remove the reported field",

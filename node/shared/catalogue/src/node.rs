@@ -662,4 +662,14 @@ causes! {
         remedy: "change the setting that the message names",
         severity: Stays,
     }
+
+    BOT_WEBHOOK_FAILS = "TIM-N198" {
+        name: "bot_webhook_fails",
+        reason: "BotWebhookFails",
+        what: "Delivery to a bot's webhook failed.",
+        why: "The endpoint timed out or returned an error.",
+        meaning: "The events are retried, and use no extra space. Messaging and the other webhooks continue.",
+        remedy: "check that the bot is running and has the current secret, or call DELETE /api/v1/accounts/{account}/webhook",
+        severity: Retried,
+    }
 }

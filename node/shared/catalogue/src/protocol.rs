@@ -513,6 +513,16 @@ causes! {
         severity: Stays,
     }
 
+    NOT_FOR_BOTS = "TIM-P170" {
+        name: "not_for_bots",
+        reason: "NotForBots",
+        what: "The operation is not available for a bot.",
+        why: "A bot only answers friend requests and invitations, and takes part in its own conversations. It has no password or login token.",
+        meaning: "Nothing was changed.",
+        remedy: "ask an administrator to make the change, or use an ordinary account; see docs/how-to/bots.md",
+        severity: Stays,
+    }
+
     STREAM_STOPPED = "TIM-P180" {
         name: "stream_stopped",
         reason: "StreamStopped",

@@ -80,7 +80,7 @@ pub use telemetry::Telemetry;
 pub use trust::Trust;
 pub use upgrade::Upgrade;
 pub use users::{UserDatabase, Users};
-pub use webhooks::{WebhookEvent, Webhooks, shown_address};
+pub use webhooks::{WebhookEvent, Webhooks, is_address, shown_address};
 
 use serde::{Deserialize, Serialize};
 

@@ -48,9 +48,9 @@ pub struct Webhooks {
     /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty disables
     /// delivery.
     pub login_states_url: String,
-    /// Request timeout, in milliseconds.
+    /// Request timeout, in milliseconds. It also applies to the webhooks of bots.
     pub timeout_millis: u64,
-    /// Maximum events per request to `url`. Batches fill only when there is a backlog.
+    /// Maximum events per request to `url` or to a bot's webhook. Batches fill only when there is a backlog.
     pub batch_max: u32,
     /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped and a warning is logged.
     /// If 0, none are dropped and the backlog can use unlimited database space.
@@ -122,7 +122,8 @@ pub fn shown_address(url: &str) -> String {
 }
 
 /// Returns whether `url` is a usable endpoint URL.
-pub(crate) fn is_address(url: &str) -> bool {
+#[must_use]
+pub fn is_address(url: &str) -> bool {
     let rest = url
         .strip_prefix("https://")
         .or_else(|| url.strip_prefix("http://"));

@@ -94,6 +94,8 @@ pub mod message {
     pub const FORWARDED: &str = "tim.forwarded";
     /// Key of `extend`, set by the server: the writer of this streamed message stopped before it had finished.
     pub const INCOMPLETE: &str = "tim.incomplete";
+    /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the same entry.
+    pub const BOT: &str = "tim.bot";
     /// Key of `extend`: the ID of an uploaded attachment.
     pub const ATTACHMENT: &str = "tim.attachment";
     /// Key of `extend`, set by the server: the attachment's file name.

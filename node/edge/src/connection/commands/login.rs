@@ -102,7 +102,8 @@ fn accepted(
         ..Tid::of(account.as_str())
     });
     let live = Live::new(&edge, id, account.clone(), (sender, logged_in.class), encoding);
-    let live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
+    let mut live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
+    live.is_bot = logged_in.is_bot;
     let registration = Registration {
         account: account.clone(),
         entry: SessionEntry {

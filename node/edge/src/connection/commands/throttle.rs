@@ -1,4 +1,4 @@
-//! Rejects disabled commands and rate-limited requests before they are handled.
+//! Rejects disabled commands, rate-limited requests and those that a bot may not make, before they are handled.
 
 use super::{big_data, extension, frame_id, message};
 use crate::connection::Connection;
@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
+use tim_node_service::bots::scope;
 use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, Command};
 
@@ -73,7 +74,7 @@ pub(super) fn judge(
                 return Verdict::Waits(too_fast.wait_ms);
             }
             Some((_, refusal)) => Some(refusal),
-            None => no_room(connection, frame, whole),
+            None => not_for_bots(connection, frame).or_else(|| no_room(connection, frame, whole)),
         }
     };
     match refused {
@@ -83,6 +84,11 @@ pub(super) fn judge(
             Verdict::Refused
         }
     }
+}
+
+fn not_for_bots(connection: &Connection, frame: &ClientFrame) -> Option<Refusal> {
+    connection.live.as_ref().filter(|live| live.is_bot)?;
+    scope::check_frame(frame).err().map(Refusal::from)
 }
 
 /// Rejects a large message at the node's limit on uncommitted bytes, because it holds memory while it waits for a

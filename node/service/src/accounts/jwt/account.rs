@@ -2,7 +2,7 @@
 
 use super::{Identity, Tokens, refused};
 use crate::accounts::passwords::marks;
-use crate::accounts::{Accounts, LoginName, online};
+use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::CredentialChange;
@@ -76,6 +76,10 @@ impl Accounts {
                 // A registration or another name may have won the race to create it.
                 found = find().await?;
             }
+        }
+        if found.as_ref().is_some_and(bots::is_bot) {
+            refused("the name belongs to a bot");
+            return Ok(false);
         }
         if let Some(found) = &found
             && !Box::pin(self.claim(name, found)).await?

@@ -6,6 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::Tid;
+use crate::extension::message::BOT;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
@@ -122,6 +123,12 @@ impl TimMessage {
     #[must_use]
     pub fn from_node(&self) -> Option<&str> {
         self.from_tid.as_ref().map(|tid| tid.node.as_str())
+    }
+
+    /// Returns whether the server has marked the sender as a bot.
+    #[must_use]
+    pub fn is_from_bot(&self) -> bool {
+        self.extend.as_ref().is_some_and(|keys| keys.contains_key(BOT))
     }
 }
 

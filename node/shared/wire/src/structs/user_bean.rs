@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::extension::message::BOT;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
@@ -30,5 +31,13 @@ wire_struct! {
         optional 10 "extend" extend: BTreeMap<String, String>,
         /// For applications.
         optional 11 "extra" extra: BTreeMap<String, Bytes>,
+    }
+}
+
+impl TimUserBean {
+    /// Returns whether the server has marked the account as a bot.
+    #[must_use]
+    pub fn is_bot(&self) -> bool {
+        self.extend.as_ref().is_some_and(|keys| keys.contains_key(BOT))
     }
 }

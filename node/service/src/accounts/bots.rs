@@ -1,0 +1,76 @@
+//! Bot accounts, which an administrator creates and which have only bot credentials.
+
+use super::credentials::{Issued, LIFETIME_SECONDS_MAX};
+use super::{Accounts, parameters, verification};
+use crate::bots::scope;
+use crate::error::Error;
+use tim_core::border::account::profile::MAX_BYTES;
+use tim_core::feature::Feature;
+use tim_core::id::AccountId;
+use tim_node_runtime::clock;
+use tim_store::{Account, Created};
+use tim_wire::{Encoding, TimAuth, TimUserBean, WireStruct as _};
+
+/// The password hash of a bot account. No password matches it, and no user can store it.
+const BOT_HASH: &str = "*bot";
+/// The device of a bot's first credential.
+const FIRST_DEVICE: &str = "bot";
+
+pub(crate) fn is_bot(account: &Account) -> bool {
+    account.password_hash == BOT_HASH
+}
+
+impl Accounts {
+    /// Creates a bot account, and returns its ID and first credential.
+    #[crate::boxed]
+    pub async fn create_bot(
+        &self,
+        name: String,
+        domain: Option<String>,
+        profile: &TimUserBean,
+    ) -> Result<(AccountId, Issued), Error> {
+        self.users.refuse_changes()?;
+        let features = self.runtime.databases.store().features();
+        if !features.enables(Feature::Credentials) {
+            return Err(Error::FeatureLevelTooLow(Feature::Credentials.level()));
+        }
+        let auth = TimAuth {
+            name: Some(name),
+            pwd: Some(BOT_HASH.to_owned()),
+            domain,
+            ..TimAuth::default()
+        };
+        let login = verification::credentials(&self.runtime, &auth)?.0;
+        let profile = profile.encode_payload(Encoding::Thrift).to_vec();
+        if profile.len() > MAX_BYTES {
+            return Err(parameters(&format!(
+                "picture: the profile would exceed {MAX_BYTES} bytes; use a smaller picture"
+            )));
+        }
+        let account = Account {
+            id: login.id.clone(),
+            password_hash: BOT_HASH.to_owned(),
+            created_ns: clock::wall_ns(),
+            profile,
+            revoked_ms: 0,
+            name: login.binding(),
+        };
+        if Box::pin(self.create_account(&account)).await? == Created::Exists {
+            return Err(Error::AccountExists);
+        }
+        let issued = self
+            .issue_bot_credential(&account.id, auth.domain, FIRST_DEVICE, LIFETIME_SECONDS_MAX)
+            .await?;
+        Ok((account.id, issued))
+    }
+
+    /// Fails for a bot account, whose sessions must all begin with a bot credential. `secret` is a noun.
+    pub(super) async fn refuse_bot(&self, account: &AccountId, secret: &str) -> Result<(), Error> {
+        match self.is_bot(account).await? {
+            true => Err(scope::refusal(&format!(
+                "a bot has no {secret}: issue a bot credential instead"
+            ))),
+            false => Ok(()),
+        }
+    }
+}
