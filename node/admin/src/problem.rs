@@ -210,12 +210,16 @@ fn request_field(path: &str) -> &str {
     }
 }
 
-/// Returns the error for an unknown name, which suggests the most similar known one.
+/// Returns the error for an unknown name, which suggests a similar known one or lists them all.
 pub(super) fn unknown<'name>(name: &str, known: impl Iterator<Item = &'name String>) -> Problem {
-    let nearest = known
-        .max_by(|one, other| strsim::jaro_winkler(one, name).total_cmp(&strsim::jaro_winkler(other, name)));
-    let hint = nearest.map_or_else(String::new, |nearest| format!("; did you mean {nearest}?"));
-    let observed = format!("is not a field of this request{hint}");
+    const SIMILARITY_MIN: f64 = 0.8;
+    let known: Vec<&str> = known.map(String::as_str).collect();
+    let scored = known.iter().map(|one| (strsim::jaro_winkler(one, name), one));
+    let hint = match scored.max_by(|one, other| one.0.total_cmp(&other.0)) {
+        Some((similarity, nearest)) if similarity >= SIMILARITY_MIN => format!("did you mean {nearest}?"),
+        _ => format!("valid: {}", known.join(", ")),
+    };
+    let observed = format!("is not a field of this request; {hint}");
     Problem::invalid(&configuration::UNKNOWN_FIELD, name, &observed)
 }
 
@@ -276,5 +280,7 @@ mod tests {
             text.contains("TIM-C101 pasword: is not a field") && text.contains("mean password?"),
             "{text}"
         );
+        let text = unknown("replyTo", known.iter()).report.to_string();
+        assert!(text.contains("valid: name, password"), "{text}");
     }
 }

@@ -1,6 +1,6 @@
 //! The extractor for routes that act as the account in their path.
 
-use super::{Admin, AdminState, Caller, Interface, Observed, address, started};
+use super::{Admin, AdminState, Caller, Interface, Needs, Observed, address, started};
 use crate::problem::Problem;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::StatusCode;
@@ -8,17 +8,21 @@ use axum::http::request::Parts;
 use std::net::IpAddr;
 use tim_catalogue::{administration as causes, protocol};
 use tim_core::id::AccountId;
+use tim_node_service::bots::scope;
 use tim_node_service::{Error, Principal, Service};
 
-/// An administrator who acts for `{account}`, or that account's bot.
+/// In a bot's request, `{account}` may be this instead of its ID.
+const OWN_ACCOUNT: &str = "me";
+
+/// An administrator with the role `N` who acts for `{account}`, or that account's bot if [`scope`] lists the route.
 #[derive(Debug)]
-pub(crate) struct Actor {
+pub(crate) struct Actor<N = Admin> {
     /// Audits the call. For a bot it grants nothing, so the route must act only through `principal`.
-    pub(crate) caller: Caller<Admin>,
+    pub(crate) caller: Caller<N>,
     pub(crate) principal: Principal,
 }
 
-impl FromRequestParts<AdminState> for Actor {
+impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
@@ -29,7 +33,7 @@ impl FromRequestParts<AdminState> for Actor {
             .transpose();
         let account = account.map_err(|error| Problem::field("account", &error.to_string()));
         let Some(token) = state.access.bot_credential(&parts.headers) else {
-            let caller = Caller::from_request_parts(parts, state).await?;
+            let caller = Caller::<N>::from_request_parts(parts, state).await?;
             let account = account?.and_then(|account| AccountId::new(account).ok());
             let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
             let principal = Principal::administered(account, None);
@@ -40,7 +44,8 @@ impl FromRequestParts<AdminState> for Actor {
             .ok()
             .flatten()
             .and_then(|account| AccountId::new(account).ok());
-        let principal = admit_bot(&service, (token, from), account).await;
+        let route = (parts.method.as_str(), parts.uri.path());
+        let principal = admit_bot(&service, (token, from), account, route).await;
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
         })?;
@@ -49,10 +54,17 @@ impl FromRequestParts<AdminState> for Actor {
     }
 }
 
+pub(super) fn not_for_bots() -> Problem {
+    let observed = "this bot credential is not valid for this route; docs/how-to/bots.md lists its routes";
+    Problem::new(StatusCode::FORBIDDEN, &causes::ROLE_TOO_LOW, observed)
+}
+
+/// `path` is below `/api/v1`.
 async fn admit_bot(
     service: &Service,
     (token, from): (&str, IpAddr),
     account: Option<AccountId>,
+    (method, path): (&str, &str),
 ) -> Result<Principal, Problem> {
     let bot = service.authenticate_bot(token, from).await;
     let bot = bot.map_err(|error| match error {
@@ -68,7 +80,8 @@ async fn admit_bot(
         error => error.into(),
     })?;
     service.count_bot_request(&bot)?;
-    if account.as_ref() != Some(&bot.account) {
+    let is_own = account.is_some_and(|account| account == bot.account || account.as_str() == OWN_ACCOUNT);
+    if !is_own {
         let observed = "a bot credential acts only as its own account";
         return Err(Problem::new(
             StatusCode::FORBIDDEN,
@@ -76,5 +89,8 @@ async fn admit_bot(
             observed,
         ));
     }
-    Ok(bot)
+    match scope::allows_route(&bot, method, path) {
+        true => Ok(bot),
+        false => Err(not_for_bots()),
+    }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Caller<N> {
     role: Role,
     pub(crate) service: Arc<Service>,
     interface: Interface,
-    needs: PhantomData<N>,
+    needs: PhantomData<fn() -> N>,
 }
 
 impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
@@ -125,14 +125,6 @@ fn is_enough<N: Needs>(name: &str, role: Role) -> Result<(), Problem> {
 }
 
 impl Caller<Admin> {
-    /// A bot whose credential has been verified. The audit log identifies it by its account.
-    pub(super) fn bot(service: Arc<Service>) -> Self {
-        Self {
-            role: Role::Read,
-            ..Self::console_user("(bot)", service, Interface::Api)
-        }
-    }
-
     /// A console user whose password has been verified.
     pub(crate) fn console_user(name: &str, service: Arc<Service>, interface: Interface) -> Self {
         Self {
@@ -146,6 +138,17 @@ impl Caller<Admin> {
 }
 
 impl<N> Caller<N> {
+    /// A bot whose credential has been verified. The audit log identifies it by its account.
+    pub(super) fn bot(service: Arc<Service>) -> Self {
+        Self {
+            name: "(bot)".to_owned(),
+            role: Role::Read,
+            service,
+            interface: Interface::Api,
+            needs: PhantomData,
+        }
+    }
+
     /// Requires the `admin` role if a request would let an account read messages, or would write as an account.
     pub(crate) fn require_admin_if(&self, applies: bool, purpose: &str) -> Result<(), Problem> {
         if !applies || self.role >= Role::Admin {

@@ -10,7 +10,7 @@ mod observed;
 mod state;
 
 pub(super) use actor::Actor;
-pub(super) use caller::{Admin, Caller, Operate, Read, address, started};
+pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
 pub use state::AdminState;
@@ -231,13 +231,7 @@ impl Access {
         }
         self.failures.take(from, &service.runtime.metrics)?;
         if presented.starts_with(credentials::BOT_PREFIX) {
-            let observed =
-                "a bot credential is valid only to send, stream, edit, react and upload as its account";
-            return Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                &causes::ROLE_TOO_LOW,
-                observed,
-            ));
+            return Err(actor::not_for_bots());
         }
         Err(wrong("unknown token"))
     }

@@ -52,6 +52,10 @@ pub(super) struct Password {
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Profile {
+    /// Set if the account is a bot. No update changes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(read_only = true)]
+    bot: Option<bool>,
     /// Name.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -109,6 +113,7 @@ impl From<Profile> for TimUserBean {
 impl From<TimUserBean> for Profile {
     fn from(bean: TimUserBean) -> Self {
         Self {
+            bot: bean.is_bot().then_some(true),
             name: bean.name,
             nickname: bean.nick_name,
             birthday: bean.birthday,

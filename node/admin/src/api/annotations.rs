@@ -1,9 +1,9 @@
-//! Edits and reactions on behalf of an account.
+//! Edits, reactions and revokes on behalf of an account.
 
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::messages::bytes;
-use crate::access::{Actor, Concerned};
+use crate::access::{Actor, Concerned, Operate};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -14,6 +14,7 @@ use tim_node_service::messenger::Chat;
 use tim_node_service::tim;
 use tim_wire::extension::message::{EDIT, REACTION, REACTION_BYTES_MAX};
 use tim_wire::structs::message_kind;
+use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Tid, TimMessage};
 use utoipa::ToSchema;
 
@@ -117,9 +118,30 @@ pub(super) async fn react_in_room(
     send(actor, (chat, &number), given.message()?).await
 }
 
-/// Addresses an edit or a reaction, and submits it.
-async fn send(
-    Actor { caller, principal }: Actor,
+/// Deletes a room message on behalf of its author, or of a leader of higher rank.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+    operation_id = "revokeRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 204, description = "The message was deleted."), OrProblem))]
+pub(super) async fn revoke_in_room(
+    actor: Actor<Operate>,
+    Path((_, room, number)): Path<(String, String, String)>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    revoke(actor, chat, &number).await
+}
+
+/// Erases a message with the account's own permissions.
+pub(super) async fn revoke(actor: Actor<Operate>, chat: Chat, number: &str) -> Result<StatusCode, Problem> {
+    let message = TimMessage {
+        od_type: REVOKE,
+        ..TimMessage::default()
+    };
+    send(actor, (chat, number), message).await
+}
+
+/// Addresses an edit, a reaction or a revoke, and submits it.
+async fn send<N>(
+    Actor { caller, principal }: Actor<N>,
     (chat, number): (Chat, &str),
     mut message: TimMessage,
 ) -> Result<StatusCode, Problem> {
@@ -137,6 +159,7 @@ async fn send(
     };
     let operation = match message.od_type {
         EDIT => "edit_message",
+        REVOKE => "delete_message",
         _ => "react_to_message",
     };
     let service = Arc::clone(&caller.service);

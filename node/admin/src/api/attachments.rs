@@ -1,7 +1,7 @@
 //! Attachments. The content is transferred on the client port, with the paths that these calls return.
 
 use super::OrProblem;
-use super::body::{Body, Path};
+use super::body::{Body, Integer, Path};
 use crate::access::{Actor, Admin, Caller, Concerned, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
@@ -68,7 +68,8 @@ pub(super) struct NewCopy {
     /// ID of the message's room.
     room: Option<String>,
     /// The message's `number` (its `mid`).
-    number: u64,
+    #[schema(value_type = u64)]
+    number: Integer<u64>,
     /// ID of the copy's recipient.
     to_peer: Option<String>,
     /// ID of the room that the copy is for.
@@ -215,7 +216,7 @@ pub(super) async fn copy(
         return Err(Problem::field("toPeer", "set either toPeer or toRoom"));
     }
     let (chat, concerned) = target(&service, &sender, (given.to_peer, given.to_room))?;
-    let mid = operations::message_number(&given.number.to_string())?;
+    let mid = operations::message_number(&given.number.0.to_string())?;
     let work = async move {
         service.accounts.require(&sender.account).await?;
         Ok(service.copy_attachment(&sender, (&source, mid), &chat).await?)
@@ -268,16 +269,29 @@ pub(super) async fn send(
 }
 
 /// Returns the attachment of a message between two accounts, with the path to `GET` it from.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments", security(("token" = ["admin"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments", security(("token" = ["admin"]), ("token" = ["botAccount"])),
     operation_id = "readAttachment", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_accounts(
-    caller: Caller<Admin>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    Actor { caller, principal }: Actor,
+    Path((_, peer, number)): Path<(String, String, String)>,
 ) -> Result<Json<Attachment>, Problem> {
-    let viewer = rooms::actor("account", &account, None)?;
-    let (chat, concerned) = target(&caller.service, &viewer, (Some(peer), None))?;
-    download(&caller, concerned, (viewer, chat), &number).await
+    let (chat, concerned) = target(&caller.service, &principal, (Some(peer), None))?;
+    download(&caller, concerned, (principal, chat), &number).await
+}
+
+/// Returns the attachment of a message in an account's room, with the path to `GET` it from.
+///
+/// A bot must be able to read the message.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/attachment", tag = "attachments", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+    operation_id = "readRoomAttachmentAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
+pub(super) async fn of_member(
+    Actor { caller, principal }: Actor,
+    Path((_, room, number)): Path<(String, String, String)>,
+) -> Result<Json<Attachment>, Problem> {
+    let (chat, concerned) = target(&caller.service, &principal, (None, Some(room)))?;
+    download(&caller, concerned, (principal, chat), &number).await
 }
 
 /// Returns the attachment of a message in a room, with the path to `GET` it from.

@@ -9,8 +9,10 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{self, FromRequest, FromRequestParts, Request};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::str::FromStr;
 use tim_catalogue::{administration as causes, configuration};
 use utoipa::PartialSchema;
 use utoipa::openapi::{RefOr, Schema, schema::Object};
@@ -26,6 +28,21 @@ pub(super) struct Path<T>(pub(super) T);
 /// The query parameters.
 #[derive(Debug)]
 pub(super) struct Params<T>(pub(super) T);
+
+/// A message's ID or number. It may be a decimal string, because webhooks, streams and the SDKs return some as strings.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Integer<T>(pub(super) T);
+
+impl<'de, T: FromStr> Deserialize<'de> for Integer<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = match Value::deserialize(deserializer)? {
+            Value::String(text) => text,
+            other => other.to_string(),
+        };
+        let invalid = |_| serde::de::Error::custom("must be a 64-bit integer, as a number or a string");
+        text.parse::<T>().map(Self).map_err(invalid)
+    }
+}
 
 impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
     type Rejection = Problem;
@@ -173,7 +190,6 @@ impl<'de> serde::Deserializer<'de> for Param {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde::Deserialize;
     use utoipa::ToSchema;
 
     #[derive(Debug, PartialEq, Deserialize, ToSchema)]
@@ -207,6 +223,21 @@ mod tests {
         ] {
             let told = refused(body);
             assert!(told.contains(wanted), "{body}: {told}");
+        }
+    }
+
+    #[test]
+    fn integer_is_a_number_or_a_string() {
+        let integer = |json: &str| {
+            serde_json::from_str::<Integer<i64>>(json)
+                .ok()
+                .map(|given| given.0)
+        };
+        for json in ["9007199254740993", r#""9007199254740993""#] {
+            assert_eq!(integer(json), Some(9_007_199_254_740_993));
+        }
+        for json in ["1.5", r#""x""#, "true", "[1]", "9223372036854775808"] {
+            assert_eq!(integer(json), None, "{json}");
         }
     }
 

@@ -1,16 +1,64 @@
-//! Credentials for bots.
+//! Bot accounts, their credentials and their webhooks.
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Admin, Caller};
+use crate::access::{Admin, AdminState, Caller};
 use crate::operations;
 use crate::problem::Problem;
-use axum::Json;
 use axum::http::StatusCode;
+use axum::routing::{post, put};
+use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_node_service::accounts::credentials::LIFETIME_SECONDS_MAX;
+use tim_node_service::webhooks::bots::check_url;
+use tim_wire::TimUserBean;
 use utoipa::ToSchema;
+
+/// A new bot account.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NewBot {
+    /// Login name, 1 to 256 bytes, by which users find the bot.
+    name: String,
+    /// Namespace of the login name.
+    domain: Option<String>,
+    /// Display name. Default: `name`.
+    nickname: Option<String>,
+    /// The profile's `cover`. The chat page shows a base64 `data:` URL of a PNG, JPEG or WebP image.
+    picture: Option<String>,
+    /// The endpoint that receives the bot's events.
+    webhook_url: Option<String>,
+}
+
+/// A bot account and its secrets, which cannot be read again.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct CreatedBot {
+    /// Account ID.
+    account: String,
+    /// The credential of the device `bot`: a bearer token for this API, and a login token for the SDKs.
+    token: String,
+    /// When it expires, in Unix milliseconds.
+    expires_unix_millis: i64,
+    /// The key of the webhook's signatures. Present if `webhookUrl` was set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    webhook_secret: Option<String>,
+}
+
+/// A bot's webhook.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct NewWebhook {
+    /// The endpoint, `http://` or `https://`.
+    url: String,
+}
+
+/// The key of a webhook's signatures.
+#[derive(Serialize, ToSchema)]
+pub(super) struct WebhookSecret {
+    /// It cannot be read again.
+    secret: String,
+}
 
 /// A bot that acts as an account.
 #[derive(Deserialize, ToSchema)]
@@ -33,10 +81,90 @@ pub(super) struct BotCredential {
     expires_unix_millis: i64,
 }
 
+pub(super) fn routes() -> Router<AdminState> {
+    Router::new()
+        .route("/bots", post(create))
+        .route("/accounts/{account}/bot-credentials", post(issue))
+        .route(
+            "/accounts/{account}/webhook",
+            put(set_webhook).delete(remove_webhook),
+        )
+}
+
+/// Creates a bot account with a credential, and optionally a webhook.
+///
+/// If the request fails after the account was created, issue a credential and set the webhook separately.
+#[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", security(("token" = ["admin"])), operation_id = "createBot",
+    request_body = NewBot, responses((status = 201, description = "The bot.", body = CreatedBot), OrProblem))]
+pub(super) async fn create(
+    caller: Caller<Admin>,
+    Body(given): Body<NewBot>,
+) -> Result<(StatusCode, Json<CreatedBot>), Problem> {
+    if let Some(url) = &given.webhook_url {
+        check_url("webhookUrl", url)?;
+    }
+    let service = Arc::clone(&caller.service);
+    let id = operations::id_of(&service, &given.name, given.domain.as_deref());
+    let work = async move {
+        let profile = TimUserBean {
+            nick_name: Some(given.nickname.unwrap_or_else(|| given.name.clone())),
+            cover: given.picture,
+            ..TimUserBean::default()
+        };
+        let (account, issued) = service
+            .accounts
+            .create_bot(given.name, given.domain, &profile)
+            .await?;
+        let webhook_secret = match given.webhook_url {
+            Some(url) => Some(service.set_bot_webhook(&account, url).await?),
+            None => None,
+        };
+        Ok(CreatedBot {
+            account: account.as_str().to_owned(),
+            token: issued.token,
+            expires_unix_millis: issued.expires_ms,
+            webhook_secret,
+        })
+    };
+    let created = caller.change("create_bot", id.as_ref(), work).await?;
+    Ok((StatusCode::CREATED, Json(created)))
+}
+
+/// Sets or replaces a bot account's webhook, with a new signing secret.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/webhook", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "setBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
+    request_body = NewWebhook, responses((status = 200, description = "The secret.", body = WebhookSecret), OrProblem))]
+pub(super) async fn set_webhook(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<NewWebhook>,
+) -> Result<Json<WebhookSecret>, Problem> {
+    let account = operations::account("account", &account)?;
+    let (service, bot) = (Arc::clone(&caller.service), account.clone());
+    let work = async move { Ok(service.set_bot_webhook(&bot, given.url).await?) };
+    let secret = caller.change("set_bot_webhook", &account, work).await?;
+    Ok(Json(WebhookSecret { secret }))
+}
+
+/// Removes a bot account's webhook.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/webhook", tag = "accounts", security(("token" = ["admin"])),
+    operation_id = "removeBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
+    responses((status = 204, description = "The account has no webhook."), OrProblem))]
+pub(super) async fn remove_webhook(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+) -> Result<StatusCode, Problem> {
+    let account = operations::account("account", &account)?;
+    let (service, bot) = (Arc::clone(&caller.service), account.clone());
+    let work = async move { Ok(service.remove_bot_webhook(&bot).await?) };
+    caller.change("remove_bot_webhook", &account, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// Issues a credential that acts only as this account.
 ///
-/// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an ordinary user.
-/// To revoke it, remove its device.
+/// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an ordinary user. That of a
+/// bot account also has the role `botAccount`, and logs in. To revoke it, remove its device.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts", security(("token" = ["admin"])),
     operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID.")),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]

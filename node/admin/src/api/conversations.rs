@@ -1,9 +1,9 @@
 //! An account's conversation list, its search, its read positions and its preferences.
 
 use super::OrProblem;
-use super::body::{Body, Params, Path};
+use super::body::{Body, Integer, Params, Path};
 use super::history::{Message, shown};
-use crate::access::{Admin, AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Actor, Admin, AdminState, Caller, Concerned, Operate, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -145,15 +145,18 @@ impl From<TimConversation> for Conversation {
 #[serde(rename_all = "camelCase")]
 pub(super) struct ConversationChange {
     /// Number of the newest message that the account has read. The read position never moves back.
-    read_number: Option<u64>,
+    #[schema(value_type = Option<u64>)]
+    read_number: Option<Integer<u64>>,
     /// Whether the conversation is listed first.
     pinned: Option<bool>,
     /// Whether its notifications are off.
     muted: Option<bool>,
     /// Makes the messages up to this number unreadable for the account. This is final.
-    cleared_number: Option<u64>,
+    #[schema(value_type = Option<u64>)]
+    cleared_number: Option<Integer<u64>>,
     /// Takes the conversation off the account's list until it has a message after this number. 0 stands for the newest message.
-    hidden_number: Option<u64>,
+    #[schema(value_type = Option<u64>)]
+    hidden_number: Option<Integer<u64>>,
 }
 
 /// What to search for.
@@ -252,15 +255,16 @@ fn page_size(limit: Option<u32>, default: u32, max: u32) -> Result<u32, Problem>
 /// Lists an account's conversations, or those that have changed since a token.
 ///
 /// It changes nothing. The method is POST because a token can be too long for a URL.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations", security(("token" = ["admin"]), ("token" = ["botAccount"])),
     operation_id = "listConversations", params(("account" = String, Path, description = "Account ID.")), request_body = ConversationQuery,
     responses((status = 200, description = "A page of conversations.", body = Conversations), OrProblem))]
 pub(super) async fn list(
-    caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Actor {
+        caller,
+        principal: actor,
+    }: Actor,
     Body(query): Body<ConversationQuery>,
 ) -> Result<Json<Conversations>, Problem> {
-    let actor = rooms::actor("account", &account, None)?;
     let limit = page_size(query.limit, 50, conversations::PAGE_MAX)?;
     let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
     let work = async move {
@@ -366,16 +370,16 @@ async fn change(
     let service = Arc::clone(&caller.service);
     let work = async move {
         service.require_messenger()?;
-        if let Some(number) = read_number {
+        if let Some(Integer(number)) = read_number {
             service.mark_read(&actor, &chat, Mid(number)).await?;
         }
         if has_preferences {
             service.set_preferences(&actor, &chat, pinned, muted).await?;
         }
-        if let Some(number) = cleared_number {
+        if let Some(Integer(number)) = cleared_number {
             service.clear_history(&actor, &chat, Mid(number)).await?;
         }
-        if let Some(number) = hidden_number {
+        if let Some(Integer(number)) = hidden_number {
             let mid = (number > 0).then_some(Mid(number));
             service.hide(&actor, &chat, mid).await?;
         }

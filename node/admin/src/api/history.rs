@@ -1,8 +1,8 @@
-//! Message history. It requires the `admin` role, and every page that is read is recorded in the audit log.
+//! Message history. It requires the `admin` role or a bot account's credential. The audit log records every page that is read.
 
 use super::OrProblem;
 use super::body::{Params, Path};
-use crate::access::{Admin, Caller, Concerned};
+use crate::access::{Actor, Admin, Caller, Concerned};
 use crate::operations;
 use crate::operations::rooms;
 use crate::problem::Problem;
@@ -46,6 +46,9 @@ pub(super) struct Message {
     /// Account ID of the sender.
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<String>,
+    /// Set if the sender is a bot account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bot: Option<bool>,
     /// Time the message was stored, in Unix milliseconds.
     unix_millis: i64,
     /// Operation type: 1 for an ordinary message; higher values are application-defined.
@@ -123,6 +126,7 @@ pub(super) fn shown(item: TimHistoryItem) -> Message {
     let base64 = |bytes: bytes::Bytes| base64::engine::general_purpose::STANDARD.encode(bytes);
     Message {
         number: message.mid.unwrap_or_default(),
+        bot: message.is_from_bot().then_some(true),
         from: message.from_tid.map(|tid| tid.node),
         unix_millis: message.timestamp.unwrap_or_default() / 1_000_000,
         operation: message.od_type,
@@ -147,15 +151,15 @@ fn page(part: &Part, messages: Vec<TimHistoryItem>) -> Json<History> {
 }
 
 /// Lists the messages between two accounts, newest first.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"]), ("token" = ["botAccount"])),
     operation_id = "readHistory", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_accounts(
-    caller: Caller<Admin>,
-    Path((account, peer)): Path<(String, String)>,
+    Actor { caller, principal }: Actor,
+    Path((_, peer)): Path<(String, String)>,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = principal.account;
     let concerned = Concerned::from(&account).account(&peer);
     let peer = operations::account("peer", &peer)?;
     let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
@@ -171,6 +175,23 @@ pub(super) async fn of_accounts(
     };
     // A read, but access to message content must be audited.
     Ok(page(&part, caller.change("read_history", concerned, work).await?))
+}
+
+/// Lists the messages in a room that a member can read, newest first.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history", tag = "history", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+    operation_id = "readRoomHistoryAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), Part),
+    responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
+pub(super) async fn of_member(
+    Actor { caller, principal }: Actor,
+    Path((_, room)): Path<(String, String)>,
+    Params(part): Params<Part>,
+) -> Result<Json<History>, Problem> {
+    let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
+    let concerned = Concerned::from(&principal.account).room(&room);
+    let scope = HistoryScope::Room(rooms::room_id(&service, "room", &room)?);
+    let work = async move { Ok(service.history(&principal.account, &scope, asked, true).await?) };
+    let messages = caller.change("read_room_history", concerned, work).await?;
+    Ok(page(&part, messages))
 }
 
 /// Lists the messages in a room, newest first.

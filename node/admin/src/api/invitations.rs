@@ -4,7 +4,7 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::rooms::{Accounts, accounts};
-use crate::access::{AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Actor, AdminState, Caller, Concerned, Operate, Read};
 use crate::operations::rooms;
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -74,17 +74,17 @@ pub(super) async fn list(
 }
 
 /// Accepts an account's invitation to a room.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "acceptInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn accept(
-    caller: Caller<Operate>,
-    Path((account, room)): Path<(String, String)>,
+    Actor {
+        caller,
+        principal: actor,
+    }: Actor<Operate>,
+    Path((_, room)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let (service, actor) = (
-        Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
-    );
+    let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&actor.account).room(&room);
     let room = rooms::room_id(&service, "room", &room)?;
     let work = async move { Ok(service.accept_invitation(&actor, &room).await?) };
@@ -93,17 +93,17 @@ pub(super) async fn accept(
 }
 
 /// Declines an account's invitation to a room.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "declineInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The invitation was declined."), OrProblem))]
 pub(super) async fn decline(
-    caller: Caller<Operate>,
-    Path((account, room)): Path<(String, String)>,
+    Actor {
+        caller,
+        principal: actor,
+    }: Actor<Operate>,
+    Path((_, room)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let (service, actor) = (
-        Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
-    );
+    let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&actor.account).room(&room);
     let room = rooms::room_id(&service, "room", &room)?;
     let work = async move { Ok(service.decline_invitation(&actor, &room).await?) };

@@ -74,7 +74,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         description = "Manages accounts, rosters, rooms, history, blocks, sessions, system messages and virtual \
          rooms. Any node serves requests for the whole cluster. Each operation requires a token \
          with at least the role in its security requirement. From lowest to highest, the roles are \
-         read, operate and admin. The role bot is the credential of the account in the path.",
+         read, operate and admin. The role bot is any bot credential of the account in the path, and \
+         botAccount that of a bot account. Both may write me for their account.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
@@ -102,7 +103,10 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         push::list,
         push::register,
         push::unregister,
+        bots::create,
         bots::issue,
+        bots::set_webhook,
+        bots::remove_webhook,
         send::send,
         messages::tell,
         messages::send_as,
@@ -130,6 +134,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         rooms::banned,
         rooms::ban,
         history::of_accounts,
+        history::of_member,
         history::of_room,
         conversations::list,
         conversations::change_direct,
@@ -140,6 +145,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         annotations::edit_in_room,
         annotations::react,
         annotations::react_in_room,
+        annotations::revoke_in_room,
         moderation::delete_message,
         moderation::delete_room_message,
         moderation::mute,
@@ -162,6 +168,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         attachments::begin_upload,
         attachments::send,
         attachments::of_accounts,
+        attachments::of_member,
         attachments::of_room,
         conversations::search,
         streamed_messages::write,
@@ -247,6 +254,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route("/virtual-rooms", post(virtual_rooms::create))
         .route("/virtual-rooms/{room}", delete(virtual_rooms::remove))
         .merge(invitation_codes::routes())
+        .merge(bots::routes())
         .merge(people())
         .merge(files())
         .merge(conversations::routes())
@@ -285,6 +293,10 @@ fn people() -> Router<AdminState> {
             put(rosters::block_room),
         )
         .route("/accounts/{account}/history/{peer}", get(history::of_accounts))
+        .route(
+            "/accounts/{account}/rooms/{room}/history",
+            get(history::of_member),
+        )
         .route("/rooms", post(rooms::create))
         .route(
             "/rooms/{room}",
@@ -304,7 +316,6 @@ fn people() -> Router<AdminState> {
 /// Messages, edits, reactions and moderation.
 fn content() -> Router<AdminState> {
     Router::new()
-        .route("/accounts/{account}/bot-credentials", post(bots::issue))
         .route("/accounts/{account}/messages", post(send::send))
         .route(
             "/accounts/{account}/history/{peer}/{number}",
@@ -316,7 +327,7 @@ fn content() -> Router<AdminState> {
         )
         .route(
             "/accounts/{account}/rooms/{room}/history/{number}",
-            put(annotations::edit_in_room),
+            put(annotations::edit_in_room).delete(annotations::revoke_in_room),
         )
         .route(
             "/accounts/{account}/rooms/{room}/history/{number}/reaction",
@@ -349,6 +360,10 @@ fn files() -> Router<AdminState> {
         .route(
             "/accounts/{account}/history/{peer}/{number}/attachment",
             get(attachments::of_accounts),
+        )
+        .route(
+            "/accounts/{account}/rooms/{room}/history/{number}/attachment",
+            get(attachments::of_member),
         )
         .route(
             "/rooms/{room}/history/{number}/attachment",

@@ -1,8 +1,8 @@
 //! Moderation: deleting messages and reactions, muting members, and closing rooms.
 
-use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Caller, Concerned, Operate};
+use super::{OrProblem, annotations};
+use crate::access::{Actor, Caller, Concerned, Operate};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -35,19 +35,22 @@ pub(super) struct RoomSettings {
 
 /// Deletes a message between two accounts.
 ///
-/// Either account may be its author. Devices receive a revoke from the author. Its edits, reactions and attachment are
-/// deleted too.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation", security(("token" = ["operate"])),
+/// Either account may be its author, but a bot deletes only its own. Devices receive a revoke from the author. Its edits,
+/// reactions and attachment are deleted too.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "deleteMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn delete_message(
-    caller: Caller<Operate>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    actor: Actor<Operate>,
+    Path((_, peer, number)): Path<(String, String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
-    let concerned = Concerned::from(&account).account(&peer);
     let chat = Chat::Peer(operations::account("peer", &peer)?);
-    delete(&caller, concerned, (account, chat), &number).await
+    if !actor.principal.is_administered() {
+        return annotations::revoke(actor, chat, &number).await;
+    }
+    let account = actor.principal.account;
+    let concerned = Concerned::from(&account).account(&peer);
+    delete(&actor.caller, concerned, (account, chat), &number).await
 }
 
 /// Deletes a message in a room.

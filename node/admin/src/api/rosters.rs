@@ -5,7 +5,7 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Params, Path};
 use super::rooms::{in_room, page_of};
-use crate::access::{Caller, Concerned, Operate, Read};
+use crate::access::{Actor, Caller, Concerned, Operate, Read};
 use crate::operations;
 use crate::operations::rooms::{self, About, List};
 use crate::problem::Problem;
@@ -110,12 +110,14 @@ pub(super) async fn blocked_rooms(
 }
 
 async fn with_peer(
-    caller: &Caller<Operate>,
+    Actor {
+        caller,
+        principal: actor,
+    }: Actor<Operate>,
     (operation, action): (&'static str, Operation),
-    (account, peer): (String, String),
+    (_, peer): (String, String),
     text: Option<String>,
 ) -> Result<StatusCode, Problem> {
-    let actor = rooms::actor("account", &account, None)?;
     operations::account("peer", &peer)?;
     caller.check_notice_text(text.as_deref())?;
     let concerned = Concerned::from(&actor.account).account(&peer);
@@ -125,28 +127,30 @@ async fn with_peer(
 }
 
 /// Sends or accepts a friend request.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
+///
+/// A bot can only accept one.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "addToRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Words),
     responses((status = 204, description = "The friend request was sent or accepted."), OrProblem))]
 pub(super) async fn add(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
     Params(words): Params<Words>,
 ) -> Result<StatusCode, Problem> {
     let what = ("add_to_roster", Operation::AddFriend);
-    with_peer(&caller, what, both, words.text).await
+    with_peer(actor, what, both, words.text).await
 }
 
 /// Removes a friendship from both rosters.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "removeFromRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The accounts are no longer friends."), OrProblem))]
 pub(super) async fn remove(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     let what = ("remove_from_roster", Operation::RemoveFriend);
-    with_peer(&caller, what, both, None).await
+    with_peer(actor, what, both, None).await
 }
 
 /// Blocks another account on behalf of an account, and removes any friendship between them.
@@ -154,11 +158,11 @@ pub(super) async fn remove(
     operation_id = "blockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is blocked."), OrProblem))]
 pub(super) async fn block(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     let what = ("block_for_account", Operation::BlockAccount);
-    with_peer(&caller, what, both, None).await
+    with_peer(actor, what, both, None).await
 }
 
 /// Unblocks another account on behalf of an account.
@@ -166,28 +170,30 @@ pub(super) async fn block(
     operation_id = "unblockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is not blocked."), OrProblem))]
 pub(super) async fn unblock(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     // Removing a friend also lifts the block.
     let what = ("unblock_for_account", Operation::RemoveFriend);
-    with_peer(&caller, what, both, None).await
+    with_peer(actor, what, both, None).await
 }
 
 async fn with_room(
-    caller: &Caller<Operate>,
+    Actor {
+        caller,
+        principal: actor,
+    }: Actor<Operate>,
     what: (&'static str, RoomOperation),
-    (account, room): (String, String),
+    (_, room): (String, String),
     text: Option<String>,
 ) -> Result<StatusCode, Problem> {
-    let actor = rooms::actor("account", &account, None)?;
     rooms::room_id(&caller.service, "room", &room)?;
     let about = About {
         room,
         other: None,
         text,
     };
-    in_room(caller, what, actor, about).await
+    in_room(&caller, what, actor, about).await
 }
 
 /// Joins an open room, or requests to join a private one, on behalf of an account. Also removes the account's
@@ -196,22 +202,22 @@ async fn with_room(
     operation_id = "joinRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), Words),
     responses((status = 204, description = "The account joined the room or requested to join."), OrProblem))]
 pub(super) async fn join(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
     Params(words): Params<Words>,
 ) -> Result<StatusCode, Problem> {
-    with_room(&caller, ("join_room", RoomOperation::Join), both, words.text).await
+    with_room(actor, ("join_room", RoomOperation::Join), both, words.text).await
 }
 
 /// Leaves a room on behalf of an account.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
     operation_id = "leaveRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left."), OrProblem))]
 pub(super) async fn leave(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    with_room(&caller, ("leave_room", RoomOperation::Leave), both, None).await
+    with_room(actor, ("leave_room", RoomOperation::Leave), both, None).await
 }
 
 /// Leaves and blocks a room on behalf of an account. The account cannot be added again until it joins by
@@ -220,8 +226,8 @@ pub(super) async fn leave(
     operation_id = "blockRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left and blocked the room."), OrProblem))]
 pub(super) async fn block_room(
-    caller: Caller<Operate>,
+    actor: Actor<Operate>,
     Path(both): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    with_room(&caller, ("block_room", RoomOperation::Block), both, None).await
+    with_room(actor, ("block_room", RoomOperation::Block), both, None).await
 }

@@ -1,7 +1,7 @@
 //! Messages on behalf of an account.
 
 use super::OrProblem;
-use super::body::Body;
+use super::body::{Body, Integer};
 use super::history::{Message, shown};
 use super::messages::bytes;
 use crate::access::{Actor, Concerned};
@@ -23,8 +23,10 @@ use utoipa::ToSchema;
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NewMessage {
-    /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's messages.
-    id: i64,
+    /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's messages. A decimal string
+    /// is accepted too.
+    #[schema(value_type = i64)]
+    id: Integer<i64>,
     /// ID of the recipient.
     peer: Option<String>,
     /// Room ID.
@@ -39,8 +41,9 @@ pub(super) struct NewMessage {
     data_type: Option<i16>,
     /// Application-defined key-value pairs.
     extend: Option<BTreeMap<String, String>>,
-    /// The `number` of the message that this one replies to.
-    reply_to: Option<u64>,
+    /// The `number` of the message that this one replies to. A decimal string is accepted too.
+    #[schema(value_type = Option<u64>)]
+    reply_to: Option<Integer<u64>>,
     /// IDs of the mentioned accounts, or `["*"]` for all members of a room.
     mentions: Option<Vec<String>>,
     /// ID of a completed upload for the same conversation.
@@ -55,39 +58,61 @@ pub(super) struct SentMessage {
     deleted: bool,
 }
 
-impl NewMessage {
-    /// Returns the message without a recipient.
-    fn content(self) -> Result<TimMessage, Problem> {
-        if self.text.is_none() && self.data.is_none() && self.attachment.is_none() {
-            return Err(Problem::field("text", "text, data or attachment is required"));
-        }
-        if self.reply_to.is_some_and(|number| number.cast_signed() <= 0) {
+/// The fields of a posted or streamed message that are keys of its `extend`.
+pub(super) struct References {
+    pub(super) reply_to: Option<Integer<u64>>,
+    pub(super) mentions: Vec<String>,
+    pub(super) attachment: Option<String>,
+}
+
+impl References {
+    /// Returns `extend` with these fields, unless it is empty.
+    pub(super) fn added_to(
+        self,
+        mut extend: BTreeMap<String, String>,
+    ) -> Result<Option<BTreeMap<String, String>>, Problem> {
+        let (reply_to, mentions) = (self.reply_to.map(|number| number.0), self.mentions);
+        if reply_to.is_some_and(|number| number.cast_signed() <= 0) {
             return Err(Problem::field("replyTo", "must be the number of a message"));
         }
-        let mentions = self.mentions.unwrap_or_default();
         if mentions.iter().any(|id| id.is_empty() || id.contains(',')) {
             return Err(Problem::field(
                 "mentions",
                 "each element must be one account ID, or *",
             ));
         }
-        let operation = tim::system_operation(self.operation.unwrap_or_default());
-        let mut extend = self.extend.unwrap_or_default();
         for (key, value) in [
-            (REPLY_TO, self.reply_to.map(|number| number.to_string())),
+            (REPLY_TO, reply_to.map(|number| number.to_string())),
             (MENTIONS, (!mentions.is_empty()).then(|| mentions.join(","))),
             (ATTACHMENT, self.attachment),
         ] {
             extend.extend(value.map(|value| (key.to_owned(), value)));
         }
+        Ok((!extend.is_empty()).then_some(extend))
+    }
+}
+
+impl NewMessage {
+    /// Returns the message without a recipient.
+    fn content(self) -> Result<TimMessage, Problem> {
+        if self.text.is_none() && self.data.is_none() && self.attachment.is_none() {
+            return Err(Problem::field("text", "text, data or attachment is required"));
+        }
+        let references = References {
+            reply_to: self.reply_to,
+            mentions: self.mentions.unwrap_or_default(),
+            attachment: self.attachment,
+        };
+        let extend = references.added_to(self.extend.unwrap_or_default())?;
+        let operation = tim::system_operation(self.operation.unwrap_or_default());
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         Ok(TimMessage {
             od_type: operation.map_err(|observed| Problem::field("operation", &observed))?,
-            id: Some(self.id),
+            id: Some(self.id.0),
             data_string: self.text,
             data_binary: data.map(Into::into),
             udtype: self.data_type,
-            extend: (!extend.is_empty()).then_some(extend),
+            extend,
             ..TimMessage::default()
         })
     }

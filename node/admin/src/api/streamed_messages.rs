@@ -1,7 +1,8 @@
 //! A streamed message, whose text is the body of one request.
 
 use super::OrProblem;
-use super::body::Params;
+use super::body::{Integer, Params};
+use super::send::References;
 use crate::access::{Actor, AdminState, Concerned};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
@@ -10,6 +11,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::Mid;
@@ -30,6 +32,7 @@ static LINGERING: Semaphore = Semaphore::const_new(256);
 /// The conversation and the message's fields.
 #[derive(Debug, Deserialize, IntoParams, ToSchema)]
 #[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct StreamTarget {
     /// The recipient's account ID. Exactly one of `peer` and `room` is required.
     peer: Option<String>,
@@ -39,15 +42,31 @@ pub(super) struct StreamTarget {
     id: Option<String>,
     /// The message's `extend`, as a JSON object of strings.
     extend: Option<String>,
+    /// The `number` of the message that this one replies to.
+    #[param(value_type = Option<u64>)]
+    #[schema(value_type = Option<u64>)]
+    reply_to: Option<Integer<u64>>,
+    /// IDs of the mentioned accounts separated by commas, or `*` for all members of a room.
+    mentions: Option<String>,
+    /// ID of a completed upload for the same conversation.
+    attachment: Option<String>,
 }
 
 /// The stored message.
 #[derive(Serialize, ToSchema)]
 pub(super) struct StreamedMessage {
-    /// The message's `number` (its `mid`).
+    /// `message.number` as a decimal string.
     number: String,
     /// The message's `id`.
     id: String,
+    message: StoredStream,
+}
+
+/// Where a streamed message is stored, as in the response to a posted one.
+#[derive(Serialize, ToSchema)]
+pub(super) struct StoredStream {
+    /// Sequence number within the conversation.
+    number: i64,
 }
 
 impl StreamTarget {
@@ -62,9 +81,19 @@ impl StreamTarget {
             Some(Ok(id)) if id != 0 => id,
             Some(_) => return Err(Problem::field("id", "must be a non-zero 64-bit integer")),
         };
-        let extend = self.extend.map(|json| serde_json::from_str(&json)).transpose();
+        let extend = self
+            .extend
+            .map(|json| serde_json::from_str::<BTreeMap<String, String>>(&json));
+        let extend = extend.transpose();
         let extend = extend
             .map_err(|error| Problem::field("extend", &format!("not a JSON object of strings: {error}")))?;
+        let mentions = self.mentions.unwrap_or_default();
+        let references = References {
+            reply_to: self.reply_to,
+            mentions: mentions.split_terminator(',').map(str::to_owned).collect(),
+            attachment: self.attachment,
+        };
+        let extend = references.added_to(extend.unwrap_or_default())?;
         Ok(Start { chat, id, extend })
     }
 }
@@ -140,8 +169,12 @@ pub(super) async fn write(
         .change("stream_message", concerned, work)
         .await?
         .0
-        .to_string();
-    Ok(Json(StreamedMessage { number, id }))
+        .cast_signed();
+    Ok(Json(StreamedMessage {
+        number: number.to_string(),
+        id,
+        message: StoredStream { number },
+    }))
 }
 
 /// An early return drops the writer, which leaves an incomplete message.
