@@ -99,6 +99,16 @@ impl Credentials {
         }
     }
 
+    /// Creates the credentials of a bot account from its token, which stays valid for reconnecting.
+    #[must_use]
+    pub fn bot(token: &str) -> Self {
+        Self::Token {
+            token: Token::Text(token.to_owned()),
+            name: None,
+            domain: None,
+        }
+    }
+
     /// For a login with a [device credential](crate::messenger::MessengerOptions::credential).
     #[must_use]
     pub fn none() -> Self {

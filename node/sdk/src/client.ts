@@ -20,6 +20,7 @@ import {
   type Profile,
   type Room,
   toMessage,
+  toProfile,
   toRoom,
   toWire,
 } from "./model.ts";
@@ -307,8 +308,9 @@ export class Client extends Management {
   }
 
   /** Unknown accounts are omitted. */
-  profiles(accounts: string[]): Promise<Map<string, Profile>> {
-    return this.#details(Nodes.Profiles, accounts);
+  async profiles(accounts: string[]): Promise<Map<string, Profile>> {
+    const found = await this.#details(Nodes.Profiles, accounts);
+    return new Map([...found].map(([account, profile]) => [account, toProfile(profile)]));
   }
 
   /** Omitted fields keep their values. */

@@ -16,8 +16,8 @@ const CLOSE_DRAINING = 1012;
 const CLOSE_RECONNECTING = 4000;
 
 /**
- * `token` is a login token or a JWT. A function is called for the first login, and when its last token is rejected.
- * With a name and password as well, the server checks those if the token is unusable.
+ * `token` is a login token, a JWT or a bot's credential. A function is called for the first login, and when its last
+ * token is rejected. With a name and password as well, the server checks those if a login token or JWT is unusable.
  */
 export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
 

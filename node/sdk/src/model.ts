@@ -75,6 +75,8 @@ export interface Message extends Content, Protection {
   conversation: Conversation;
   /** The sender's account ID. */
   from: string;
+  /** Set if the server vouches that the sender is a bot. */
+  bot?: boolean;
   /** A 64-bit integer in decimal, the same in every copy. */
   id: string;
   /** The position in the conversation. 0 for a transient message. */
@@ -150,6 +152,8 @@ export interface Profile {
   cover?: string;
   area?: string;
   photoTidAlbum?: string[];
+  /** Set if the server vouches that the account is a bot. */
+  readonly bot?: boolean;
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;
@@ -227,6 +231,7 @@ const Key = {
   Size: "tim.attachment_size",
   Mentions: "tim.mentions",
   Forwarded: "tim.forwarded",
+  Bot: "tim.bot",
   Incomplete: "tim.incomplete",
 } as const;
 const EVERYONE = "*";
@@ -308,11 +313,13 @@ function fromWireExtend(keys: Record<string, string> = {}): Partial<Message> {
     [Key.Name]: name = "",
     [Key.MediaType]: mediaType = "",
     [Key.Size]: size,
+    [Key.Bot]: bot,
     [Key.Incomplete]: incomplete,
     ...extend
   } = keys;
   return {
     ...fromExtend(extend),
+    ...(bot === "1" && { bot: true }),
     ...(incomplete === "1" && { incomplete: true }),
     replyTo: Number(replyTo) || undefined,
     attachment: id === undefined ? undefined : { id, name, mediaType, size: Number(size) || 0 },
@@ -326,6 +333,9 @@ export function toRoom(wire: Room): Room {
   const { [MENTION_EVERYONE]: rule, ...extend } = wire.extend ?? {};
   return rule === "members" || rule === "leaders" ? { ...wire, extend, mentionEveryone: rule } : wire;
 }
+
+/** Only the mark in `extend` counts, which the server sets. */
+export const toProfile = (wire: Profile): Profile => (wire.extend?.[Key.Bot] === "1" ? { ...wire, bot: true } : wire);
 
 export function toEdit(message: Message): Edit {
   const { conversation, from, mid, timestamp, timestampNs, text, data, extend, encrypted, unreadable } = message;

@@ -45,6 +45,7 @@ pub(crate) fn item(message: &TimMessage) -> Item {
         .flat_map(|accounts| accounts.split(','));
     Item {
         sender: message.from_node().unwrap_or_default().to_owned(),
+        is_bot: message.is_from_bot(),
         id: message.id.unwrap_or(0),
         mid: message.mid,
         timestamp: message.timestamp.unwrap_or(0),

@@ -106,7 +106,7 @@ impl Messenger {
             .await
     }
 
-    /// Logs in with a JWT or a login token. It is not stored, so call this in each run.
+    /// Logs in with a JWT, a login token or a bot's credential. It is not stored, so call this in each run.
     pub async fn login_with_token(&self, token: String) -> Result<()> {
         let (token, name, domain) = (Token::Text(token), None, None);
         self.log_in(Credentials::Token { token, name, domain }).await

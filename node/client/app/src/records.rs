@@ -249,6 +249,8 @@ pub enum Protection {
 pub struct Item {
     /// The sender's account ID.
     pub sender: String,
+    /// Whether the server has marked the sender as a bot. A growing item lacks the mark.
+    pub is_bot: bool,
     /// The ID that the sender has chosen.
     pub id: i64,
     /// Its number in the conversation, once the server has stored it.
@@ -404,6 +406,8 @@ pub struct Profile {
     pub account: String,
     /// Its display name, which may be empty.
     pub name: String,
+    /// Whether it is a bot.
+    pub is_bot: bool,
 }
 
 /// Whether this device can use end-to-end encryption.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tim_client::Event;
 use tim_client::messenger::{Chat, Markers, Revision};
-use tim_client::wire::ErrorCode;
 use tim_client::wire::extension::{TimConversation, TimRequest, TimResponse, op};
+use tim_client::wire::{ErrorCode, TimUserBean};
 use tokio::time::{sleep, timeout};
 
 use super::{Link, backoff};
@@ -104,15 +104,16 @@ impl Link {
             let responses = responses.await?;
             let store = move |state: &mut State| {
                 for account in accounts {
-                    let name = responses.iter().find_map(|event| match event {
-                        Event::Nodes(nodes) => nodes.usermap.as_ref()?.get(&account)?.nick_name.clone(),
+                    let found = responses.iter().find_map(|event| match event {
+                        Event::Nodes(nodes) => nodes.usermap.as_ref()?.get(&account),
                         _ => None,
                     });
                     store_profile(
                         state,
                         Profile {
                             account,
-                            name: name.unwrap_or_default(),
+                            name: found.and_then(|bean| bean.nick_name.clone()).unwrap_or_default(),
+                            is_bot: found.is_some_and(TimUserBean::is_bot),
                         },
                     )?;
                 }
