@@ -10,7 +10,8 @@ mod repartition;
 mod verbs;
 
 pub use admin::{
-    AdminOptions, InvitationsAction, InvitationsArguments, NewInvitationArguments, RevokeInvitationArguments,
+    AdminOptions, BotsAction, BotsArguments, InvitationsAction, InvitationsArguments, NewBotArguments,
+    NewInvitationArguments, RevokeInvitationArguments,
 };
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,

@@ -5,6 +5,7 @@ use crate::chat::NetworkDocument;
 use crate::status::StatusDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::backup::list::BackupListDocument;
+use crate::verbs::bots::BotDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
 use crate::verbs::repartition::RepartitionDocument;
@@ -18,6 +19,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("accounts.schema.json", schemars::schema_for!(AccountsDocument)),
         ("backups.schema.json", schemars::schema_for!(BackupListDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
+        ("bot.schema.json", schemars::schema_for!(BotDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),
         (
             "invitations.schema.json",

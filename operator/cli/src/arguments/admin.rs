@@ -1,4 +1,4 @@
-//! The options that select an admin API, and the arguments of `tim invitations`.
+//! The options that select an admin API, and the arguments of `tim bots` and `tim invitations`.
 
 use crate::quantity::parse_lifetime;
 use clap::{Args, Subcommand};
@@ -19,6 +19,56 @@ pub struct AdminOptions {
     /// Local cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+}
+
+/// `tim bots`.
+#[derive(Debug, Clone, Args)]
+pub struct BotsArguments {
+    #[command(subcommand)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub action: BotsAction,
+}
+
+/// The subcommands of `tim bots`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum BotsAction {
+    /// Create a bot and print its credential; it cannot be shown again
+    #[command(before_help = "\
+Examples
+  tim bots create helper
+  tim bots create helper --nickname \"Help desk\" --picture helper.png
+  tim bots create helper --webhook http://127.0.0.1:8000/ --output json")]
+    Create(NewBotArguments),
+}
+
+impl BotsAction {
+    pub fn admin(&self) -> &AdminOptions {
+        let Self::Create(create) = self;
+        &create.admin
+    }
+}
+
+/// `tim bots create`.
+#[derive(Debug, Clone, Args)]
+pub struct NewBotArguments {
+    /// Login name, by which users find the bot
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    /// Namespace of the login name
+    #[arg(long, value_name = "DOMAIN")]
+    pub domain: Option<String>,
+    /// Display name (default: NAME)
+    #[arg(long, value_name = "TEXT")]
+    pub nickname: Option<String>,
+    /// PNG, JPEG or WebP image of at most 45 KiB
+    #[arg(long, value_name = "FILE")]
+    pub picture: Option<PathBuf>,
+    /// Endpoint that receives the bot's events
+    #[arg(long, value_name = "URL")]
+    pub webhook: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
 }
 
 /// `tim invitations`.

@@ -1,6 +1,6 @@
 //! The subcommands and their arguments.
 
-use super::admin::{AdminOptions, InvitationsArguments};
+use super::admin::{AdminOptions, BotsArguments, InvitationsArguments};
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
@@ -202,6 +202,12 @@ Examples
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
   tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
+    /// Create a bot account with its credential
+    #[command(before_help = "\
+Examples
+  tim bots create helper               print BOT_ACCOUNT and BOT_TOKEN of a new bot
+  tim bots create helper --webhook http://127.0.0.1:8000/    also print BOT_SECRET")]
+    Bots(BotsArguments),
     /// Create, list and revoke the invitation codes with which users register
     #[command(before_help = "\
 Examples

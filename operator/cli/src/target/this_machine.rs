@@ -91,6 +91,7 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
         Verb::Import(import) => without_url("tim import", &import.login),
         Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),
         Verb::Accounts(accounts) if !accounts.dry_run => without_admin_url("tim accounts", &accounts.admin),
+        Verb::Bots(bots) => without_admin_url("tim bots", bots.action.admin()),
         Verb::Invitations(invitations) => without_admin_url("tim invitations", invitations.action.admin()),
         _ => None,
     }
@@ -131,6 +132,7 @@ mod tests {
                 "tim chat --as alice bob --cluster chat",
                 "port-forward service/chat 5080",
             ),
+            ("tim bots create helper --cluster chat", "service/chat-admin 5082"),
             ("tim invitations list --cluster chat", "service/chat-admin 5082"),
             ("tim bench", "--url ws://127.0.0.1:5080/tim"),
             (

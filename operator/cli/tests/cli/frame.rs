@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 53] = [
+const CALLS: [&[&str]; 54] = [
     &[],
     &["--help"],
     &["--version"],
@@ -85,6 +85,7 @@ const CALLS: [&[&str]; 53] = [
     &["network", "join", "--as", "alice"],
     &["export", "--as", "alice", "alice.jsonl"],
     &["import", "--as", "alice", "missing.jsonl"],
+    &["bots", "create", "helper"],
     &["invitations", "list"],
     &["url"],
     &["bench", "--duration", "1s"],

@@ -246,6 +246,13 @@ fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
     ];
     assert_eq!(place.exit_code(&revoke), 0);
     assert!(errors(&revoke).contains("TIM-A123"));
+
+    // A bot needs no code.
+    assert!(output(&["bots", "create", "helper"]).contains("\nBOT_TOKEN=tim-bot-"));
+    let bot: serde_json::Value =
+        serde_json::from_str(&output(&["bots", "create", "other", "--output", "json"])).unwrap();
+    let violations = schema::violations(&schema::committed("bot.schema.json"), &bot);
+    assert!(violations.is_empty(), "{violations:?}");
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
