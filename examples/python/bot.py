@@ -18,7 +18,7 @@ async def main(url: str, name: str, key: bytes) -> None:
             match event:
                 case tim.Event.FRIEND_REQUEST(account=account):
                     await bot.add_friend(account, "")
-                case tim.Event.MESSAGE(conversation=tim.ConversationId.DIRECT() as chat, item=item):
+                case tim.Event.MESSAGE(conversation=tim.ConversationId.DIRECT() as chat, item=item) if not item.is_bot:
                     timeline, file = await bot.timeline(chat), None
                     if item.attachment and item.mid:
                         file = tim.OutgoingFile(path=f"{item.sender}-{item.mid}", media_type=item.attachment.media_type)
