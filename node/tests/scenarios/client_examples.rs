@@ -6,16 +6,19 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 use crate::support;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 use support::TestCluster;
 use support::administered::Administered;
+use support::people::PRIVATE;
 use support::raw::Raw;
+use support::receiver::Receiver;
 use tim_wire::Encoding;
 use tim_wire::extension::event::PIECE;
 use tim_wire::extension::message::REPLY_TO;
+use tim_wire::structs::business;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
@@ -242,34 +245,46 @@ async fn rust() {
     .await;
 }
 
-#[tokio::test]
-#[ignore = "needs Python; run by e2e/test-all.sh processes"]
-async fn python_bot_streams_its_answer_to_a_signed_webhook() {
-    let (cluster, port) = (
-        TestCluster::prepare(1, &["d0"]),
-        tim_test_support::free_port().unwrap(),
-    );
-    let secret = cluster.directory.path().join("webhook.secret");
-    std::fs::write(&secret, "hush\n").unwrap();
-    let webhooks = format!(
-        "[webhooks]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}\n\
-         events = [\"message.sent\"]\ninclude_content = true"
-    );
-    let it = Administered::start_on(cluster, &webhooks).await;
-    let (bot, alice) = it.cluster.friends("bot", "alice").await;
-    let (node, path) = (&it.cluster.nodes[0], format!("/accounts/{bot}/bot-credentials"));
-    let (_, issued) = it.api("POST", &path, json!({"device": "example"})).await;
+/// Creates a bot with a webhook and runs a Python example as it. Returns the example, the bot's ID and the webhook's port.
+async fn start_bot(it: &Administered, file: &str, model_url: &str) -> (Example, String, u16) {
+    let port = tim_test_support::free_port().unwrap();
+    let body = json!({"name": "helper", "webhookUrl": format!("http://127.0.0.1:{port}/")});
+    let (_, bot) = it.api("POST", "/bots", body).await;
+    let field = |name: &str| bot[name].as_str().unwrap().to_owned();
     let mut command = program("TIM_TEST_PYTHON", "python3");
-    command.arg(examples().join("../bot/bot.py")).envs([
-        ("BOT_API", format!("http://127.0.0.1:{}", node.admin_port)),
-        ("BOT_TOKEN", issued["token"].as_str().unwrap().to_owned()),
-        ("BOT_ACCOUNT", bot.clone()),
-        ("BOT_SECRET", "hush".to_owned()),
+    command.arg(examples().join("../bot").join(file)).envs([
+        (
+            "BOT_API",
+            format!("http://127.0.0.1:{}", it.cluster.nodes[0].admin_port),
+        ),
+        ("BOT_ACCOUNT", field("account")),
+        ("BOT_TOKEN", field("token")),
+        ("BOT_SECRET", field("webhookSecret")),
         ("BOT_PORT", port.to_string()),
+        ("OPENAI_BASE_URL", model_url.to_owned()),
+        ("OPENAI_MODEL", "mock".to_owned()),
+        ("OPENAI_API_KEY", "key".to_owned()),
+        ("PYTHONDONTWRITEBYTECODE", "1".to_owned()),
         ("no_proxy", "127.0.0.1".to_owned()),
     ]);
     let mut example = Example::start(&mut command, &[]);
     example.line("listening").await.unwrap();
+    (example, field("account"), port)
+}
+
+/// Sends a message as an account, and returns its number.
+async fn post(it: &Administered, from: &str, body: Value) -> i64 {
+    let (status, sent) = it.api("POST", &format!("/accounts/{from}/messages"), body).await;
+    assert_eq!(status, 201, "{sent}");
+    sent["message"]["number"].as_i64().unwrap()
+}
+
+#[tokio::test]
+#[ignore = "needs Python; run by e2e/test-all.sh processes"]
+async fn python_bot_streams_its_answer_to_a_signed_webhook() {
+    let it = Administered::start(1, "").await;
+    let (_example, bot, port) = start_bot(&it, "bot.py", "").await;
+    let alice = it.register("alice").await;
 
     let message = json!({"from": alice, "to": bot, "mid": 1, "content": {"dataString": "unsigned"}});
     let body = json!({"events": [{"id": "1", "type": "message.sent", "message": message}]}).to_string();
@@ -278,7 +293,9 @@ async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     let unsigned = support::http::request_with(port, ("POST", "/"), &headers, body.as_bytes());
     assert_eq!(unsigned.await.unwrap().0, 401);
 
-    let mut session = Raw::online(node.client_port, "alice", None, Encoding::Json).await;
+    let mut session = Raw::online(it.cluster.port(0), "alice", None, Encoding::Json).await;
+    session.add_friend(&bot).await;
+    session.notice(business::FRIEND).await;
     session.say(&bot, "你好 & one two three four five six").await;
     let (question, answer) = (session.message().await, session.message().await);
     let text = answer.data_string.unwrap();
@@ -290,4 +307,65 @@ async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     let piece = session.event(PIECE).await;
     assert_eq!((piece.message_id, piece.offset), (answer.id, Some(0)));
     assert!(text.starts_with(&piece.text.unwrap()));
+}
+
+const COMPLETION: &str = r#": keep-alive
+
+data: {"choices": [{"delta": {"role": "assistant", "content": null}}]}
+
+data: {"choices": [{"delta": {"content": "At "}}]}
+
+data: {"choices": [{"delta": {"content": "noon."}}]}
+
+data: {"choices": [], "usage": {}}
+
+data: [DONE]
+
+"#;
+
+#[tokio::test]
+#[ignore = "needs Python; run by e2e/test-all.sh processes"]
+async fn python_assistant_answers_a_mention_with_context_and_ignores_bots() {
+    let (it, model) = (Administered::start(1, "").await, Receiver::start().await);
+    model.says(COMPLETION.as_bytes());
+    let url = format!("http://127.0.0.1:{}/v1", model.port);
+    let (_example, bot, _) = start_bot(&it, "assistant.py", &url).await;
+    let (_, other) = it.api("POST", "/bots", json!({"name": "other"})).await;
+    let (alice, other) = (it.register("alice").await, other["account"].as_str().unwrap());
+    let mut session = Raw::online(it.cluster.port(0), "alice", None, Encoding::Json).await;
+    let room = session.new_room(PRIVATE, &[bot.as_str(), other]).await;
+
+    post(
+        &it,
+        &alice,
+        json!({"id": 1, "room": room, "text": "Lunch is at noon"}),
+    )
+    .await;
+    post(
+        &it,
+        other,
+        json!({"id": 2, "room": room, "text": "Beep", "mentions": [bot]}),
+    )
+    .await;
+    let question = post(
+        &it,
+        &alice,
+        json!({"id": 3, "room": room, "text": "When?", "mentions": [bot]}),
+    )
+    .await;
+    let answer = session.skip_to_text("At noon.").await;
+    assert!(answer.is_from_bot());
+    assert_eq!(answer.extend.unwrap()[REPLY_TO], question.to_string());
+
+    let requests = model.requests("/v1/chat/completions");
+    assert_eq!(requests.len(), 1);
+    assert_eq!(requests[0].headers["authorization"], "Bearer key");
+    let request: Value = serde_json::from_slice(&requests[0].body).unwrap();
+    assert_eq!(
+        json!([request["model"], request["stream"]]),
+        json!(["mock", true])
+    );
+    let turn = |text: &str| json!({"role": "user", "content": format!("{alice}: {text}")});
+    let turns = request["messages"].as_array().unwrap();
+    assert_eq!(turns[1..], [turn("Lunch is at noon"), turn("When?")]);
 }

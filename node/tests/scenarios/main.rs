@@ -71,6 +71,7 @@ mod administration {
     mod admin_tls;
     mod administered_rooms;
     mod administrators;
+    mod bot_accounts;
     mod bots;
     mod send_hook;
     mod server_api;

@@ -92,6 +92,37 @@ async fn first_request_with_an_id_wins() {
 }
 
 #[tim_macros::scenario]
+async fn posted_and_streamed_messages_take_each_others_numbers() {
+    let it = Administered::start(1, "").await;
+    let bob = it.register("bob").await;
+    let (_, first) = send(
+        &it,
+        0,
+        (&it.admin, &bob),
+        json!({"id": 1, "peer": bob, "text": "one"}),
+    )
+    .await;
+    let first = &first["message"]["number"];
+    let path = format!("/accounts/{bob}/streamed-messages?peer={bob}&replyTo={first}&mentions={bob}");
+    let (status, streamed) = it.cluster.admin_send(0, &it.admin, ("POST", &path), b"two").await;
+    assert_eq!(status, 200, "{streamed}");
+    let second = streamed["message"]["number"].as_i64().unwrap().to_string();
+    assert_eq!(streamed["number"], second);
+    let reply = json!({"id": "9007199254740993", "peer": bob, "text": "three", "replyTo": second});
+    assert_eq!(send(&it, 0, (&it.admin, &bob), reply).await.0, 201);
+    let repeat = json!({"id": 9_007_199_254_740_993_i64, "peer": bob, "text": "four"});
+    assert_eq!(send(&it, 0, (&it.admin, &bob), repeat).await.0, 200);
+
+    let path = format!("/accounts/{bob}/history/{bob}");
+    let (_, history) = it.api("GET", &path, Value::Null).await;
+    let [three, two] = [0_usize, 1].map(|index| &history["messages"][index]["extend"]);
+    assert_eq!(
+        json!([three[REPLY_TO], two[REPLY_TO], two[MENTIONS]]),
+        json!([second, first.to_string(), bob])
+    );
+}
+
+#[tim_macros::scenario]
 async fn invalid_request_names_its_field() {
     let it = Administered::start(1, "").await;
     let bob = it.register("bob").await;
