@@ -2,6 +2,7 @@
 
 mod attachments;
 mod backup;
+mod calls;
 mod data_center;
 mod databases;
 mod federation;
@@ -17,6 +18,7 @@ mod storage_key;
 
 pub use attachments::{Attachments, CredentialSource, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, BackupSummary, Restore, Retention};
+pub use calls::{Calls, Turn, TurnSecret};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
@@ -235,6 +237,11 @@ pub struct TimClusterSpec {
     /// triggers a rolling restart and does not move existing files.
     #[serde(default, skip_serializing_if = "Attachments::is_empty")]
     pub attachments: Attachments,
+
+    /// The TURN server for voice and video calls. Without one, calls need a direct path between the devices. A change triggers a
+    /// rolling restart.
+    #[serde(default, skip_serializing_if = "Calls::is_empty")]
+    pub calls: Calls,
 
     /// Destination, schedule and retention of backups. Skipped by `tim up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -144,6 +144,7 @@ impl Launcher {
             tls_directory: self.trust.node_directory(),
             dsn_directory: self.directory.dsn(),
             redis_url_file: crate::presence::url_file(&self.directory),
+            turn_secret_file: crate::calls::secret_file(&self.directory),
             s3_credentials_directory: self.directory.keys(),
             attachments_directory: Some(self.directory.attachments()),
             certificates: self.certificates.clone(),
@@ -209,6 +210,7 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         dsn_directory: PathBuf::new(),
         // An empty path would select the embedded store.
         redis_url_file: "url".into(),
+        turn_secret_file: "secret".into(),
         s3_credentials_directory: "keys".into(),
         attachments_directory: Some("attachments".into()),
         certificates: BTreeMap::new(),

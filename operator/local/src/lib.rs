@@ -8,6 +8,7 @@
 mod assignment;
 mod attachments;
 mod backup_fields;
+mod calls;
 pub mod certificates;
 pub mod changes;
 pub mod control;

@@ -4,15 +4,14 @@ use crate::directory::ClusterDirectory;
 use crate::file::{Readers, remove_file, write_if_changed};
 use crate::objects::{ObjectError, ObjectStore};
 use k8s_openapi::api::core::v1::Secret;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tim_crds::TimCluster;
 
 pub(crate) fn url_file(directory: &ClusterDirectory) -> PathBuf {
     directory.keys().join("redis-url")
 }
 
-/// Removes the file if the Secret or its key is missing; the nodes report that. Without `spec.presence.redis` the file
-/// stays, because nodes of the previous revision may still need it.
+/// Without `spec.presence.redis` the file stays, because nodes of the previous revision may still need it.
 pub(crate) fn write(
     store: &ObjectStore,
     directory: &ClusterDirectory,
@@ -21,11 +20,21 @@ pub(crate) fn write(
     let Some(redis) = &cluster.spec.presence.redis else {
         return Ok(());
     };
-    let (reference, file) = (&redis.url_secret_ref, url_file(directory));
-    let secret = store.get::<Secret>(&reference.name)?;
-    match secret.and_then(|secret| secret.data?.remove(&reference.key)) {
-        Some(url) => drop(write_if_changed(&file, &url.0, Readers::Owner)?),
-        None => remove_file(&file)?,
+    let reference = &redis.url_secret_ref;
+    copy_secret(store, &reference.name, &reference.key, &url_file(directory))
+}
+
+/// Removes the file if the Secret or its key is missing; the nodes report that.
+pub(crate) fn copy_secret(
+    store: &ObjectStore,
+    name: &str,
+    key: &str,
+    file: &Path,
+) -> Result<(), ObjectError> {
+    let secret = store.get::<Secret>(name)?;
+    match secret.and_then(|secret| secret.data?.remove(key)) {
+        Some(value) => drop(write_if_changed(file, &value.0, Readers::Owner)?),
+        None => remove_file(file)?,
     }
     Ok(())
 }

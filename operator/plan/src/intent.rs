@@ -149,6 +149,9 @@ fn restarting_settings(
     if !spec.attachments.is_empty() {
         settings["attachments"] = json!(spec.attachments);
     }
+    if !spec.calls.is_empty() {
+        settings["calls"] = json!(spec.calls);
+    }
     if !spec.image_pull_secrets.is_empty() {
         settings["imagePullSecrets"] = json!(spec.image_pull_secrets);
     }

@@ -45,6 +45,8 @@ pub struct DriverSettings {
     pub dsn_directory: PathBuf,
     /// File with the URL from `spec.presence.redis`. Unused without that field.
     pub redis_url_file: PathBuf,
+    /// File with the secret from `spec.calls.turn`. Unused without that field.
+    pub turn_secret_file: PathBuf,
     /// Directory with the keys from `spec.attachments.s3`. Unused without that field.
     pub s3_credentials_directory: PathBuf,
     /// A directory that all nodes share, for attachments if no bucket is configured.
@@ -64,7 +66,7 @@ pub struct NodeIdentity {
 }
 
 /// Keys that the driver or other spec fields set. `config.inline` cannot override them.
-const RESERVED: [&str; 30] = [
+const RESERVED: [&str; 32] = [
     "node.name",
     "node.cluster_id",
     "node.data_directory",
@@ -81,6 +83,8 @@ const RESERVED: [&str; 30] = [
     "storage.dsn_directory",
     "partitioning.layout",
     "presence.redis.url_file",
+    "calls.turn_urls",
+    "calls.turn_secret_file",
     "listeners.border",
     "data_center.name",
     "data_center.resync",
@@ -121,6 +125,11 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
         let file = surroundings.redis_url_file.display().to_string();
         merge(&mut table, placed("presence.redis.url_file", file.into()));
     }
+    if let Some(turn) = &cluster.spec.calls.turn {
+        let file = surroundings.turn_secret_file.display().to_string();
+        merge(&mut table, placed("calls.turn_secret_file", file.into()));
+        merge(&mut table, placed("calls.turn_urls", turn.urls.clone().into()));
+    }
     if let Some(data_center) = &cluster.spec.data_center {
         merge(&mut table, data_center_sections(data_center, surroundings));
     }
@@ -152,6 +161,9 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     // If Secrets or environment variables add keys, only the node can validate the complete configuration.
     if cluster.spec.config.secret_refs.is_empty() && !environment_sets_keys(cluster) {
         check(with_profile(config, table)).map_err(|report| {
+            if let Some(problem) = report.observed().strip_prefix("calls.turn_urls: ") {
+                return Report::new(report.cause(), format!("spec.calls.turn.urls: {problem}"));
+            }
             let is_of_spec =
                 cluster.spec.attachments.s3.is_some() && report.observed().starts_with("attachments.s3");
             let prefix = if is_of_spec {
@@ -511,6 +523,7 @@ mod tests {
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),
             redis_url_file: "/r/url".into(),
+            turn_secret_file: "/t/secret".into(),
             s3_credentials_directory: "/s3".into(),
             attachments_directory: Some("/files".into()),
             certificates: BTreeMap::new(),

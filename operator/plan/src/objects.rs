@@ -5,6 +5,7 @@
 
 mod attachments;
 mod backup;
+mod calls;
 mod config;
 mod data_center;
 mod databases;
@@ -71,6 +72,8 @@ pub mod paths {
     pub const ZONE: &str = "/etc/tim/zone";
     /// Directory of the Redis URL.
     pub const REDIS: &str = "/etc/tim/redis";
+    /// Directory of the TURN server's shared secret.
+    pub const TURN: &str = "/etc/tim/turn";
     /// Directory of the S3 credentials.
     pub const S3: &str = "/etc/tim/s3";
     /// Directory of the link key.

@@ -31,6 +31,7 @@ impl Supervisor {
         self.runner
             .use_further_configuration(settings.chain(further.files).collect());
         crate::presence::write(&self.store, &self.directory, &cluster)?;
+        crate::calls::write(&self.store, &self.directory, &cluster)?;
         crate::attachments::write_credentials(&self.store, &self.directory, &cluster)?;
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);

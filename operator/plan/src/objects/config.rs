@@ -96,6 +96,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             administrator_token_file: None,
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),
+            turn_secret_file: format!("{}/{}", paths::TURN, super::calls::SECRET_FILE).into(),
             redis_url_file: format!("{}/{}", paths::REDIS, super::presence::URL_FILE).into(),
             s3_credentials_directory: paths::S3.into(),
             attachments_directory: None,

@@ -9,7 +9,8 @@ use tim_crds::{
 };
 
 use super::{
-    CONTAINER, Source, ZONE_VOLUME, attachments, config, data_center, federation, listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, attachments, calls, config, data_center, federation,
+    listener_certificates,
     meta::{all_labels, selector_labels, set_unless_empty},
     overlay, paths, presence, requests,
 };
@@ -235,6 +236,7 @@ fn mounts(source: &Source<'_>) -> Value {
     let optional = presence::mount(source)
         .into_iter()
         .chain(attachments::mount(source))
+        .chain(calls::mount(source))
         .chain(data_center::mount(source))
         .chain(federation::mount(source));
     mounts.chain(optional).collect()
@@ -296,6 +298,7 @@ fn volumes(source: &Source<'_>) -> Value {
     volumes.extend(listener_certificates::volumes(source));
     volumes.extend(presence::volume(source));
     volumes.extend(attachments::volume(source));
+    volumes.extend(calls::volume(source));
     volumes.extend(data_center::volume(source));
     volumes.extend(federation::volume(source));
     volumes.into()
