@@ -266,6 +266,11 @@ impl Registration {
             Some(pending) if !has_caught_up => {
                 let conversation = self.reason.map(|reason| reason.conversation);
                 pending.has_other_conversations |= conversation != Some(missed.message.conversation);
+                // A call has a shorter interval than the message that is waiting.
+                let earliest_ms = self.woken_ms.saturating_add(missed.interval_ms);
+                if pending.attempts == 0 {
+                    pending.due_ms = pending.due_ms.min(now_ms.max(earliest_ms));
+                }
                 return;
             }
             // The provider has asked for this delay.

@@ -5,6 +5,7 @@
 mod access;
 mod accounts;
 pub mod attachments;
+mod calls;
 pub mod conversations;
 mod devices;
 mod dispatch;

@@ -7,6 +7,7 @@ mod checker;
 mod health;
 mod obsolete;
 mod positions;
+mod ringing;
 mod sender;
 mod silence;
 

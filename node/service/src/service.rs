@@ -21,6 +21,7 @@ use crate::throttle::Throttle;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
+use tim_node_runtime::log_limit::LogLimit;
 
 /// The entry point for adapters. Each module of this crate adds its use cases as methods.
 #[derive(Debug)]
@@ -39,6 +40,7 @@ pub struct Service {
     pub(crate) events: PendingEvents,
     pub(crate) sync_points: SyncPoints,
     pub(crate) signals: Signals,
+    pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) streamed: Arc<OpenStreams>,
     pub(crate) search_limits: SearchLimits,
@@ -66,6 +68,7 @@ impl Service {
             events: PendingEvents::default(),
             sync_points: SyncPoints::default(),
             signals: Signals::default(),
+            turn_failures: LogLimit::default(),
             open_requests: OpenRequests::default(),
             relationship_rates: RelationshipRates::default(),
         }

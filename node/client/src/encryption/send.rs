@@ -155,12 +155,14 @@ impl Encryption {
             let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
             message.id = Some(id.unwrap_or_else(new_message_id));
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
-            // The server counts mentions and wakes their devices, so it gets a copy. Other clusters would reject it.
+            // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject it.
             let is_counted =
                 content.kind == Kind::Message && !tim_e2ee::network::is_address(self.client().node());
             let mentions = content.extend.get(keys::MENTIONS).filter(|_| is_counted);
             let mentions = mentions.map(|accounts| (keys::MENTIONS.to_owned(), accounts.clone()));
-            (message.extend.get_or_insert_default()).extend(upload.into_iter().chain(mentions));
+            let ring = content.extend.get(keys::RING).filter(|_| is_counted);
+            let ring = ring.map(|mark| (keys::RING.to_owned(), mark.clone()));
+            (message.extend.get_or_insert_default()).extend(upload.into_iter().chain(mentions).chain(ring));
             let frame_bytes = self.client().frame(tim_wire::Command::Message, &message)?.len();
             let error = match self.submit(&message, &mut retries).await {
                 Ok(sent) => {

@@ -74,6 +74,23 @@ fn device_that_has_not_caught_up_waits_for_the_interval() {
 }
 
 #[test]
+fn shorter_interval_advances_a_deferred_wake_but_not_a_retry() {
+    let ring = |before: Registration| {
+        let missed = Missed {
+            message: message(2, 1),
+            stored_ms: START_MS + 20,
+            confirmed: None,
+            interval_ms: 10_000,
+        };
+        due(&Change::Missed(missed).apply(before, START_MS + 20).unwrap())
+    };
+    let deferred = miss(&woken(), message(1, 2), false, START_MS + 10);
+    assert_eq!(ring(deferred), Some(START_MS + 10_000));
+    let failed = attempt(&waiting(), &waiting(), Outcome::Retry(60_000), START_MS).unwrap();
+    assert_eq!(ring(failed), Some(START_MS + 60_000));
+}
+
+#[test]
 fn retry_keeps_its_delay_and_ends_after_a_day() {
     let failed = attempt(&waiting(), &waiting(), Outcome::Retry(60_000), START_MS).unwrap();
     let again = miss(&failed, message(1, 2), true, START_MS + 1).pending.unwrap();

@@ -2,8 +2,8 @@
 
 use super::operation::{Handler, Reply};
 use super::{
-    accounts, attachments, conversations, devices, encryption, history, invitations, moderation, network,
-    pins, push, receipts, search, streams, typing,
+    accounts, attachments, calls, conversations, devices, encryption, history, invitations, moderation,
+    network, pins, push, receipts, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -21,6 +21,7 @@ type Start = for<'a> fn(&'a Service, &'a Principal, &TimRequest, usize) -> Start
 const FEATURES: &[Start] = &[
     start::<accounts::Request>,
     start::<attachments::Request>,
+    start::<calls::Request>,
     start::<conversations::Request>,
     start::<devices::Request>,
     start::<encryption::Request>,

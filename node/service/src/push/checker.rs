@@ -2,7 +2,7 @@
 
 use super::positions::{Positions, member};
 use super::silence::{self, Span, Wake};
-use super::{POLL, Push, obsolete};
+use super::{POLL, Push, obsolete, ringing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_catalogue::Report;
@@ -177,6 +177,27 @@ async fn recipients_of<'a>(
     Ok(recipients)
 }
 
+/// Returns the invitations to calls among the missed direct messages whose wake the interval may defer.
+async fn calls_among(
+    runtime: &Runtime,
+    candidates: &[Candidate<'_>],
+    positions: &Positions<'_>,
+    (interval_ms, now_ms): (i64, i64),
+) -> Result<BTreeSet<ringing::Message>, Report> {
+    let mut deferred = BTreeSet::new();
+    for one in candidates {
+        let (device, message) = (one.device, one.notice.message);
+        let reason = one.registration.reason_to_check(interval_ms, now_ms);
+        if matches!(one.notice.audience, Audience::Account(_))
+            && reason.is_some_and(|reason| !positions.has_passed(device, reason))
+            && !positions.has_passed(device, message)
+        {
+            deferred.insert((message.conversation, message.seq));
+        }
+    }
+    ringing::among(runtime, deferred).await
+}
+
 /// Returns the changes for the devices that have missed their message. It omits those that would have no effect.
 async fn changes_for(
     runtime: &Runtime,
@@ -192,6 +213,13 @@ async fn changes_for(
         members.extend(reason.map(|reason| member(one.device, reason)));
     }
     let positions = Positions::read(runtime, members).await?;
+    let calls = Box::pin(calls_among(
+        runtime,
+        candidates,
+        &positions,
+        (interval_ms, now_ms),
+    ))
+    .await?;
     let (mut missed, mut wakes) = (Vec::new(), Vec::new());
     for one in candidates {
         let (device, message) = (one.device, one.notice.message);
@@ -203,7 +231,10 @@ async fn changes_for(
             message,
             stored_ms: one.notice.stored_ms,
             confirmed: reason.filter(|reason| positions.has_passed(device, *reason)),
-            interval_ms,
+            interval_ms: match calls.contains(&(message.conversation, message.seq)) {
+                true => interval_ms.min(ringing::INTERVAL_MS),
+                false => interval_ms,
+            },
         };
         if Change::Missed(change)
             .apply(one.registration.clone(), now_ms)

@@ -672,4 +672,14 @@ causes! {
         remedy: "check that the bot is running and has the current secret, or call DELETE /api/v1/accounts/{account}/webhook",
         severity: Retried,
     }
+
+    TURN_SECRET_UNREADABLE = "TIM-N201" {
+        name: "turn_secret_unreadable",
+        reason: "TurnSecretUnreadable",
+        what: "The node cannot issue TURN credentials.",
+        why: "The file in calls.turn_secret_file is missing, unreadable or empty.",
+        meaning: "Calls that need a relay fail. Direct calls still work, unless calls.relay_only is set.",
+        remedy: "provide the file, or the Secret and key in spec.calls.turn.secretRef; nodes need no restart",
+        severity: Stays,
+    }
 }

@@ -11,6 +11,7 @@ mod admin;
 mod advice;
 mod attachments;
 mod backup;
+mod calls;
 mod data_center;
 mod drain;
 mod federation;
@@ -53,6 +54,7 @@ pub use admin::{
 pub use advice::Advice;
 pub use attachments::{Attachments, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, is_backup_name};
+pub use calls::Calls;
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
 pub use drain::Drain;
 pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
@@ -133,6 +135,8 @@ pub struct NodeConfig {
     pub send_hook: SendHook,
     /// Push notifications.
     pub push: Push,
+    /// STUN and TURN servers for voice and video calls.
+    pub calls: Calls,
     /// Graceful shutdown.
     pub drain: Drain,
     /// Rolling upgrades.
@@ -174,6 +178,7 @@ impl NodeConfig {
         self.webhooks.validate()?;
         self.send_hook.validate()?;
         self.push.validate()?;
+        self.calls.validate()?;
         self.drain.validate()?;
         self.upgrade.validate()?;
         self.limits.validate()?;

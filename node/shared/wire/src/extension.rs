@@ -105,6 +105,12 @@ pub mod message {
     /// Key of `extend`, set by the server: the attachment's decimal size in bytes.
     pub const ATTACHMENT_SIZE: &str = "tim.attachment_size";
 
+    /// Key of `extend`: a call's signal or record, as JSON. It does not start with `tim.`, because an edit must replace it.
+    pub const CALL: &str = "timcluster.call";
+    /// Key of `extend`: with the value `1`, the message invites to a call that still rings. It stays readable in an encrypted
+    /// conversation, so that the server wakes the recipient's devices promptly.
+    pub const RING: &str = "timcluster.ring";
+
     /// Key of a preview's `extend`, set by the server: changes whenever this device may have missed a change to a message.
     pub const REVISION: &str = "tim.revision";
     /// Key of a preview's `extend`, set by the server: the highest `mid` that retention has deleted, in decimal.

@@ -299,6 +299,36 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
 }
 
 #[tim_macros::scenario]
+async fn call_wakes_a_device_that_the_interval_holds_back_and_shows_in_the_list() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.extra = config(&receiver, 0);
+    cluster.run_all().await;
+    let (_, bob_id) = cluster.friends("alice", "bob").await;
+    let mut alice = caught_up(&cluster, "alice", "sender").await;
+    register(&cluster, &receiver, "bob", "phone").await;
+    send(&mut alice, &bob_id, 1).await;
+    assert_eq!(settled(&cluster, &receiver, 0).await, ["phone"]);
+    send(&mut alice, &bob_id, 1).await;
+    assert!(settled(&cluster, &receiver, 1).await.is_empty());
+
+    let keys = [(message::CALL, "{}"), (message::RING, "1")];
+    let invitation = TimMessage {
+        extend: Some(keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
+        ..TimMessage::direct(&bob_id, operation::NORMAL)
+    };
+    alice.send_struct(Command::Message, &invitation).await;
+    alice.message().await;
+    assert_eq!(next(&receiver).await.device, "phone");
+    let mut list = alice
+        .call(request(op::CONVERSATIONS))
+        .await
+        .conversations
+        .unwrap();
+    assert_eq!(list.remove(0).preview.unwrap().extend, invitation.extend);
+}
+
+#[tim_macros::scenario]
 async fn refused_credentials_show_in_the_status_and_the_metrics() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);

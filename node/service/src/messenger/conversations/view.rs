@@ -12,8 +12,10 @@ use tim_wire::extension::{TimConversation, contact, message};
 /// Maximum length of a preview's text, of its `extend` values, and of a topic.
 const TEXT_BYTES_MAX: usize = 256;
 /// The keys of `extend` that a preview keeps.
-const PREVIEW_KEYS: [&str; 5] = [
+const PREVIEW_KEYS: [&str; 7] = [
     message::REPLY_TO,
+    message::CALL,
+    message::RING,
     message::ATTACHMENT,
     message::ATTACHMENT_NAME,
     message::ATTACHMENT_TYPE,

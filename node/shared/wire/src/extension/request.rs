@@ -166,6 +166,8 @@ pub mod op {
         REGISTER_PUSH = "registerPush";
         /// Deletes this device's push registration.
         UNREGISTER_PUSH = "unregisterPush";
+        /// Returns a `token` with the STUN and TURN servers for a call, as JSON. Its credential is valid until `expiresAt`.
+        ICE_SERVERS = "iceServers";
         /// Returns the `network`, with the caller's address if it has one.
         NETWORK = "network";
         /// Returns the hosts of the address or invitation in `peer`.
