@@ -7,7 +7,8 @@ use quote::{ToTokens as _, quote};
 use syn::{Attribute, Fields, FnArg, Ident, ImplItem, Item, Signature, Visibility, parse_quote};
 
 /// The modules of `tim-app` that have public items.
-const MODULES: [&str; 8] = [
+const MODULES: [&str; 9] = [
+    "calls",
     "error",
     "list",
     "messenger",
@@ -18,7 +19,13 @@ const MODULES: [&str; 8] = [
     "timeline",
 ];
 /// Each has a wrapper in `src/lib.rs`.
-const OBJECTS: [&str; 4] = ["ConversationList", "Messenger", "StreamWriter", "Timeline"];
+const OBJECTS: [&str; 5] = [
+    "Calls",
+    "ConversationList",
+    "Messenger",
+    "StreamWriter",
+    "Timeline",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut output = String::new();

@@ -53,6 +53,7 @@ pub(crate) fn item(message: &TimMessage) -> Item {
         reply_to: key(keys::REPLY_TO).and_then(|mid| mid.parse().ok()),
         mentions: mentions.map(str::to_owned).collect(),
         attachment,
+        call: crate::calls::call_record(message),
         protection: match Mark::of(message) {
             Mark::Plain => Protection::Plain,
             Mark::Verified => Protection::Verified,

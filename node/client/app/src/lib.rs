@@ -23,6 +23,7 @@
 //! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that bindings can be
 //! generated from it. Its futures need a Tokio runtime.
 
+mod calls;
 mod connection;
 mod convert;
 mod diff;
@@ -38,6 +39,10 @@ mod timeline;
 mod timeline_state;
 pub mod transcript;
 
+pub use calls::{
+    Call, CallEnd, CallEvent, CallOutcome, CallPhase, CallRecord, CallSignal, Calls, IceConfiguration,
+    IceServer,
+};
 pub use error::{Error, Result};
 pub use list::ConversationList;
 pub use messenger::{Messenger, generate_recovery_key, generate_store_key, repair_store};

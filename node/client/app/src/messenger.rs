@@ -191,6 +191,11 @@ impl Messenger {
         Arc::new(ConversationList::new(Arc::clone(&self.core.shared)))
     }
 
+    /// Makes this device take part in calls, including one that already rings. There is one handle at a time.
+    pub fn calls(&self) -> Result<Arc<crate::Calls>> {
+        crate::Calls::new(Arc::clone(&self.core), self.is_closed.subscribe(), &self.runtime).map(Arc::new)
+    }
+
     /// Returns a new view of a conversation, with its newest 50 messages.
     pub async fn timeline(&self, conversation: ConversationId) -> Result<Arc<Timeline>> {
         Timeline::open(Arc::clone(&self.core), conversation)

@@ -6,6 +6,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::CallRecord;
+
 /// The settings of a [`Messenger`](crate::Messenger).
 #[derive(Clone)]
 pub struct Config {
@@ -267,6 +269,8 @@ pub struct Item {
     pub mentions: Vec<String>,
     /// Its file.
     pub attachment: Option<Attachment>,
+    /// Set if it stands for a call. Its text is then an English summary.
+    pub call: Option<CallRecord>,
     /// The time of the latest edit.
     pub edited_at: Option<i64>,
     /// At most one per account.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Notify, broadcast, watch};
 use tokio::time::Instant;
 
+use crate::calls::CallInbox;
 use crate::store::{Kind, Scope, Store, StoredMessages};
 use crate::timeline_state::{Action, END, Input, Message, Messages as _, TimelineState, Unsent};
 use crate::{Conversation, ConversationId, Error, Event, Item, ItemState, Protection, Result, convert};
@@ -362,6 +363,7 @@ pub(crate) struct Shared {
     /// Empty once the messenger is closed.
     pub(crate) state: Arc<Mutex<Option<State>>>,
     pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) calls: CallInbox,
     pub(crate) list_changed: watch::Sender<()>,
     /// Starts a sync of the list.
     pub(crate) list_stale: Notify,
@@ -374,6 +376,7 @@ impl Shared {
         Self {
             state: Arc::new(Mutex::new(Some(state))),
             events: broadcast::Sender::new(EVENTS_MAX),
+            calls: CallInbox::default(),
             list_changed: watch::Sender::default(),
             list_stale: Notify::new(),
             work: Notify::new(),

@@ -407,6 +407,7 @@ fn edit(item: &mut Item, new: Item) {
     if new.protection != Protection::Plain {
         (item.attachment, item.reply_to, item.mentions) = (new.attachment, new.reply_to, new.mentions);
     }
+    item.call = new.call;
     (item.text, item.edited_at, item.protection) = (new.text, Some(new.timestamp), new.protection);
     item.is_incomplete = false;
 }

@@ -22,6 +22,10 @@ pub struct ConversationList(Arc<tim_app::ConversationList>);
 #[derive(uniffi::Object)]
 pub struct Timeline(Arc<tim_app::Timeline>);
 
+/// This device's calls, one at a time. It rings, and reports being busy, only while this handle exists.
+#[derive(uniffi::Object)]
+pub struct Calls(Arc<tim_app::Calls>);
+
 /// Writes a streamed message. If the connection breaks, the server stores the text so far as incomplete.
 #[derive(uniffi::Object)]
 pub struct StreamWriter(Arc<tim_app::StreamWriter>);
@@ -37,6 +41,11 @@ impl Messenger {
     /// Returns a new view of the conversation list.
     pub fn conversations(&self) -> ConversationList {
         ConversationList(self.0.conversations())
+    }
+
+    /// Makes this device take part in calls, including one that already rings. There is one handle at a time.
+    pub fn calls(&self) -> Result<Calls> {
+        Ok(Calls(self.0.calls()?))
     }
 
     /// Returns a new view of a conversation, with its newest 50 messages.

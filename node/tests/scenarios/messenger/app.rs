@@ -81,6 +81,12 @@ async fn timeline_shows_the_send_hooks_replacement_and_refusal() {
 }
 
 #[tim_macros::scenario]
+async fn call_rings_on_all_devices_carries_signals_and_is_recorded() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    Box::pin(histories::calls::one_call(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_reconnect_with_nothing_new_takes_at_most_two_round_trips() {
     let nodes = Box::pin(Nodes::start(1)).await;

@@ -83,6 +83,11 @@ impl Link {
                     _ => {}
                 }
             }
+            for change in &changes {
+                if let Change::Message(message) = change {
+                    self.pass_to_calls(message).await;
+                }
+            }
             if !changes.is_empty() {
                 let store =
                     |state: &mut State| changes.into_iter().try_for_each(|change| apply(state, change));

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+pub(crate) mod calls;
 mod device;
 pub(crate) mod features;
 mod network;
