@@ -23,6 +23,8 @@ import { fromBase64, toBase64 } from "./wire.ts";
 
 const PLACEHOLDER = "[Encrypted message]";
 export const KEY_EPOCH = "e2";
+/** The key of `extend` that has the server wake devices promptly for a call. */
+export const RING = "timcluster.ring";
 const ENCRYPTION_REQUIRED = "TIM-P117";
 const STALE_KEY_EPOCH = "TIM-P118";
 /** How often a message is encrypted while the key epoch keeps changing. */
@@ -210,6 +212,7 @@ export class EncryptedMessages {
     const { attachment, mentions: mentioned }: Content = odType === OdType.Edit ? {} : content;
     // The server counts mentions and wakes their devices, so it gets a copy. Other clusters would reject it.
     const mentions = isNetworkId(this.#host.account()) ? undefined : mentioned;
+    const ring = content.extend?.[RING] && !isNetworkId(this.#host.account()) && { [RING]: "1" };
     const fields = { chat, content: plaintext, messageId: id };
     for (let attempt = 1; ; attempt++) {
       const { data, epoch, excluded } = await this.#keys.run<{ data: string; epoch: string; excluded: Member[] }>(
@@ -217,7 +220,7 @@ export class EncryptedMessages {
         fields,
       );
       try {
-        const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch } };
+        const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch, ...ring } };
         const echo = await submit({ ...frame, udtype: content.udtype, attachment, mentions });
         // The message is stored, so a failure to record that must not fail the call.
         if (odType === OdType.Message) await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => {});

@@ -110,6 +110,13 @@ export interface PushInfo {
   vapidKey?: string;
 }
 
+/** Fields of an `RTCConfiguration`, and the server's clock. */
+export interface IceServers {
+  iceServers: { urls: string[]; username?: string; credential?: string }[];
+  iceTransportPolicy: "all" | "relay";
+  serverTime: number;
+}
+
 interface Target {
   peer?: string;
   room?: string;

@@ -13,6 +13,7 @@ export type {
   Device,
   HistoryMessage,
   HistoryPage,
+  IceServers,
   Limits,
   PushInfo,
   RoomInvitation,

@@ -1,9 +1,16 @@
 // The messenger extension's requests about rooms, devices and the account.
 
 import { Code, TimError } from "./errors.ts";
-import { type Device, type Limits, type PushInfo, type RoomInvitation, required } from "./extension.ts";
+import {
+  type Device,
+  type IceServers,
+  type Limits,
+  type PushInfo,
+  type RoomInvitation,
+  required,
+} from "./extension.ts";
 import { type ClientOptions, Messenger } from "./messenger.ts";
-import { MENTION_EVERYONE, type Room } from "./model.ts";
+import { type Content, type Conversation, MENTION_EVERYONE, type Message, type Room } from "./model.ts";
 import { toMillis } from "./wire.ts";
 
 const isFinal = (error: unknown): error is TimError =>
@@ -136,6 +143,16 @@ export class Management extends Messenger {
 
   async unregisterPush(): Promise<void> {
     await this.#changePush("unregisterPush");
+  }
+
+  /** Returns the STUN and TURN servers for a call, with a short-lived credential. `serverTime` is in Unix milliseconds. */
+  async iceServers(): Promise<IceServers> {
+    return JSON.parse(required((await this.request("iceServers")).token, "token"));
+  }
+
+  /** Like `send` with `odType` 31: stored, encrypted and delivered, but absent from history, unread counts and push. */
+  sendApplicationMessage(to: Conversation, content: Content): Promise<Message> {
+    return this.submit(to, { odType: 31, content });
   }
 
   async #changePush(...change: [op: string, fields?: object]): Promise<void> {
