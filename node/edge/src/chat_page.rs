@@ -19,11 +19,6 @@ use tim_node_runtime::server_mark;
 use tim_wire::Command;
 
 const HTML: &str = "text/html; charset=utf-8";
-const STYLE: &str = "text/css; charset=utf-8";
-const IMAGE: &str = "image/svg+xml";
-const SCRIPT: &str = "text/javascript; charset=utf-8";
-const TEXT: &str = "text/plain; charset=utf-8";
-const WASM: &str = "application/wasm";
 
 /// The content security policy. `'self'` in `connect-src` covers the WebSocket on the same host and port. `blob:` is
 /// for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
@@ -51,146 +46,8 @@ struct File {
     content: &'static [u8],
 }
 
-impl File {
-    fn served(&self) -> Bytes {
-        if self.content_type == SCRIPT {
-            compact(&String::from_utf8_lossy(self.content)).into()
-        } else {
-            Bytes::from_static(self.content)
-        }
-    }
-}
-
-/// Removes indentation and the comments that start a line. Line numbers stay the same.
-///
-/// It does not parse the script, so the text of a template literal must not span lines.
-fn compact(script: &str) -> String {
-    let mut compacted = String::with_capacity(script.len());
-    let mut is_in_comment = false;
-    for mut line in script.lines().map(str::trim_start) {
-        if is_in_comment || line.starts_with("/*") {
-            let rest = line.split_once("*/").map(|(_, rest)| rest);
-            is_in_comment = rest.is_none();
-            line = rest.unwrap_or_default();
-        }
-        if !line.starts_with("//") {
-            compacted.push_str(line);
-        }
-        compacted.push('\n');
-    }
-    compacted
-}
-
-macro_rules! files {
-    ($($path:literal $content_type:ident $file:literal),* $(,)?) => {
-        &[$(File {
-            path: $path,
-            content_type: $content_type,
-            content: include_bytes!(concat!("../chat/", $file)),
-        }),*]
-    };
-}
-
-const FILES: &[File] = files![
-    "/chat" HTML "index.html",
-    "/chat/app.css" STYLE "app.css",
-    "/chat/thread.css" STYLE "thread.css",
-    "/chat/icon.svg" IMAGE "icon.svg",
-    "/chat/threat-model.txt" TEXT "../../../docs/explanation/threat-model.md",
-    "/chat/account_forms.js" SCRIPT "account_forms.js",
-    "/chat/app.js" SCRIPT "app.js",
-    "/chat/applicants.js" SCRIPT "applicants.js",
-    "/chat/attachment_view.js" SCRIPT "attachment_view.js",
-    "/chat/chat.js" SCRIPT "chat.js",
-    "/chat/composer.js" SCRIPT "composer.js",
-    "/chat/demo.js" SCRIPT "demo.js",
-    "/chat/details_view.js" SCRIPT "details_view.js",
-    "/chat/dialogs.js" SCRIPT "dialogs.js",
-    "/chat/dom.js" SCRIPT "dom.js",
-    "/chat/drawing.js" SCRIPT "drawing.js",
-    "/chat/encryption_forms.js" SCRIPT "encryption_forms.js",
-    "/chat/errors.js" SCRIPT "errors.js",
-    "/chat/file_preview.js" SCRIPT "file_preview.js",
-    "/chat/format.js" SCRIPT "format.js",
-    "/chat/forms.js" SCRIPT "forms.js",
-    "/chat/frames_view.js" SCRIPT "frames_view.js",
-    "/chat/i18n.js" SCRIPT "i18n.js",
-    "/chat/keys.js" SCRIPT "keys.js",
-    "/chat/languages.js" SCRIPT "languages.js",
-    "/chat/limits.js" SCRIPT "limits.js",
-    "/chat/list_view.js" SCRIPT "list_view.js",
-    "/chat/login.js" SCRIPT "login.js",
-    "/chat/markup.js" SCRIPT "markup.js",
-    "/chat/mentions.js" SCRIPT "mentions.js",
-    "/chat/message_view.js" SCRIPT "message_view.js",
-    "/chat/messenger_view.js" SCRIPT "messenger_view.js",
-    "/chat/names.js" SCRIPT "names.js",
-    "/chat/navigation.js" SCRIPT "navigation.js",
-    "/chat/network.js" SCRIPT "network.js",
-    "/chat/on_demand.js" SCRIPT "on_demand.js",
-    "/chat/panels.js" SCRIPT "panels.js",
-    "/chat/people.js" SCRIPT "people.js",
-    "/chat/photos.js" SCRIPT "photos.js",
-    "/chat/pickers.js" SCRIPT "pickers.js",
-    "/chat/private_chats.js" SCRIPT "private_chats.js",
-    "/chat/private_forms.js" SCRIPT "private_forms.js",
-    "/chat/push.js" SCRIPT "push.js",
-    "/chat/server.js" SCRIPT "server.js",
-    "/chat/service_worker.js" SCRIPT "service_worker.js",
-    "/chat/settings_view.js" SCRIPT "settings_view.js",
-    "/chat/storage.js" SCRIPT "storage.js",
-    "/chat/stream_view.js" SCRIPT "stream_view.js",
-    "/chat/summaries.js" SCRIPT "summaries.js",
-    "/chat/tabs.js" SCRIPT "tabs.js",
-    "/chat/text_view.js" SCRIPT "text_view.js",
-    "/chat/thread.js" SCRIPT "thread.js",
-    "/chat/thread_view.js" SCRIPT "thread_view.js",
-    "/chat/threads.js" SCRIPT "threads.js",
-    "/chat/typing.js" SCRIPT "typing.js",
-    "/chat/unsent.js" SCRIPT "unsent.js",
-    "/chat/zh.js" SCRIPT "zh.js",
-    "/chat/sdk/address.js" SCRIPT "sdk/address.js",
-    "/chat/sdk/attachments.js" SCRIPT "sdk/attachments.js",
-    "/chat/sdk/client.js" SCRIPT "sdk/client.js",
-    "/chat/sdk/connection.js" SCRIPT "sdk/connection.js",
-    "/chat/sdk/conversation_list.js" SCRIPT "sdk/conversation_list.js",
-    "/chat/sdk/device_keys.js" SCRIPT "sdk/device_keys.js",
-    "/chat/sdk/device_store.js" SCRIPT "sdk/device_store.js",
-    "/chat/sdk/encrypted_files.js" SCRIPT "sdk/encrypted_files.js",
-    "/chat/sdk/encrypted_messages.js" SCRIPT "sdk/encrypted_messages.js",
-    "/chat/sdk/encryption.js" SCRIPT "sdk/encryption.js",
-    "/chat/sdk/errors.js" SCRIPT "sdk/errors.js",
-    "/chat/sdk/export.js" SCRIPT "sdk/export.js",
-    "/chat/sdk/extension.js" SCRIPT "sdk/extension.js",
-    "/chat/sdk/failover.js" SCRIPT "sdk/failover.js",
-    "/chat/sdk/forward.js" SCRIPT "sdk/forward.js",
-    "/chat/sdk/growing_messages.js" SCRIPT "sdk/growing_messages.js",
-    "/chat/sdk/http.js" SCRIPT "sdk/http.js",
-    "/chat/sdk/inbox.js" SCRIPT "sdk/inbox.js",
-    "/chat/sdk/index.js" SCRIPT "sdk/index.js",
-    "/chat/sdk/mailbox_connection.js" SCRIPT "sdk/mailbox_connection.js",
-    "/chat/sdk/mailbox_connections.js" SCRIPT "sdk/mailbox_connections.js",
-    "/chat/sdk/management.js" SCRIPT "sdk/management.js",
-    "/chat/sdk/message_writer.js" SCRIPT "sdk/message_writer.js",
-    "/chat/sdk/messenger.js" SCRIPT "sdk/messenger.js",
-    "/chat/sdk/model.js" SCRIPT "sdk/model.js",
-    "/chat/sdk/network.js" SCRIPT "sdk/network.js",
-    "/chat/sdk/outbox.js" SCRIPT "sdk/outbox.js",
-    "/chat/sdk/platform.js" SCRIPT "sdk/platform.js",
-    "/chat/sdk/private_contacts.js" SCRIPT "sdk/private_contacts.js",
-    "/chat/sdk/private_model.js" SCRIPT "sdk/private_model.js",
-    "/chat/sdk/search.js" SCRIPT "sdk/search.js",
-    "/chat/sdk/session.js" SCRIPT "sdk/session.js",
-    "/chat/sdk/submission.js" SCRIPT "sdk/submission.js",
-    "/chat/sdk/synchronizer.js" SCRIPT "sdk/synchronizer.js",
-    "/chat/sdk/timeline_state.js" SCRIPT "sdk/timeline_state.js",
-    "/chat/sdk/wasm.js" SCRIPT "sdk/wasm.js",
-    "/chat/sdk/wasm_loader.js" SCRIPT "sdk/wasm_loader.js",
-    "/chat/sdk/wire.js" SCRIPT "sdk/wire.js",
-    "/chat/wasm/e2ee.js" SCRIPT "../../sdk/wasm/e2ee.js",
-    "/chat/wasm/e2ee_bg.wasm" WASM "../../sdk/wasm/e2ee_bg.wasm",
-    "/chat/wasm/LICENSES.txt" TEXT "../../sdk/wasm/LICENSES.txt",
-];
+/// The page's files, minified. `npm run generate --prefix node/edge/chat` writes the list.
+const FILES: &[File] = include!("../chat/dist/files.rs");
 
 /// A hash of all files. A page that was loaded before an upgrade uses it to detect the new version.
 static VERSION: LazyLock<String> = LazyLock::new(|| version(FILES));
@@ -250,7 +107,7 @@ pub(crate) fn router() -> Router<Arc<Edge>> {
         .route("/chat/", get(|| async { Redirect::permanent("../chat") }))
         .route("/chat/about", get(about));
     FILES.iter().fold(start, |router, file| {
-        let content = file.served();
+        let content = Bytes::from_static(file.content);
         let tag = tag(&content);
         router.route(
             file.path,
@@ -380,28 +237,11 @@ mod tests {
     }
 
     #[test]
-    fn compacting_keeps_code_and_line_numbers() {
-        let script = "// a\n/** b */\n  /**\n   * c\n   */\n  /** d */ e(/* f */ \"//\");\n  *g() {}\n";
-        assert_eq!(compact(script), "\n\n\n\n\n e(/* f */ \"//\");\n*g() {}\n");
-    }
-
-    #[test]
-    fn no_template_literal_spans_lines() {
-        for file in FILES.iter().filter(|file| file.content_type == SCRIPT) {
-            for line in String::from_utf8_lossy(&file.served()).lines() {
-                // The pattern of inline code is a string.
-                let is_closed = line.matches('`').count().is_multiple_of(2) || line.contains("(?<code>");
-                assert!(is_closed, "{}: {line}", file.path);
-            }
-        }
-    }
-
-    #[test]
     fn changing_any_file_changes_the_version() {
         let page = |script| {
             let file = |path, content: &'static str| File {
                 path,
-                content_type: SCRIPT,
+                content_type: HTML,
                 content: content.as_bytes(),
             };
             version(&[file("/chat/app.js", script), file("/chat/chat.js", "the same")])

@@ -1,8 +1,1 @@
-// Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-export { displayAddress, isMeantAsAddress, parseAddress, readAddress } from "./address.js";
-export { Client } from "./client.js";
-export { indexedDbStore } from "./device_store.js";
-export { Code, TimError } from "./errors.js";
-export { register, requestToken } from "./http.js";
-export { conversationId, mentionsAccount, newMessageId, } from "./model.js";
-export { isNetworkId, } from "./network.js";
+import{displayAddress as o,isMeantAsAddress as s,parseAddress as d,readAddress as t}from"./address.js";import{Client as i}from"./client.js";import{indexedDbStore as p}from"./device_store.js";import{Code as f,TimError as a}from"./errors.js";import{register as c,requestToken as I}from"./http.js";import{conversationId as k,mentionsAccount as l,newMessageId as u}from"./model.js";import{isNetworkId as C}from"./network.js";export{i as Client,f as Code,a as TimError,k as conversationId,o as displayAddress,p as indexedDbStore,s as isMeantAsAddress,C as isNetworkId,l as mentionsAccount,u as newMessageId,d as parseAddress,t as readAddress,c as register,I as requestToken};

@@ -1,0 +1,1 @@
+import{t as e}from"./i18n.js";const o=t=>t.catch(r=>{throw new Error(e`Part of the page could not be loaded. Check your connection and reload.`,{cause:r})}),a=()=>o(import("./panels.js")),c=()=>o(import("./private_forms.js"));export{o as loaded,a as panels,c as privateForms};

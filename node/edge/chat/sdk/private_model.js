@@ -1,2 +1,0 @@
-// Generated from node/sdk by: npm run sdk --prefix node/edge/chat. Do not edit.
-export {};
