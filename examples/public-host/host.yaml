@@ -20,4 +20,5 @@ spec:
     inline:
       security: {profile: public} # Invitation codes, storage limits and lower rate limits.
       accounts: {ids: keyed} # Only for a new host: it cannot be changed once an account exists.
+      chat_page: {name: Example chat, demo: false} # Also logo_file and accent_color: docs/clients/chat-page.md
       sessions: {per_account_max: 10}

@@ -7,6 +7,7 @@ import { createChat, loginView, savedLogin, stayLoggedIn } from "./login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./navigation.js";
 import { loaded } from "./on_demand.js";
+import { workerUrl } from "./push.js";
 import { Code, TimError } from "./sdk/index.js";
 import { about, checkServer, hideRewind } from "./server.js";
 import { deviceId, lastingLogin, lastName, session, theme } from "./storage.js";
@@ -18,6 +19,10 @@ import { claim, otherTab, pausedView, release, setBusy } from "./tabs.js";
 /** @type {Record<State, string>} */
 const CONNECTION = { connecting: t`Connecting…`, online: t`Online`, reconnecting: t`Reconnecting…`, closed: "" };
 
+/** The server links a manifest if `chat_page.demo` is off. */
+const isWebApp = document.querySelector("link[rel=manifest]") !== null;
+const hasDemo = about.registration && !isWebApp;
+
 const { AddressSession } = about.federation ? await import("./network.js") : {};
 let view = new AbortController();
 
@@ -28,7 +33,7 @@ function switchTo(name) {
   document.body.dataset.view = name;
   byId("view").replaceChildren();
   byId("to-login").hidden = name !== "demo";
-  byId("to-demo").hidden = name !== "login" || !about.registration;
+  byId("to-demo").hidden = name !== "login" || !hasDemo;
   showConnection("closed");
   announce("");
   toast("");
@@ -45,7 +50,7 @@ function showConnection(state) {
 /** First-time visitors get the demo, and others the login form. */
 function showEntrance(problem = "") {
   const wantsDemo = location.hash === "#try" || (location.hash === "" && !lastName.get());
-  const isDemo = wantsDemo && about.registration && !problem;
+  const isDemo = wantsDemo && hasDemo && !problem;
   const signal = switchTo(isDemo ? "demo" : "login");
   if (isDemo) attempt(loaded(import("./demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
   else loginView(problem, showMessenger, resume);
@@ -150,6 +155,8 @@ async function resume() {
 document.documentElement.dataset.theme = theme.get() ?? "";
 translateDocument();
 byId("not-started").remove();
+// The page works without the worker. Notifications have their own registration, which a logout removes.
+if (isWebApp) navigator.serviceWorker?.register(workerUrl, { scope: "chat" }).catch(() => {});
 const { name } = savedLogin() ?? {};
 const other = name && otherTab(name);
 if (other && (other.isBusy || document.hidden)) showPaused(name);

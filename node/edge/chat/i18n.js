@@ -23,7 +23,7 @@ export function translateDocument() {
   /** @param {string} text */
   const translate = (text) => translations.get(text.trim().replace(/\s+/g, " ")) ?? text;
   for (const root of [document, ...[...document.querySelectorAll("template")].map(({ content }) => content)]) {
-    for (const each of root.querySelectorAll("*")) {
+    for (const each of root.querySelectorAll(":not([translate=no])")) {
       for (const node of each.childNodes) if (node instanceof Text) node.data = translate(node.data);
       for (const name of ["aria-label", "placeholder"]) {
         const attribute = each.getAttributeNode(name);

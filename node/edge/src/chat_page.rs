@@ -4,13 +4,14 @@
 //! of private contacts. The content security policy allows nothing else. The page shows untrusted names and messages,
 //! so `require-trusted-types-for` makes the browser refuse to parse any text as markup.
 
+use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -25,6 +26,9 @@ const HTML: &str = "text/html; charset=utf-8";
 const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; media-src 'self' blob:; \
      script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
      frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types service-worker";
+
+/// The policy of the administrator's logo. An SVG may have its own styles and pictures, but never acts as this site.
+const LOGO_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox";
 
 /// Sent with each file. Browsers cache the files but revalidate them on every use, so that a page never mixes two
 /// versions after an upgrade.
@@ -101,39 +105,57 @@ async fn about(State(edge): State<Arc<Edge>>) -> Response {
     (HEADERS, Json(about)).into_response()
 }
 
-pub(crate) fn router() -> Router<Arc<Edge>> {
+pub(crate) fn router(branding: &Branding) -> Router<Arc<Edge>> {
     // The page's relative links assume the base `/chat`.
-    let start = Router::new()
-        .route("/chat/", get(|| async { Redirect::permanent("../chat") }))
+    let mut router = Router::new()
+        .route("/chat/", get(|| async { Redirect::permanent(PAGE_URL) }))
         .route("/chat/about", get(about));
-    FILES.iter().fold(start, |router, file| {
-        let content = Bytes::from_static(file.content);
-        let tag = tag(&content);
-        router.route(
+    let embedded = FILES.iter().map(|file| {
+        (
             file.path,
-            get(
-                move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
-                    let mut response = answer(file, content, &tag, &asked);
-                    let data_centers = edge.runtime.data_centers.iter();
-                    let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
-                    let urls = members.map(|member| member.client_url);
-                    let has_mailboxes = edge.runtime.config.mailboxes.enabled;
-                    let policy = policy_with(urls, mailbox_sources(file, &asked, has_mailboxes));
-                    response
-                        .headers_mut()
-                        .insert(header::CONTENT_SECURITY_POLICY, policy);
-                    response
-                },
-            ),
+            file.content_type,
+            branding.apply(file.path, file.content),
         )
-    })
+    });
+    let logo = branding.logo.as_ref();
+    let logo = logo.map(|logo| (LOGO_PATH, logo.content_type, logo.content.clone()));
+    let manifest = branding.manifest();
+    let manifest = manifest.map(|text| (MANIFEST_PATH, "application/manifest+json", Bytes::from(text)));
+    for (path, content_type, content) in embedded.chain(logo).chain(manifest) {
+        router = router.route(path, serve(path, content_type, content));
+    }
+    router
+}
+
+fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> MethodRouter<Arc<Edge>> {
+    let tag = tag(&content);
+    get(
+        move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
+            let mut response = answer(content_type, content, &tag, &asked);
+            let data_centers = edge.runtime.data_centers.iter();
+            let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
+            let urls = members.map(|member| member.client_url);
+            let has_mailboxes = edge.runtime.config.mailboxes.enabled;
+            let policy = match path {
+                LOGO_PATH => HeaderValue::from_static(LOGO_POLICY),
+                _ => policy_with(urls, mailbox_sources(content_type, &asked, has_mailboxes)),
+            };
+            let headers = response.headers_mut();
+            headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+            if path == WORKER_PATH {
+                // The page is outside the worker's directory.
+                headers.insert("service-worker-allowed", HeaderValue::from_static(PAGE_URL));
+            }
+            response
+        },
+    )
 }
 
 /// Returns the sources that the document needs for private contacts, whose mailboxes can be on any cluster.
 ///
 /// Only a page that was itself requested on loopback may connect there without TLS.
-fn mailbox_sources(file: &File, asked: &HeaderMap, has_mailboxes: bool) -> &'static str {
-    if file.content_type != HTML || !has_mailboxes {
+fn mailbox_sources(content_type: &str, asked: &HeaderMap, has_mailboxes: bool) -> &'static str {
+    if content_type != HTML || !has_mailboxes {
         return "";
     }
     let authority = asked
@@ -181,7 +203,7 @@ fn digest(content: &[u8]) -> String {
     digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn answer(file: &File, content: Bytes, tag: &str, asked: &HeaderMap) -> Response {
+fn answer(content_type: &'static str, content: Bytes, tag: &str, asked: &HeaderMap) -> Response {
     let known = asked.get_all(header::IF_NONE_MATCH).iter();
     let has_it = known
         .filter_map(|value| value.to_str().ok())
@@ -192,13 +214,14 @@ fn answer(file: &File, content: Bytes, tag: &str, asked: &HeaderMap) -> Response
     if has_it {
         return (StatusCode::NOT_MODIFIED, HEADERS, entity).into_response();
     }
-    let kind = [(header::CONTENT_TYPE, file.content_type)];
+    let kind = [(header::CONTENT_TYPE, content_type)];
     (HEADERS, entity, kind, content).into_response()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tim_config::ChatPage;
 
     #[test]
     fn client_urls_add_only_their_origins_to_the_policy() {
@@ -224,8 +247,8 @@ mod tests {
     fn only_a_page_on_loopback_may_reach_mailboxes_without_tls() {
         let sources = |host| {
             let asked = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
-            assert_eq!(mailbox_sources(&FILES[0], &asked, false), "");
-            mailbox_sources(&FILES[0], &asked, true)
+            assert_eq!(mailbox_sources(HTML, &asked, false), "");
+            mailbox_sources(HTML, &asked, true)
         };
         assert_eq!(
             sources("localhost:5080"),
@@ -234,6 +257,39 @@ mod tests {
         for host in ["chat.example", "localhost.example:5080", ""] {
             assert_eq!(sources(host), " wss:", "{host}");
         }
+    }
+
+    #[test]
+    fn default_settings_change_no_file() {
+        let branding = Branding::load(&ChatPage::default()).unwrap();
+        for file in FILES {
+            let served = branding.apply(file.path, file.content);
+            assert!(served.as_ref() == file.content, "{}", file.path);
+        }
+        assert_eq!(branding.manifest(), None);
+    }
+
+    #[test]
+    fn name_stays_text_in_the_document_the_worker_and_the_manifest() {
+        let config = ChatPage {
+            name: r#"</head> "R&D" \"#.to_owned(),
+            demo: false,
+            ..ChatPage::default()
+        };
+        let branding = Branding::load(&config).unwrap();
+        let served = |path: &str| {
+            let file = FILES.iter().find(|file| file.path == path).unwrap();
+            String::from_utf8(branding.apply(path, file.content).to_vec()).unwrap()
+        };
+        let (document, worker) = (served("/chat"), served(WORKER_PATH));
+        let escaped = r#" translate="no">&lt;/head> "R&amp;D" \<"#;
+        assert_eq!(document.matches(escaped).count(), 2);
+        assert!(worker.contains(r#""</head> \"R&D\" \\""#), "{worker}");
+        assert!(!document.contains("TimCluster chat") && !worker.contains("TimCluster chat"));
+        let manifest: serde_json::Value = serde_json::from_str(&branding.manifest().unwrap()).unwrap();
+        assert_eq!(manifest["name"].as_str(), Some(config.name.as_str()));
+        assert_eq!(manifest["icons"][0]["src"], "icon.png");
+        assert!(FILES.iter().any(|file| file.path == "/chat/icon.png"));
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! The state that all client connections share.
 
+use crate::branding::Branding;
 use crate::pool::Pool;
 use crate::small_readers::SmallReaders;
 use crate::wheel::Wheel;
 use std::sync::Arc;
+use tim_catalogue::Report;
 use tim_config::NodeConfig;
 use tim_core::session;
 use tim_node_runtime::Runtime;
@@ -35,14 +37,18 @@ pub struct Edge {
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
     pub(crate) fetches: Arc<Semaphore>,
+    pub(crate) branding: Branding,
 }
 
 impl Edge {
     /// Creates the state from the runtime's configuration.
-    pub fn new(service: Arc<Service>, presence_notifier: Arc<PresenceNotifier>) -> Self {
+    ///
+    /// # Errors
+    /// The chat page's logo is unreadable or invalid.
+    pub fn new(service: Arc<Service>, presence_notifier: Arc<PresenceNotifier>) -> Result<Self, Report> {
         let runtime = Arc::clone(&service.runtime);
         let (config, limits) = (&runtime.config, &runtime.config.limits);
-        Self {
+        Ok(Self {
             admission: Arc::new(Admission::new(limits)),
             session_config: Arc::new(session_config(config)),
             wheel: Arc::default(),
@@ -52,10 +58,11 @@ impl Edge {
             throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
             fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
+            branding: Branding::load(&config.chat_page)?,
             runtime,
             service,
             presence_notifier,
-        }
+        })
     }
 
     /// Fires the connections' timers until the process ends.

@@ -44,7 +44,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
         .merge(attachments::router())
         .fallback(not_found);
     let routes = if edge.runtime.config.listeners.chat_page {
-        routes.merge(chat_page::router())
+        routes.merge(chat_page::router(&edge.branding))
     } else {
         routes
     };

@@ -4,6 +4,7 @@
 #![warn(clippy::disallowed_methods)]
 
 mod attachments;
+mod branding;
 mod chat_page;
 mod connection;
 mod edge;

@@ -122,7 +122,7 @@ pub(super) async fn build(
     let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Layers {
-        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))),
+        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?),
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),
         config_hash: config_hash(&runtime.config),

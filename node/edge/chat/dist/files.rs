@@ -20,6 +20,7 @@
     File { path: "/chat/forms.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("forms.js") },
     File { path: "/chat/frames_view.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("frames_view.js") },
     File { path: "/chat/i18n.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("i18n.js") },
+    File { path: "/chat/icon.png", content_type: "image/png", content: include_bytes!("../icon.png") },
     File { path: "/chat/icon.svg", content_type: "image/svg+xml", content: include_bytes!("../icon.svg") },
     File { path: "/chat/keys.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("keys.js") },
     File { path: "/chat/languages.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("languages.js") },

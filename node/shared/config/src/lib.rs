@@ -12,6 +12,7 @@ mod advice;
 mod attachments;
 mod backup;
 mod calls;
+mod chat_page;
 mod data_center;
 mod drain;
 mod federation;
@@ -55,6 +56,7 @@ pub use advice::Advice;
 pub use attachments::{Attachments, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, is_backup_name};
 pub use calls::Calls;
+pub use chat_page::ChatPage;
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
 pub use drain::Drain;
 pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
@@ -95,6 +97,8 @@ pub struct NodeConfig {
     pub node: Identity,
     /// Listen addresses and TLS.
     pub listeners: Listeners,
+    /// The chat page's name, logo, colours and demo.
+    pub chat_page: ChatPage,
     /// Keys and certificates.
     pub trust: Trust,
     /// Defaults for a server on the internet.
@@ -157,6 +161,7 @@ impl NodeConfig {
         let opens_border = self.data_center.is_enabled() || self.federation.is_enabled();
         let opens_directory = self.federation.is_directory_node(&self.node.name);
         self.listeners.validate(opens_border, opens_directory)?;
+        self.chat_page.validate()?;
         self.trust.validate()?;
         self.membership.validate()?;
         self.storage.validate()?;

@@ -2,12 +2,12 @@
 
 use crate::support;
 use crate::support::{TestCluster, http};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The files that a browser needs to show the chats, without compression.
-const START_BYTES_MAX: usize = 300_000;
-/// The files that it loads later or never, without the encryption module: dialogs, the demo, Chinese, the threat model.
-const ON_DEMAND_BYTES_MAX: usize = 150_000;
+const START_BYTES_MAX: usize = 210_000;
+/// What it has loaded once logged in, before any feature is used: those, the panels and the translation.
+const LOGGED_IN_BYTES_MAX: usize = 280_000;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
     headers["content-security-policy"].split("; ").collect()
@@ -15,33 +15,51 @@ fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
 
 /// Returns the paths of the files that the file at `path` links to, each with whether it is loaded on demand.
 fn linked(path: &str, text: &str) -> Vec<(String, bool)> {
-    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    let resolve = |name: &str| match name.strip_prefix("./") {
-        Some(name) => Some(format!("{directory}/{name}")),
-        None => name.starts_with("chat/").then(|| format!("/{name}")),
+    let resolve = |name: &str| {
+        if name.starts_with("chat/") {
+            return Some(format!("/{name}"));
+        }
+        let (mut directory, mut name) = (path.rsplit_once('/')?.0, name);
+        while let Some(rest) = name.strip_prefix("../") {
+            (directory, name) = (directory.rsplit_once('/')?.0, rest);
+        }
+        Some(format!("{directory}/{}", name.trim_start_matches("./")))
     };
-    // A JSDoc `@import` loads nothing.
-    let lines = text.lines().filter(|line| !line.contains("@import"));
-    let paths = lines.flat_map(|line| {
-        let is_on_demand = line.contains("import(") || line.contains("<a href");
-        let paths = line.split(['"', '\'']).filter_map(resolve);
-        paths.map(move |path| (path, is_on_demand))
+    let pieces: Vec<&str> = text.split('"').collect();
+    let links = pieces.windows(2).filter_map(|pair| {
+        let (before, name) = (pair[0], pair[1]);
+        let is_reference = ["from", "import", "import(", "URL("]
+            .iter()
+            .any(|word| before.ends_with(word));
+        let is_path = name.starts_with("chat/") || (is_reference && name.starts_with('.'));
+        let is_file = matches!(name.rsplit_once('.'), Some((_, "js" | "css" | "svg" | "txt")));
+        let is_on_demand = before.ends_with("import(") || before.ends_with("<a href=");
+        (is_path && is_file).then_some((name, is_on_demand))
     });
-    paths.filter(|(path, _)| path.contains('.')).collect()
+    links
+        .filter_map(|(name, is_on_demand)| Some((resolve(name)?, is_on_demand)))
+        .collect()
 }
 
-fn assert_within_budgets(sizes: &BTreeMap<String, (usize, bool)>) {
-    for (on_demand, bytes_max) in [(false, START_BYTES_MAX), (true, ON_DEMAND_BYTES_MAX)] {
-        let files = sizes
-            .values()
-            .filter(|(_, is_on_demand)| *is_on_demand == on_demand);
-        let total: usize = files.map(|(bytes, _)| bytes).sum();
-        assert!(total < bytes_max, "{total} bytes: {sizes:?}");
+/// A file's size, and the files that are loaded with it.
+type Loads = (usize, Vec<String>);
+
+fn assert_within_budgets(files: &BTreeMap<String, Loads>) {
+    let mut loaded: BTreeSet<&str> = BTreeSet::new();
+    for (mut wanted, bytes_max) in [
+        (vec!["/chat"], START_BYTES_MAX),
+        (vec!["/chat/panels.js", "/chat/zh.js"], LOGGED_IN_BYTES_MAX),
+    ] {
+        assert!(wanted.iter().all(|path| !loaded.contains(path)), "{loaded:?}");
+        while let Some(path) = wanted.pop() {
+            if loaded.insert(path) {
+                wanted.extend(files[path].1.iter().map(String::as_str));
+            }
+        }
+        let total: usize = loaded.iter().map(|path| files[*path].0).sum();
+        assert!(total < bytes_max, "{total} bytes: {loaded:?}");
+        assert!(loaded.contains("/chat/sdk/wire.js"), "{loaded:?}");
     }
-    assert!(
-        !sizes["/chat/sdk/wire.js"].1 && sizes["/chat/zh.js"].1,
-        "{sizes:?}"
-    );
 }
 
 #[tim_macros::scenario]
@@ -50,10 +68,10 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
     let port = cluster.port(0);
     let (_, start) = http::get(port, "/").await.unwrap();
     assert!(start.contains("href=\"chat\""), "{start}");
-    let mut wanted = vec![("/chat".to_owned(), false)];
-    let mut sizes = BTreeMap::new();
-    while let Some((path, is_on_demand)) = wanted.pop() {
-        if sizes.contains_key(&path) {
+    let mut wanted = vec!["/chat".to_owned()];
+    let mut files: BTreeMap<String, Loads> = BTreeMap::new();
+    while let Some(path) = wanted.pop() {
+        if files.contains_key(&path) {
             continue;
         }
         let answer = http::exchange(port, "GET", &path, &[]).await.unwrap();
@@ -88,13 +106,9 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
             assert!(!text.contains(forbidden), "{path}: {forbidden}");
         }
         assert!(!text.contains("https://"), "{path} names another host");
-        wanted.extend(
-            linked(&path, &text)
-                .into_iter()
-                .map(|(path, is_lazy)| (path, is_lazy || is_on_demand)),
-        );
-        // The files for the start come first.
-        wanted.sort_by_key(|(_, is_on_demand)| !is_on_demand);
+        let mut links = linked(&path, &text);
+        wanted.extend(links.iter().map(|(path, _)| path.clone()));
+        links.retain(|(_, is_on_demand)| !is_on_demand);
         let head = http::exchange(port, "HEAD", &path, &[]).await.unwrap();
         assert_eq!((head.code, head.body.len()), (200, 0), "{path}");
         for name in ["etag", "content-type", "content-security-policy"] {
@@ -108,9 +122,10 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
             http::exchange(port, "GET", &path, &other).await.unwrap().code,
             200
         );
-        sizes.insert(path, (text.len(), is_on_demand));
+        let needed = links.into_iter().map(|(path, _)| path);
+        files.insert(path, (text.len(), needed.collect()));
     }
-    assert_within_budgets(&sizes);
+    assert_within_budgets(&files);
 }
 
 #[tim_macros::scenario]
