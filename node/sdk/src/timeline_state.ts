@@ -158,7 +158,8 @@ export class TimelineState<Extra extends object = object> {
       const known = this.find(message.mid);
       // A key that is unavailable now does not change what this device has decrypted before.
       const staysReadable = message.unreadable && !known?.unreadable && known?.editedAtNs === message.editedAtNs;
-      if (known?.state === "sent" && !staysReadable) this.fill(known, message);
+      // A rewind can undo an erasure that is delivered after it. One that this page predates is applied again below.
+      if (known && (known.state === "erased" || !staysReadable)) this.fill(known, message);
       this.#store(message);
     }
     for (const change of log) change();

@@ -153,17 +153,6 @@ impl State {
             self.local.entry(id.clone()).or_default(),
             messages(&self.store, id),
         );
-        if let Input::Page(page) = &input {
-            // A rewind can undo an erasure that is delivered after it. One that this page predates is applied again.
-            for Message { mid, .. } in &page.messages {
-                if stored
-                    .get(*mid)?
-                    .is_some_and(|item| item.state == ItemState::Erased)
-                {
-                    stored.remove(*mid..=*mid)?;
-                }
-            }
-        }
         local.timeline.apply(&mut stored, input)?;
         local.announced = local.announced.min(Some(local.timeline.newest));
         let Some(Listed {

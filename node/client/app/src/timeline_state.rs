@@ -285,7 +285,8 @@ impl TimelineState {
         self.newest = self.newest.max(*mid);
         self.growing.retain(|growing| !is_same(growing, item));
         self.unsent.retain(|unsent| !is_same(&unsent.item, item));
-        let is_outdated = |known: Item| replaces && known.state == ItemState::Sent && known != *item;
+        // This includes an erased message: a rewind can undo an erasure that is delivered after it.
+        let is_outdated = |known: Item| replaces && known != *item;
         if !is_hidden && *mid > self.floor && stored.get(*mid)?.is_none_or(is_outdated) {
             stored.put(*mid, item)?;
         }
