@@ -119,6 +119,14 @@ export class Connection {
     if (this.#isInBackoff && this.state === "reconnecting") void this.#open();
   }
 
+  /** Like a backoff that only `skipBackoff` ends. */
+  disconnect(): void {
+    if (!this.state || this.state === "closed") return;
+    this.#abandon(false);
+    this.#isInBackoff = true;
+    this.#enter("reconnecting");
+  }
+
   start(): void {
     void this.#open();
     this.#enter("connecting");

@@ -128,6 +128,11 @@ export abstract class Session {
     this.#connection.close();
   }
 
+  /** Drops the connection without a logout, and stays `reconnecting` until `reconnectNow`. Calls wait as in an outage. */
+  disconnect(): void {
+    this.#connection.disconnect();
+  }
+
   /** Ends the wait before the next reconnect, for example when the network is back. */
   reconnectNow(): void {
     this.#connection.skipBackoff();
