@@ -28,7 +28,9 @@ async function unreliableProxy(port: number, limit: number) {
   return { seen, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/tim` };
 }
 
-test("an encrypted upload resumes after broken connections", async ({ logIn }) => {
+test("an encrypted upload resumes after broken connections, and a tus client can upload a plain one", async ({
+  logIn,
+}) => {
   const bob = await logIn("bob", undefined, { device: { id: "phone" }, encryption: memoryStore() });
   const { seen, url } = await unreliableProxy(Number(new URL(bob.url).port), 300_000);
   await (await logIn("alice")).close();
@@ -48,6 +50,18 @@ test("an encrypted upload resumes after broken connections", async ({ logIn }) =
   const { mid } = await alice.send(toBob, { attachment: await alice.upload(toBob, content) });
   expect(seen.breaks).toBeGreaterThanOrEqual(2);
   expect(content.equals(await bob.download({ account: alice.account }, mid))).toBe(true);
+  await expect(alice.uploadUrl(toBob, { name: "plain", size: 1 })).rejects.toMatchObject({ reason: "plainAttachment" });
+
+  const notes = { account: bob.account };
+  const reserved = await bob.uploadUrl(notes, { name: "list.txt", size: 4 });
+  const headers = { "Tus-Resumable": "1.0.0", "Upload-Offset": "0", "Content-Type": "application/offset+octet-stream" };
+  const { status } = await fetch(reserved.url, { method: "PATCH", headers, body: "milk" });
+  const sent = await bob.send(notes, { attachment: reserved });
+  expect([reserved.resumable, status, `${Buffer.from(await bob.download(notes, sent.mid))}`]).toEqual([
+    true,
+    204,
+    "milk",
+  ]);
   await alice.close();
 });
 

@@ -247,6 +247,21 @@ export class Messenger extends Session {
   }
 
   /**
+   * Reserves an upload for another HTTP or tus client, which sends the content to `url`. Then pass the result to `send`
+   * as `attachment`. It fails in an encrypted conversation, because only `upload` encrypts.
+   */
+  async uploadUrl(
+    conversation: Conversation,
+    { name, size, mediaType }: { name: string; size: number; mediaType?: string },
+  ): Promise<Attachment & { url: string; expiresAt: number; resumable?: boolean }> {
+    if (await this.isEncrypted(conversation)) {
+      const text = "the conversation is encrypted, and the server could read this file; call upload instead";
+      throw new TimError("encryption", text, { reason: "plainAttachment" });
+    }
+    return this.#access("upload", { ...toTarget(conversation), name: shortenName(name), size, mediaType });
+  }
+
+  /**
    * Returns a message's attachment with a temporary URL, as for an `<img>`. The URL includes its credential.
    * For an encrypted file, it describes the ciphertext.
    */
