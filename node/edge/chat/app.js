@@ -106,6 +106,12 @@ function showMessenger(chat, name) {
   addEventListener("storage", yieldToOtherTab, { signal });
   addEventListener("pagehide", () => release(name), { signal });
   for (const event of ["online", "pageshow"]) addEventListener(event, () => client.reconnectNow(), { signal });
+  // Otherwise only missing ping responses would reveal it. A server on this computer is still reachable.
+  const reconnect = () => {
+    client.disconnect();
+    client.reconnectNow();
+  };
+  addEventListener("offline", reconnect, { signal });
   signal.addEventListener("abort", () => client.close());
 
   async function logOut() {

@@ -38,6 +38,9 @@ const SENTENCES = new Map([
   ["stream 5101", t`There is no such stream, or it has ended.`],
 ]);
 
+/** These catalogue codes cover many causes, which the code and the context tell apart. Others name the cause. */
+const GENERAL = new Set([undefined, "TIM-P104", "TIM-P109", "TIM-P110"]);
+
 /** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
 const ENCRYPTION = new Map([
   ["peerNotSetUp", t`This account has not set up encryption. Ask its owner to do so in the account settings.`],
@@ -112,11 +115,10 @@ export function describe(error, context) {
   if (error.code === undefined && !error.reason && (error.kind === "timeout" || error.kind === "disconnected")) {
     return t`The server is not responding. Check your connection and try again.`;
   }
-  const known =
-    ENCRYPTION.get(error.reason ?? "") ??
-    SENTENCES.get(error.timCode ?? "") ??
-    SENTENCES.get(`${context} ${error.code}`) ??
-    SENTENCES.get(`${error.code}`);
+  // The sentences for logins and outages hold for every cause.
+  const isGeneral = GENERAL.has(error.timCode) || context === "login" || error.temporary;
+  const byCode = isGeneral ? (SENTENCES.get(`${context} ${error.code}`) ?? SENTENCES.get(`${error.code}`)) : undefined;
+  const known = ENCRYPTION.get(error.reason ?? "") ?? SENTENCES.get(error.timCode ?? "") ?? byCode;
   const text = error.message.slice(error.timCode?.length).trim();
   const codes = [error.code, error.timCode].filter(Boolean).join(" ");
   const summary = SUMMARIES.get(error.code ?? 0) ?? t`That did not work.`;

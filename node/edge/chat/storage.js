@@ -75,7 +75,7 @@ export const activeTab = (name) => slot("localStorage", `tim.tab.${name}`);
  * @typedef {object} Work What exists only in this browser.
  * @property {string} status
  * @property {number} [rewindEpoch] The epoch in which the reply targets hold.
- * @property {{conversation: Conversation, draft: string, unsent: Pick<Item, "id" | "text" | "replyTo" | "mentions">[]}[]} threads
+ * @property {{conversation: Conversation, draft: string, unsent: Pick<Item, "id" | "text" | "replyTo" | "mentions" | "note">[]}[]} threads
  */
 
 /**

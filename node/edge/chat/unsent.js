@@ -42,9 +42,10 @@ export class Unsent {
     if (status) this.#chat.people.setStatus(status);
     for (const { conversation, draft, unsent } of threads) {
       const thread = Object.assign(this.#chat.thread(conversation), { draft });
-      // Sending it unasked could be days too late.
-      const failure = { state: "failed", note: t`The page was closed before the server confirmed it.` };
-      for (const content of unsent) Object.assign(thread.queue({ ...content, from: this.#chat.me }), failure);
+      for (const { note = t`The page was closed before the server confirmed it.`, ...content } of unsent) {
+        // Sending it unasked could be days too late.
+        Object.assign(thread.queue({ ...content, from: this.#chat.me }), { state: "failed", note });
+      }
       if (rewindEpoch !== this.#chat.client.rewindEpoch && !isPrivate(conversation)) thread.rewound();
     }
   }
@@ -57,10 +58,11 @@ export class Unsent {
         .filter(({ state, upload }) => (state === "sending" || state === "failed") && !upload)
         .slice(-SAVED_UNSENT_MAX)
         // A private contact's messages are numbered anew after a reload.
-        .map(({ id, text, replyTo, mentions }) => ({
+        .map(({ id, text, replyTo, mentions, note }) => ({
           id,
           text,
           mentions,
+          note,
           ...(!isPrivate(conversation) && { replyTo }),
         }));
       return draft || unsent.length > 0 ? { conversation, draft, unsent } : [];

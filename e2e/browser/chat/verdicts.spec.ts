@@ -1,0 +1,62 @@
+// The page shows what the server has decided about a message, and whether it can reach the server.
+
+import { once } from "node:events";
+import { writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import { test as base, expect } from "../support/fixtures.ts";
+import { friends, message, reload, say } from "./steps.ts";
+
+function moderate({ content: { dataString = "" } }: { content: { dataString?: string } }) {
+  if (dataString.includes("turnip")) return { action: "refuse", reason: "no vegetables" };
+  if (!dataString.includes("darn")) return { action: "allow" };
+  return { action: "replace", content: { dataString: dataString.replace("darn", "****") } };
+}
+
+const test = base.extend({
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  clusterOptions: async ({}, use, info) => {
+    const hook = createServer(async (request, response) => {
+      const { messages } = (await json(request)) as { messages: Parameters<typeof moderate>[0][] };
+      response.end(JSON.stringify({ results: messages.map(moderate) }));
+    });
+    await once(hook.listen(0, "127.0.0.1"), "listening");
+    const [url, secret] = [`http://127.0.0.1:${(hook.address() as AddressInfo).port}/`, info.outputPath("hook.secret")];
+    await writeFile(secret, "only the two of us know");
+    await use({ config: `[send_hook]\nurl = "${url}"\nsecret_file = "${secret}"\ntimeout_millis = 10000\n` });
+    hook.close();
+  },
+});
+
+base("an error with a cause of its own is not described by its context", async () => {
+  const page = (name: string) => import(new URL(`../../../node/edge/chat/${name}`, import.meta.url).href);
+  const [{ describe }, { TimError }] = await Promise.all([page("errors.js"), page("sdk/errors.js")]);
+  const described = (code: number, text: string, context: string) =>
+    describe(new TimError("rejected", text, { code }), context);
+  for (const context of ["direct", "friend", "room"]) {
+    expect(described(4105, "TIM-P129 refused: why", context)).toBe("Refused: why (4105 TIM-P129)");
+  }
+  expect(described(4105, "TIM-P109 not friends", "direct")).toMatch(/^Only friends/);
+  expect(described(4105, "TIM-P106 blocked", "login")).toMatch(/^The name or password/);
+  expect(described(5104, "TIM-P103 too fast", "direct")).toMatch(/^The server is busy/);
+});
+
+test("the page shows a hook's replacement and refusal, and a lost network at once", async ({ open }) => {
+  const [alice] = await friends(open);
+  await say(alice, "darn it");
+  await alice.shows(".text", "**** it");
+  await say(alice, "a turnip");
+  const note = message(alice, "a turnip").locator(".note");
+  await expect(note).toContainText("no vegetables");
+  await reload(alice);
+  await expect(note).toContainText("no vegetables");
+
+  // No timer may be needed, so the banner is read in the event's own task.
+  const banner = () => document.querySelector("#connection")?.textContent;
+  await alice.page.evaluate(`addEventListener("offline", () => { window.banner = (${banner})(); })`);
+  await alice.page.context().setOffline(true);
+  await expect.poll(() => alice.page.evaluate("window.banner")).toBe("Reconnecting…");
+  await alice.page.context().setOffline(false);
+  await alice.shows("#connection", "Online");
+});
