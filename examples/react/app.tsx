@@ -155,7 +155,7 @@ function Chat({ messenger, conversation }: { messenger: Messenger; conversation:
         {label}
       </button>
     );
-    if (state === "sent") return button("Like", () => messenger.client.react(conversation, mid, "👍"));
+    if (state === "sent") return button("Like", () => timeline.react(mid, "👍"));
     if (state !== "failed") return null;
     return (
       <>

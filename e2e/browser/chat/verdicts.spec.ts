@@ -24,14 +24,14 @@ const test = base.extend({
     await once(hook.listen(0, "127.0.0.1"), "listening");
     const [url, secret] = [`http://127.0.0.1:${(hook.address() as AddressInfo).port}/`, info.outputPath("hook.secret")];
     await writeFile(secret, "only the two of us know");
-    await use({ config: `[send_hook]\nurl = "${url}"\nsecret_file = "${secret}"\ntimeout_millis = 10000\n` });
+    await use({ config: `[send_hook]\nurl = "${url}"\nsecret_file = "${secret}"\ntimeout_millis = 5000\n` });
     hook.close();
   },
 });
 
 base("an error with a cause of its own is not described by its context", async () => {
   const page = (name: string) => import(new URL(`../../../node/edge/chat/${name}`, import.meta.url).href);
-  const [{ describe }, { TimError }] = await Promise.all([page("errors.js"), page("sdk/errors.js")]);
+  const [{ describe }, { TimError }] = await Promise.all([page("errors.js"), page("sdk/index.js")]);
   const described = (code: number, text: string, context: string) =>
     describe(new TimError("rejected", text, { code }), context);
   for (const context of ["direct", "friend", "room"]) {
@@ -55,6 +55,7 @@ test("the page shows a hook's replacement and refusal, and a lost network at onc
   // No timer may be needed, so the banner is read in the event's own task.
   const banner = () => document.querySelector("#connection")?.textContent;
   await alice.page.evaluate(`addEventListener("offline", () => { window.banner = (${banner})(); })`);
+  alice.expectedProblems.push(/net::ERR_INTERNET_DISCONNECTED/);
   await alice.page.context().setOffline(true);
   await expect.poll(() => alice.page.evaluate("window.banner")).toBe("Reconnecting…");
   await alice.page.context().setOffline(false);

@@ -1,17 +1,24 @@
-// Random histories of the app layer against a real node. TIM_TEST_APP_SEEDS sets their number.
+// Random histories of the app layer against real nodes. TIM_TEST_APP_SEEDS sets their number.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type AppStorage, Messenger, memoryStorage, type Timeline } from "../../../node/sdk/src/app/index.ts";
+import {
+  type AppStorage,
+  Messenger,
+  memoryStorage,
+  peek,
+  type Timeline,
+  type TimelineItem,
+} from "../../../node/sdk/src/app/index.ts";
 import type { Client, Conversation, HistoryMessage } from "../../../node/sdk/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { snapshot } from "../support/rewind.ts";
-import { befriend, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";
+import { befriend, memoryStore, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";
 
 const SEEDS = Number(process.env.TIM_TEST_APP_SEEDS ?? (process.env.TIM_TEST_FULL ? 20 : 1));
 const STEPS = 120;
 
 const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 20\n";
-test.use({ clusterOptions: { config, attachments: true } });
+test.use({ clusterOptions: { config, attachments: true, nodes: 3 } });
 
 const never = () => new Promise<never>(() => {});
 
@@ -29,7 +36,7 @@ class Device {
   #sockets: InstanceType<typeof NodeWebSocket>[] = [];
 
   constructor(
-    readonly url: string,
+    readonly url: string | string[],
     readonly name: string,
     readonly chats: Conversation[],
   ) {}
@@ -76,7 +83,7 @@ class Device {
   setOffline(isOffline: boolean): void {
     this.isOffline = isOffline;
     if (isOffline) this.#cut();
-    else this.messenger.client.reconnectNow();
+    else this.messenger.resume();
   }
 
   #cut(): void {
@@ -119,9 +126,10 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     await befriend(alice, bob);
     const room = await alice.createRoom("room");
     await alice.addMember(room, bob.account);
-    const devices = ["alice", "alice", "bob"].map((name) => {
+    const devices = ["alice", "alice", "bob"].map((name, node) => {
       const { account } = name === "alice" ? bob : alice;
-      return new Device(webSocketUrl(cluster), name, [{ account }, { room }]);
+      const urls = [...cluster.socketUrls.slice(node), ...cluster.socketUrls.slice(0, node)];
+      return new Device(urls, name, [{ account }, { room }]);
     });
     /** The IDs that each device has queued in each conversation, in order. */
     const queued = new Map(devices.flatMap(({ chats }) => chats.map((chat) => [chat, [] as string[]])));
@@ -131,10 +139,11 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     async function step(index: number): Promise<void> {
       const device = pick(devices);
       if (device.isDead) await device.start();
-      const [{ messenger }, chat, choice] = [device, pick(device.chats), random(20)];
+      const [{ messenger }, chat, choice] = [device, pick(device.chats), random(21)];
       const [{ client }, timeline] = [messenger, messenger.timeline(chat)];
       const target = pick(timeline.getSnapshot().items.filter(({ state }) => state === "sent"));
       const ignore = () => {};
+      const isQueued = random(3) > 0;
       if (choice < 9) {
         const file = choice === 0 ? { bytes: Buffer.from(`file ${index}`), name: "file.txt" } : undefined;
         const content = { text: `text ${index}`, file, replyTo: choice === 1 ? target?.mid : undefined };
@@ -142,12 +151,17 @@ for (let seed = 1; seed <= SEEDS; seed++) {
         if (id) queued.get(chat)?.push(id);
       } else if (choice < 11) device.fuse = random(12);
       else if (choice < 13) device.setOffline(!device.isOffline && random(2) === 0);
+      else if (choice === 20) messenger.suspend().then(() => messenger.fetch(random(100) + 1).catch(ignore));
       else if (choice < 15 || !target) timeline.subscribe(ignore);
-      else if (choice < 17) client.react(chat, target.mid, pick(["👍", "🎉", ""])).catch(ignore);
-      else if (choice < 19) client.edit(chat, target.mid, `edit ${index}`).catch(ignore);
-      else if (target.from === client.account) {
+      else if (choice < 17) {
+        const text = pick(["👍", "🎉", ""]);
+        (isQueued ? timeline.react(target.mid, text) : client.react(chat, target.mid, text)).catch(ignore);
+      } else if (choice < 19) {
+        const [text, isOwn] = [`edit ${index}`, target.from === client.account];
+        (isQueued && isOwn ? timeline.edit(target.mid, text) : client.edit(chat, target.mid, text)).catch(ignore);
+      } else if (target.from === client.account) {
         erased.add(target.id);
-        client.revoke(chat, target.mid).catch(ignore);
+        (isQueued ? timeline.revoke(target.mid) : client.revoke(chat, target.mid)).catch(ignore);
       }
       await sleep(random(15));
     }
@@ -159,7 +173,16 @@ for (let seed = 1; seed <= SEEDS; seed++) {
         device.setOffline(false);
         await device.messenger.client.connect();
       }
-      await expect.poll(() => devices.flatMap(({ messenger }) => messenger.unsent.getSnapshot())).toEqual([]);
+      const unsent = () => devices.flatMap(({ messenger }) => messenger.unsent.getSnapshot());
+      // A change fails if its target has been erased, or a rewind may have removed it.
+      const isRefusedChange = ({ change, error = "" }: TimelineItem) =>
+        change && /TIM-P1(09|10)|may have lost/.test(error);
+      await expect.poll(() => unsent().filter(({ item }) => !isRefusedChange(item))).toEqual([]);
+      for (const { messenger } of devices) {
+        for (const { conversation, item } of messenger.unsent.getSnapshot()) {
+          await messenger.timeline(conversation).cancel(item.id);
+        }
+      }
       await expect(async () => {
         for (const { messenger, name, chats } of devices) {
           for (const chat of chats) {
@@ -181,7 +204,13 @@ for (let seed = 1; seed <= SEEDS; seed++) {
 
     try {
       await settle();
-      for (let index = 0; index < STEPS; index++) await step(index);
+      // The node dies while the devices go on. Its own device fails over, and its conversations get other homes.
+      let failover: Promise<unknown> | undefined;
+      for (let index = 0; index < STEPS; index++) {
+        if (index === STEPS / 2) failover = cluster.killPeer(1 + random(2));
+        if (index === 0.75 * STEPS) await failover;
+        await step(index);
+      }
       await settle();
 
       const [rewind, rewinds] = [await snapshot(cluster), record(alice, "rewind")];
@@ -219,6 +248,36 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     }
   });
 }
+
+test.describe("on one node", () => {
+  test.use({ clusterOptions: { config } });
+
+  test("a suspended app peeks at an encrypted message, and then fetches it", async ({ cluster, logIn }) => {
+    const alice = await logIn("alice", undefined, { device: { id: "laptop" }, encryption: memoryStore() });
+    const [device, encryption, storage] = [{ id: "phone" }, memoryStore(), memoryStorage()];
+    const bob = await logIn("bob", undefined, { device, encryption });
+    await befriend(alice, bob);
+    for (const { encryption } of [alice, bob]) await encryption.create(await encryption.generateRecoveryKey(), "test");
+    await alice.encryption.enable({ account: bob.account });
+    const credentials = { credential: (await bob.createDeviceCredential()).credential };
+    bob.close();
+    const options = { url: webSocketUrl(cluster), credentials, device, encryption, storage, WebSocket: NodeWebSocket };
+    const peeked = async () => (await peek(options, 150_000)).map(({ preview }) => preview?.text);
+    const saved = async () => [await storage.read(""), await encryption.load(bob.account)];
+    const messenger = await Messenger.open(options);
+    try {
+      expect(await messenger.fetch(150_000)).toBe(true);
+      await messenger.suspend();
+      await alice.send({ account: bob.account }, "secret");
+      const before = await saved();
+      expect([await peeked(), await saved()]).toEqual([["secret"], before]);
+      expect([await messenger.fetch(150_000), messenger.status.getSnapshot().state]).toEqual([true, "suspended"]);
+      expect([String(await storage.read("message/")), await peeked()]).toEqual([expect.stringContaining("secret"), []]);
+    } finally {
+      await messenger.close();
+    }
+  });
+});
 
 test.describe("with account deletion", () => {
   test.use({ clusterOptions: { config: `${config}[accounts.deletion]\nsettle_seconds = 1\n` } });

@@ -1,9 +1,10 @@
 // The app layer's use of its storage, on fake sockets. e2e/browser/sdk/app.spec.ts runs it against real nodes.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { test } from "node:test";
-import { Messenger, memoryStorage } from "../dist/app/index.js";
+import { encryptedStorage, Messenger, memoryStorage, peek } from "../dist/app/index.js";
 import { fakeServer } from "./fake_server.mjs";
 
 const BOB = { account: "bob" };
@@ -38,6 +39,10 @@ async function open(context, storage, options) {
   const messenger = await Messenger.open({ ...connection, storage, ...options });
   context.after(() => messenger.close());
   const [socket] = await login();
+  return { messenger, login, timeline: messenger.timeline(BOB), ...on(socket) };
+}
+
+function on(socket) {
   const sent = (command) => socket.sent.filter(([first]) => first === (command | 128)).map((frame) => frame.subarray(1));
   /** Waits for the nth frame of a command that `matches`. */
   const frame = async (command, matches = () => true, index = 0) => {
@@ -46,11 +51,9 @@ async function open(context, storage, options) {
     return all()[index];
   };
   return {
-    messenger,
     socket,
     sent,
     frame,
-    timeline: messenger.timeline(BOB),
     deliver: (message) => socket.push([218, 0, 0, 0, 7], message),
     respond: async (op, response, index) =>
       socket.push([98], { ...response, id: (await frame(98, (request) => request.op === op, index)).id }),
@@ -234,4 +237,173 @@ test("the list's markers delete erased, expired and cleared messages from the st
     assert.deepEqual([mids, (await keys(storage, "outbox/")).length], [expected, 1], JSON.stringify(response));
     assert.equal(JSON.parse(socket.sent[0].subarray(1)).extend["tim.store"], "1");
   }
+});
+
+const own = (fields) => ({ msType: 2, odType: 1, fromTid: { node: "me" }, toTid: { node: "bob" }, ...fields });
+const isOp = (name) => (request) => request.op === name;
+const requests = (sent, op) => sent(98).map((body) => JSON.parse(body)).filter(isOp(op));
+
+test("a sent message and an edit have the text that the server has stored", async (context) => {
+  const { messenger, socket, timeline, frame } = await open(context, memoryStorage());
+  socket.answer();
+  await timeline.send("darn it");
+  socket.push([90], own({ id: (await frame(90)).id, mid: 1, dataString: "**** it" }));
+  assert.deepEqual(texts(await until(timeline, ({ items }) => items[0].state === "sent")), ["**** it"]);
+  await timeline.edit(1, "darn");
+  socket.push([90], own({ id: (await frame(90, undefined, 1)).id, odType: 20, mid: 1, dataString: "****" }));
+  await until(messenger.unsent, ({ length }) => length === 0);
+  assert.deepEqual(texts(timeline.getSnapshot()), ["****"]);
+});
+
+/** Returns a storage with the messages 1 to 3, and a queued edit, reaction and revocation of one each. */
+async function withChanges(context) {
+  const storage = await used(context);
+  const { messenger, timeline } = await open(context, storage);
+  await timeline.cancel(messenger.unsent.getSnapshot()[0].item.id);
+  const ids = [await timeline.edit(1, "new"), await timeline.react(2, "x"), await timeline.revoke(3)];
+  await assert.rejects(timeline.revoke(0), RangeError);
+  await messenger.close();
+  return { storage, ids };
+}
+
+const effects = ({ items }) => items.map(({ state, text = "", reactions }) => `${state} ${text} ${reactions.length}`);
+
+test("queued changes show at once, survive a restart, and are undone by a refusal", async (context) => {
+  const { storage, ids } = await withChanges(context);
+  const { messenger, socket, timeline, frame } = await open(context, storage);
+  const snapshot = await until(timeline, ({ items }) => items.length === 3);
+  assert.deepEqual(effects(snapshot), ["sent new 0", "sent text 2 1", "erased  0"]);
+  timeline.setDraft("");
+  assert.equal(timeline.getSnapshot().items, snapshot.items);
+  socket.answer();
+  const edit = await frame(90);
+  socket.push([12], { timType: 90, ok: false, t2: edit.id, error: { code: 4105, info: "not yours" } });
+  const reaction = await frame(90, undefined, 1);
+  socket.push([90], own(reaction));
+  assert.deepEqual([edit.id, edit.mid, reaction.id, (await frame(92)).mid], [+ids[0], 1, +ids[1], 3]);
+  socket.push([12], { timType: 92, ok: true });
+  const [{ item }] = await until(messenger.unsent, ({ length }) => length === 1);
+  assert.deepEqual([item.change, item.replyTo, item.error], ["edit", 1, "not yours"]);
+  assert.deepEqual(effects(timeline.getSnapshot()), ["sent text 1 0", "sent text 2 1", "erased  0", "failed new 0"]);
+});
+
+test("a rewind fails the queued changes, and drops a queued read position", async (context) => {
+  const { storage } = await withChanges(context);
+  const { messenger, socket, timeline, sent } = await open(context, storage);
+  await until(timeline, ({ items }) => items.length === 3);
+  await timeline.markRead();
+  socket.answer(undefined, 7);
+  await until(messenger.unsent, (all) => all.every(({ item }) => /may have lost/.test(item.error)));
+  while ((await keys(storage, "read/")).length > 0) await tick();
+  assert.deepEqual([sent(90), sent(92), requests(sent, "read"), messenger.unsent.getSnapshot().length], [[], [], [], 3]);
+});
+
+test("timelines are verified again 10 s after a rewind", async (context) => {
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const { socket, timeline, deliver, respond } = await open(context, memoryStorage());
+  socket.answer();
+  socket.push([98], { event: { kind: "rewind", mid: 7 } });
+  await tick();
+  timeline.subscribe(() => {});
+  await respond("history", { messages: [{ message: wire(1) }] });
+  await until(timeline, ({ isCurrent }) => isCurrent);
+  // A node that has not noticed the rewind delivers a lost message and a lost erasure.
+  deliver(wire(2));
+  deliver({ ...wire(1), odType: 2 });
+  await until(timeline, ({ items }) => items[0].state === "erased");
+  context.mock.timers.tick(10_000);
+  await respond("history", { messages: [{ message: wire(1) }] }, 1);
+  assert.deepEqual(texts(await until(timeline, ({ isCurrent }) => isCurrent)), ["text 1"]);
+});
+
+test("a read position and a push registration wait for a login, also across a restart", async (context) => {
+  const storage = await used(context);
+  const first = await open(context, storage);
+  await until(first.timeline, ({ items }) => items.length === 4);
+  await Promise.all([first.timeline.markRead(), first.messenger.registerPush("fcm", "token")]);
+  await first.messenger.close();
+  const { messenger, socket, login, frame, respond } = await open(context, storage);
+  const [{ unread, readMid }] = messenger.conversations.getSnapshot();
+  socket.answer();
+  assert.deepEqual([unread, readMid, (await frame(98, isOp("read"))).mid], [0, 3, 3]);
+  await Promise.all([respond("read"), respond("registerPush")]);
+  const refused = assert.rejects(messenger.registerPush("apns", "bad"), { code: 4104 });
+  await Promise.all([refused, respond("registerPush", { error: { code: 4104 } }, 1)]);
+  socket.drop();
+  const second = on((await login())[0]);
+  second.socket.answer();
+  assert.equal((await second.frame(98, isOp("registerPush"))).address, "token");
+  await Promise.all([messenger.unregisterPush(), second.respond("unregisterPush")]);
+  assert.deepEqual([requests(second.sent, "read"), await keys(storage, "read/"), await keys(storage, "push")], [[], [], []]);
+});
+
+test("a suspended messenger connects only for a fetch, until it is resumed", async (context) => {
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const storage = memoryStorage();
+  const { messenger, socket, login, respond } = await open(context, storage);
+  const state = () => messenger.status.getSnapshot().state;
+  socket.answer();
+  await respond("conversations");
+  const closed = context.mock.method(socket, "close");
+  await messenger.suspend();
+  const next = login();
+  messenger.client.reconnectNow();
+  context.mock.timers.tick(30_000);
+  await tick();
+  assert.deepEqual([state(), closed.mock.calls[0].arguments], ["suspended", [4000]]);
+  assert.equal(await Promise.race([next, tick().then(() => "no login")]), "no login");
+
+  const late = messenger.fetch(5000);
+  await next;
+  context.mock.timers.tick(5000);
+  assert.deepEqual([await late, state()], [false, "suspended"]);
+
+  const fetched = messenger.fetch(5000);
+  const woken = on((await login())[0]);
+  woken.socket.on("sent", () => requests(woken.sent, "conversations").map(({ id }) => setImmediate(() => woken.socket.push([98], { id }))));
+  woken.socket.answer();
+  woken.deliver(wire(1));
+  woken.socket.push([18], {});
+  assert.deepEqual([await fetched, state(), (await keys(storage, "message/")).length, woken.sent(12).length], [true, "suspended", 1, 1]);
+
+  messenger.resume();
+  const [rejected] = await login();
+  const failed = assert.rejects(messenger.fetch(5000), { code: 4102 });
+  rejected.answer(4102);
+  await failed;
+});
+
+test("peek returns the unread conversations that the storage lacks, beyond the pinned ones", async (context) => {
+  const storage = await used(context);
+  const entry = (peer, mid, fields) => ({ key: peer, peer, timestamp: 1, unread: 1, preview: wire(mid), ...fields });
+  const pinned = Array.from({ length: 10 }, (_, index) => entry(`p${index}`, 1, { pinned: true, unread: 0 }));
+  const options = (...bodies) => ({
+    ...fakeServer(),
+    storage: { read: storage.read },
+    fetch: async () => new Response(await bodies.shift()),
+  });
+  const pages = [
+    { conversations: pinned, more: true, token: "t" },
+    { conversations: [entry("bob", 3), entry("carol", 9)] },
+  ];
+  const unread = await peek(options(...pages.map((page) => `b${JSON.stringify(page)}`)), 60_000);
+  assert.deepEqual(unread.map(({ conversation }) => conversation), [{ account: "carol" }]);
+  await assert.rejects(peek(options(""), 60_000), { kind: "unsupported" });
+  await assert.rejects(peek(options("<html>"), 60_000), { kind: "disconnected" });
+  await assert.rejects(peek(options('b{"error": {"code": 4115}}'), 60_000), { code: 4115 });
+  await assert.rejects(peek(options(new Promise(() => {})), 1), { kind: "timeout" });
+});
+
+test("an encrypted storage holds no text, and tells a wrong key from damage", async (context) => {
+  const [inner, key, entries] = [memoryStorage(), randomBytes(32), await (await used(context)).read("")];
+  const storage = await encryptedStorage(inner, key);
+  await storage.write(entries);
+  const stored = await inner.read("");
+  assert.deepEqual([await storage.read(""), /text \d|"draft"/.test(stored)], [entries, false]);
+  await assert.rejects(open(context, await encryptedStorage(inner, randomBytes(32))), { reason: "wrongKey" });
+  assert.deepEqual(await inner.read(""), stored);
+  await inner.write([["list", new Map(stored).get("device")]]);
+  const { messenger } = await open(context, storage);
+  assert.deepEqual([messenger.status.getSnapshot().error.reason, messenger.unsent.getSnapshot().length], ["damaged", 1]);
+  await assert.rejects(encryptedStorage(inner, randomBytes(16)), TypeError);
 });

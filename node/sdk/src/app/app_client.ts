@@ -1,7 +1,9 @@
 // The client of a `Messenger`. It reports the results of its own calls, which the server sends to other devices only.
 
 import { Client } from "../client.ts";
+import { Code, TimError } from "../errors.ts";
 import {
+  type Content,
   type Conversation,
   type Event,
   type Message,
@@ -10,9 +12,52 @@ import {
   toEdit,
   toReactionChange,
 } from "../model.ts";
+import { cancellable } from "../platform.ts";
+
+const KEY_SYNC_MS = 2000;
+
+/** What an entry of the outbox does to a stored message. */
+export type Change = "edit" | "reaction" | "revocation";
 
 export class AppClient extends Client {
   onOwnChange: (event: Event) => Promise<void> = async () => {};
+  #isSuspended = false;
+
+  get isSuspended(): boolean {
+    return this.#isSuspended;
+  }
+
+  setSuspended(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended;
+    if (isSuspended) this.disconnect();
+    else this.reconnectNow();
+  }
+
+  override reconnectNow(): void {
+    if (!this.#isSuspended) super.reconnectNow();
+  }
+
+  /** Saves the changes of this device's encryption keys on the server, if that is quick. The next login also does. */
+  async saveKeys(): Promise<void> {
+    const keys = this.e2ee?.keys;
+    if (keys && this.state === "online")
+      await cancellable(undefined, KEY_SYNC_MS, () => keys.refresh()).catch(() => {});
+  }
+
+  /** Like `edit`, `react` and `revoke`, but a repetition with the same `id` takes effect once. */
+  async change(conversation: Conversation, change: Change, mid: number, id: string, content: Content): Promise<void> {
+    if (change === "revocation") {
+      await this.revoke(conversation, mid).catch((error) => {
+        if (!(error instanceof TimError && error.code === Code.NotFound)) throw error;
+        return this.#report(["revoked", { conversation, mid }]);
+      });
+    } else {
+      const odType = change === "edit" ? OdType.Edit : OdType.Reaction;
+      await this.submit(conversation, { odType, content, mid, id: Number(id) });
+    }
+    // The preview may show the old text. If this sync fails, the client retries it.
+    if (change !== "reaction") this.syncConversations().catch(() => {});
+  }
 
   /** Connects without a time limit. `account` is that of an earlier login. */
   override start(account: string): void {

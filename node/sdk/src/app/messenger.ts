@@ -4,14 +4,18 @@ import { toAccount } from "../address.ts";
 import type { Client } from "../client.ts";
 import type { State } from "../connection.ts";
 import { byRank } from "../conversation_list.ts";
+import { isOutage, TimError } from "../errors.ts";
 import type { ConversationSummary } from "../extension.ts";
 import type { ClientOptions } from "../messenger.ts";
 import type { Conversation, Event } from "../model.ts";
+import { cancellable } from "../platform.ts";
 import type { TimelineState } from "../timeline_state.ts";
 import { AppClient } from "./app_client.ts";
 import { Chat, type ChatHost, chatId } from "./chat.ts";
+import { Deferred, type PushRecord } from "./deferred.ts";
 import { Computed, type Observable } from "./observable.ts";
 import { Outbox } from "./outbox.ts";
+import { checkTimeout } from "./peek.ts";
 import { readSaved, type Saved } from "./saved.ts";
 import { type AppStorage, StorageError } from "./storage.ts";
 import { Key, Store } from "./store.ts";
@@ -19,6 +23,8 @@ import { type Timeline, type TimelineHost, type TimelineItem, TimelineView, toTi
 
 /** The conversations whose messages stay in memory without a subscriber. */
 const LOADED_MAX = 20;
+/** The nodes notice a rewind one by one, so lost entries can still be delivered for this long after its announcement. */
+const REWIND_SETTLING_MS = 10_000;
 
 export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensions" | "localStore"> {
   storage: AppStorage;
@@ -27,7 +33,7 @@ export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensio
 }
 
 export interface Status {
-  state: State;
+  state: State | "suspended";
   /** Empty until the device's first login. */
   account: string;
   /** The cause of `reconnecting` or `closed`. */
@@ -55,11 +61,17 @@ export class Messenger {
   #listVersion = "";
   #lastReload = Promise.resolve();
   #logins = 0;
+  /** The latest login whose offline messages are stored. */
+  #syncedLogin = 0;
+  #wantsSuspension = false;
+  /** The calls of `fetch` in progress, which keep the connection. */
+  #fetches = 0;
+  #settling?: ReturnType<typeof setTimeout>;
   #cause?: Error;
   #error?: Error;
 
   #conversations = new Computed<readonly ConversationSummary[]>(() =>
-    [...this.#chats.values()].flatMap(({ summary }) => summary ?? []).sort(byRank),
+    [...this.#chats.values()].flatMap((chat) => this.#host.deferred.summaryOf(chat) ?? []).sort(byRank),
   );
   #unsent = new Computed<readonly UnsentMessage[]>((previous) => {
     const known = new Map(previous?.map((each) => [each.item, each]));
@@ -69,13 +81,14 @@ export class Messenger {
     });
   });
   #status = new Computed<Status>(() => {
-    const { state = "connecting" } = this.#client;
+    const { state: current = "connecting", isSuspended } = this.#client;
+    const state = isSuspended && current !== "closed" ? "suspended" : current;
     return { state, account: this.#saved.device.account, cause: this.#cause, error: this.#error };
   });
 
   /** Pinned first, then by latest activity. */
   readonly conversations: Observable<readonly ConversationSummary[]> = this.#conversations;
-  /** The messages of all conversations that are queued or have failed. */
+  /** The messages and changes of all conversations that are queued or have failed. */
   readonly unsent: Observable<readonly UnsentMessage[]> = this.#unsent;
   readonly status: Observable<Status> = this.#status;
 
@@ -95,12 +108,13 @@ export class Messenger {
 
   private constructor(client: AppClient, store: Store, messagesMax: number, saved: Saved) {
     const login = () => (client.state === "online" ? this.#logins : 0);
-    const host = { client, store, messagesMax, login, changed: (chat: Chat) => this.#changed(chat) };
+    const [changed, failed] = [(chat: Chat) => this.#changed(chat), (error: Error) => this.#failed(error)];
+    const host = { client, store, messagesMax, login, changed, failed };
     this.#client = client;
     this.#host = {
       ...host,
       outbox: new Outbox(host),
-      failed: (error) => this.#failed(error),
+      deferred: new Deferred(host, saved.push),
       inTurn: (work) => {
         // The store has reported a failure, and the next sync repeats the work.
         this.#lastReload = this.#lastReload.then(work).catch(() => {});
@@ -111,6 +125,7 @@ export class Messenger {
     for (const record of saved.chats) this.#chats.set(chatId(record.conversation), new Chat(this.#host, record, true));
     // Without a record, the epoch of a reply target is unknown.
     for (const record of saved.unsent) this.#host.outbox.restore(this.#chat(record.conversation, -1), record);
+    for (const record of saved.reads) this.#host.deferred.restore(this.#chat(record.conversation, -1), record);
     this.#listen();
     client.start(saved.device.account);
   }
@@ -126,6 +141,69 @@ export class Messenger {
     const view = this.#views.get(chat) ?? new TimelineView(this.#host, chat);
     this.#views.set(chat, view);
     return view;
+  }
+
+  /** Disconnects until `resume`, so that the server sends push notifications. Call it when the app enters the background. */
+  async suspend(): Promise<void> {
+    this.#wantsSuspension = true;
+    await this.#client.saveKeys();
+    this.#applySuspension();
+    // `status` shows a failure.
+    await this.#host.store.flush().catch(() => {});
+  }
+
+  /** Connects at once, unless there is a connection. Call it in the foreground, and when the network returns. */
+  resume(): void {
+    this.#wantsSuspension = false;
+    this.#applySuspension();
+  }
+
+  /**
+   * Stores the missed messages and the list after a push, and resolves to whether that has finished in time. A suspended
+   * messenger disconnects again afterwards.
+   */
+  async fetch(timeoutMs: number): Promise<boolean> {
+    checkTimeout(timeoutMs);
+    let stopWaiting = () => {};
+    const synced = new Promise<void>((resolve, reject) => {
+      const check = () => {
+        const { state } = this.#client;
+        if (state === "closed")
+          reject(this.#cause ?? new TimError("closed", "the messenger is closed; open a new one"));
+        else if (state === "online" && this.#syncedLogin === this.#logins) resolve();
+      };
+      stopWaiting = this.#status.subscribe(check);
+      check();
+    });
+    this.#fetches++;
+    this.#applySuspension();
+    try {
+      await cancellable(undefined, timeoutMs, async () => {
+        await synced;
+        // Its response also shows that a connection from before the app was frozen still works.
+        await this.#client.syncConversations();
+        await this.#followList();
+        await this.#host.store.flush();
+      });
+      return true;
+    } catch (error) {
+      if (error instanceof TimError && isOutage(error)) return false;
+      throw error;
+    } finally {
+      stopWaiting();
+      this.#fetches--;
+      if (this.#wantsSuspension) this.#applySuspension();
+    }
+  }
+
+  /** Registers this device for push notifications, now and after each login. Offline, it only stores the registration. */
+  registerPush(provider: PushRecord["provider"], address: string): Promise<void> {
+    return this.#host.deferred.registerPush({ provider, address });
+  }
+
+  /** Deletes this device's push registration. It needs a connection. */
+  unregisterPush(): Promise<void> {
+    return this.#host.deferred.unregisterPush();
   }
 
   /** Clears `status.error`, and deletes the damaged unsent messages that it has reported. */
@@ -161,9 +239,36 @@ export class Messenger {
     client.on("typing", ({ conversation, account }) => this.#viewOf(conversation)?.setTyping(account, true));
     client.on("read", ({ conversation, account, mid }) => this.#viewOf(conversation)?.setReceipt(account, mid));
     client.on("conversations", () => this.#followList().catch(() => {}));
-    client.on("rewind", () => this.#followList());
+    client.on("rewind", () => {
+      this.#verifyOnceSettled();
+      return this.#followList();
+    });
+    client.on("synced", () => {
+      this.#syncedLogin = this.#logins;
+      this.#status.changed();
+    });
     client.on("state", ({ state, error }) => this.#stateChanged(state, error));
-    client.on("error", (error) => this.#failed(error.cause instanceof StorageError ? error.cause : error));
+    client.on("error", (error) => {
+      // Background work that waits for a connection times out. `status.state` explains that.
+      if (error.kind === "timeout" && client.state !== "online") return;
+      this.#failed(error.cause instanceof StorageError ? error.cause : error);
+    });
+  }
+
+  #applySuspension(): void {
+    this.#client.setSuspended(this.#wantsSuspension && this.#fetches === 0);
+    this.#status.changed();
+  }
+
+  #verifyOnceSettled(): void {
+    clearTimeout(this.#settling);
+    this.#settling = setTimeout(() => this.#verify(), REWIND_SETTLING_MS);
+  }
+
+  /** Makes the timelines compare what they show with the server's history. */
+  #verify(): void {
+    for (const chat of this.#chats.values()) chat.state.stale();
+    for (const view of this.#views.values()) view.refresh();
   }
 
   /** The client confirms a delivery once this has resolved. */
@@ -197,13 +302,14 @@ export class Messenger {
     if (state === "online") {
       if (!device.account) this.#host.store.set(Key.device, Object.assign(device, { account: client.account }));
       this.#logins++;
-      // A change may have been missed, for example the echo of an edit.
-      for (const chat of this.#chats.values()) chat.state.stale();
       // The client reports a failure, and retries.
       this.#syncAfterLogin().catch(() => {});
-    }
-    for (const view of this.#views.values()) state === "online" ? view.refresh() : view.connectionChanged();
+      // A change may have been missed, for example the echo of an edit.
+      this.#verify();
+    } else for (const view of this.#views.values()) view.connectionChanged();
+    if (state === "closed") clearTimeout(this.#settling);
     this.#host.outbox.connectionChanged();
+    this.#host.deferred.connectionChanged();
     this.#status.changed();
   }
 
@@ -217,7 +323,9 @@ export class Messenger {
 
   /** The client announces no rewind if its saved list was damaged. */
   #followEpoch(): Promise<unknown> {
-    return Promise.all([...this.#chats.values()].map((chat) => chat.follow(chat.summary, this.#client.rewindEpoch)));
+    const [chats, { rewindEpoch }] = [[...this.#chats.values()], this.#client];
+    if (chats.some((chat) => chat.rewindEpoch !== rewindEpoch)) this.#verifyOnceSettled();
+    return Promise.all(chats.map((chat) => chat.follow(chat.summary, rewindEpoch)));
   }
 
   async #followList(): Promise<void> {

@@ -1,12 +1,14 @@
-// The durable outbox. It stores a message before sending it, and sends each conversation's messages in order.
+// The durable outbox. It stores a message or a change before sending it, and sends each conversation's in order.
+//
+// A change is an unsent item whose `replyTo` is its target, so a rewind removes the target as it does a reply's.
 
 import { sizeOf, type UploadOptions } from "../attachments.ts";
-import type { Client } from "../client.ts";
-import { isOutage, outdatedMid, TimError } from "../errors.ts";
+import { outdatedMid, TimError } from "../errors.ts";
 import { type Content, type Conversation, newMessageId } from "../model.ts";
 import { type Channel, submit } from "../submission.ts";
 import { type Item, isUnsent, type Upload } from "../timeline_state.ts";
-import { backoffMs } from "./backoff.ts";
+import type { AppClient, Change } from "./app_client.ts";
+import { backoffMs, isTransient } from "./backoff.ts";
 import type { Chat } from "./chat.ts";
 import { StorageError } from "./storage.ts";
 import { Key, type Store } from "./store.ts";
@@ -25,7 +27,7 @@ export interface OutgoingContent extends Content {
 export interface UnsentRecord {
   conversation: Conversation;
   order: number;
-  content: Content & Pick<Item, "from" | "timestamp"> & { id: string; upload?: Upload };
+  content: Content & Pick<Item, "from" | "timestamp"> & { id: string; upload?: Upload; change?: Change };
   /** Set if it has failed. */
   note?: string;
   /** Set if a rewind has removed its reply target, so that the server would not recognise a repetition. */
@@ -43,7 +45,7 @@ interface Entry {
 
 interface Host {
   readonly store: Store;
-  readonly client: Client;
+  readonly client: AppClient;
   /** The number of logins so far, or 0 while offline. */
   login(): number;
   changed(chat: Chat): void;
@@ -71,8 +73,8 @@ export class Outbox {
     if (record.note !== undefined) chat.state.fail(item, record.note);
   }
 
-  /** Resolves to the message's ID once it is in the storage. */
-  async add(chat: Chat, { file, ...fields }: OutgoingContent): Promise<string> {
+  /** Resolves to the entry's ID once it is in the storage. */
+  async add(chat: Chat, { file, ...fields }: OutgoingContent, change?: Change): Promise<string> {
     const { client, store } = this.#host;
     if (client.state === "closed") throw new TimError("closed", "the messenger is closed; open a new one");
     if (!client.account) throw new TimError("disconnected", "this device has never logged in; wait until it is online");
@@ -84,7 +86,7 @@ export class Outbox {
     const [id, upload] = [newMessageId(), saved && { name: saved.name, percent: 0 }];
     const { text, data, udtype, extend, replyTo, attachment, mentions, forwarded } = fields;
     const given = { text, data, udtype, extend, replyTo, attachment, mentions, forwarded };
-    const content = { ...given, id, from: client.account, timestamp: Date.now(), upload };
+    const content = { ...given, id, from: client.account, timestamp: Date.now(), upload, change };
     const record = { conversation: chat.conversation, order: ++this.#lastOrder, content };
     chat.storeRecord();
     await store.put([[Key.unsent(id), record], ...(saved ? [[Key.file(id), saved] as [string, unknown]] : [])]);
@@ -170,7 +172,8 @@ export class Outbox {
     const isQueued = () => this.#entries.get(entry.record.content.id) === entry && this.#host.client.state !== "closed";
     this.#lanes.set(chat, {});
     try {
-      if (isQueued()) await this.#send(entry, isQueued);
+      const { change } = entry.record.content;
+      if (isQueued()) await (change ? this.#sendChange(entry, change) : this.#send(entry, isQueued));
     } catch (error) {
       if (isQueued() && isTransient(error)) {
         const timer = setTimeout(() => this.#run(entry, failures + 1), backoffMs(failures));
@@ -218,6 +221,14 @@ export class Outbox {
     chat.fetch({ before: echo.mid + 1, limit: 1 }).catch(() => {});
   }
 
+  async #sendChange({ chat, item }: Entry, change: Change): Promise<void> {
+    const [{ client }, { id = "", replyTo: mid, text, data, extend }] = [this.#host, item];
+    if (mid === undefined) throw new Error("the server may have lost the message that this change refers to");
+    if (chat.rewindEpoch !== client.rewindEpoch) throw outdatedMid();
+    await client.change(chat.conversation, change, mid, id, { text, data, extend });
+    chat.state.discard(item);
+  }
+
   async #findInHistory({ chat, item }: Entry): Promise<boolean> {
     for (let [pages, before] = [0, undefined as number | undefined]; pages < SEARCHED_PAGES_MAX; pages++) {
       const { messages, more } = await this.#host.client.historyPage(chat.conversation, { before, limit: 100 });
@@ -243,9 +254,4 @@ async function readFile(file: NonNullable<OutgoingContent["file"]>) {
   if (!file.arrayBuffer) throw new TimError("unsupported", "this runtime has no Blob.arrayBuffer; pass {bytes, name}");
   const [bytes, name] = [new Uint8Array(await file.arrayBuffer()), (file as Partial<File>).name || "file"];
   return { bytes, name, mediaType: file.type.replace(/\s*;.*/, "") };
-}
-
-function isTransient(error: unknown): boolean {
-  if (error instanceof StorageError) return error.reason !== "damaged";
-  return error instanceof TimError && (isOutage(error) || error.kind === "queueFull" || error.reason === "rewind");
 }

@@ -3,6 +3,7 @@
 import type { SavedList } from "../conversation_list.ts";
 import { newMessageId } from "../model.ts";
 import type { ChatRecord } from "./chat.ts";
+import type { PushRecord, ReadRecord } from "./deferred.ts";
 import type { UnsentRecord } from "./outbox.ts";
 import { StorageError } from "./storage.ts";
 import { Key, type Store } from "./store.ts";
@@ -20,6 +21,8 @@ export interface Saved {
   device: DeviceRecord;
   list?: SavedList;
   chats: ChatRecord[];
+  reads: ReadRecord[];
+  push?: PushRecord;
   /** In queue order. */
   unsent: UnsentRecord[];
   /** The keys of the damaged unsent messages and their files. They stay until the user has seen the error. */
@@ -32,13 +35,15 @@ const intact = <Value>(records: [string, Value | undefined][]) =>
 const damaged = (records: [string, unknown][]) => records.flatMap(([key, record]) => (record ? [] : key));
 
 export async function readSaved(store: Store, deviceId?: string): Promise<Saved> {
-  const [devices, lists, chats, outbox] = await Promise.all([
+  const [devices, lists, chats, outbox, reads, pushes] = await Promise.all([
     store.read<DeviceRecord>(Key.device),
     store.read<SavedList>(Key.list),
     store.read<ChatRecord>(Key.chat()),
     store.read<UnsentRecord>(Key.unsent()),
+    store.read<ReadRecord>(Key.read()),
+    store.read<PushRecord>(Key.push),
   ]);
-  const [[known], [list]] = [intact(devices), intact(lists)];
+  const [[known], [list], [push]] = [intact(devices), intact(lists), intact(pushes)];
   if (known && known.version > VERSION) {
     throw new StorageError("newerVersion", "a newer version of the SDK wrote this storage; upgrade the application");
   }
@@ -52,12 +57,12 @@ export async function readSaved(store: Store, deviceId?: string): Promise<Saved>
     const messages = await store.read(Key.messages(key.slice(Key.chat().length)));
     for (const each of [...messages.map(([message]) => message), key]) store.set(each, undefined);
   }
-  for (const key of damaged(lists)) store.set(key, undefined);
+  for (const key of damaged([...lists, ...reads, ...pushes])) store.set(key, undefined);
   const lost = damaged(outbox);
   const lostKeys = lost.flatMap((key) => [key, Key.file(key.slice(Key.unsent().length))]);
-  const isDamaged = damaged([...devices, ...lists, ...chats, ...outbox]).length > 0;
+  const isDamaged = damaged([...devices, ...lists, ...chats, ...outbox, ...reads, ...pushes]).length > 0;
   const loss = lost.length > 0 ? `${lost.length} unsent message(s) cannot be read and will not be sent; ` : "";
   const text = `the storage is damaged: ${loss}conversations and messages are fetched again`;
   const error = isDamaged ? new StorageError("damaged", text) : undefined;
-  return { device, list, chats: intact(chats), unsent, lostKeys, error };
+  return { device, list, chats: intact(chats), reads: intact(reads), push, unsent, lostKeys, error };
 }

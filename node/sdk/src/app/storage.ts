@@ -11,7 +11,7 @@ export interface AppStorage {
   write(changes: StorageChange[]): Promise<void>;
 }
 
-export type StorageFailure = "full" | "damaged" | "unavailable" | "otherAccount" | "newerVersion";
+export type StorageFailure = "full" | "damaged" | "unavailable" | "otherAccount" | "newerVersion" | "wrongKey";
 
 export class StorageError extends Error {
   override readonly name = "StorageError";

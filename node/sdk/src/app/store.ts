@@ -7,6 +7,8 @@ import { type AppStorage, type StorageChange, StorageError } from "./storage.ts"
 export const Key = {
   device: "device",
   list: "list",
+  push: "push",
+  read: (chat = "") => `read/${chat}`,
   chat: (chat = "") => `chat/${chat}`,
   messages: (chat: string) => `message/${chat}/`,
   draft: (chat: string) => `draft/${chat}/`,

@@ -3,12 +3,15 @@
 import type { Client } from "../client.ts";
 import { Code, isOutage, TimError } from "../errors.ts";
 import type { HistoryMessage } from "../extension.ts";
-import type { Conversation } from "../model.ts";
+import { asContent, type Content, type Conversation } from "../model.ts";
 import { type Item, isPending, type Range } from "../timeline_state.ts";
+import type { Change } from "./app_client.ts";
 import { backoffMs } from "./backoff.ts";
 import { type Chat, PAGE_MESSAGES, toStoredMessage } from "./chat.ts";
+import type { Deferred } from "./deferred.ts";
 import { Computed, type Observable, reuse } from "./observable.ts";
 import type { Outbox, OutgoingContent } from "./outbox.ts";
+import { withQueuedChanges } from "./queued_changes.ts";
 import { Key, type Store } from "./store.ts";
 
 const TYPING_MS = 5000;
@@ -28,6 +31,8 @@ export interface TimelineItem extends Partial<Omit<HistoryMessage, "conversation
   error?: string;
   /** The file of an unsent message. */
   upload?: { name: string; percent: number };
+  /** Set if this is no message, but an unsent change of the message `replyTo`. A timeline lists it once it has failed. */
+  change?: Change;
 }
 
 export interface TimelineSnapshot {
@@ -50,15 +55,20 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   readonly conversation: Conversation;
   /** Resolves to the message's ID once it is in the storage. From then on, its item shows the progress. */
   send(content: string | OutgoingContent): Promise<string>;
-  /** Queues a failed message again. */
+  /** Like the next two, it is queued as a message is, and the item shows its effect at once. */
+  edit(mid: number, content: string | Pick<Content, "text" | "data" | "extend">): Promise<string>;
+  /** An empty text removes this account's reaction. */
+  react(mid: number, text: string): Promise<string>;
+  revoke(mid: number): Promise<string>;
+  /** Queues a failed item again. */
   retry(id: string): Promise<void>;
-  /** Deletes an unsent message. One that has reached the server still appears. */
+  /** Deletes an unsent item. One that has reached the server still appears. */
   cancel(id: string): Promise<void>;
   /** Shows 50 more messages: those in the storage at once, and the others when online. */
   loadOlder(): void;
   /** Fetches the items again, for example after this device has received its encryption keys. */
   refresh(): void;
-  /** Marks the newest item as read. Does nothing while offline. */
+  /** Marks the newest item as read. The server learns of it once there is a connection, also after a restart. */
   markRead(): Promise<void>;
   setDraft(text: string): void;
 }
@@ -67,6 +77,7 @@ export interface TimelineHost {
   readonly store: Store;
   readonly client: Client;
   readonly outbox: Outbox;
+  readonly deferred: Deferred;
   readonly messagesMax: number;
   /** The number of logins so far, or 0 while offline. */
   login(): number;
@@ -122,6 +133,19 @@ export class TimelineView implements Timeline {
     return this.#host.outbox.add(this.#chat, typeof content === "string" ? { text: content } : content);
   }
 
+  edit(mid: number, content: string | Content): Promise<string> {
+    const { text, data, extend } = asContent(content);
+    return this.#change("edit", mid, { text, data, extend });
+  }
+
+  react(mid: number, text: string): Promise<string> {
+    return this.#change("reaction", mid, { text });
+  }
+
+  revoke(mid: number): Promise<string> {
+    return this.#change("revocation", mid, {});
+  }
+
   retry(id: string): Promise<void> {
     return this.#host.outbox.retry(id);
   }
@@ -146,8 +170,7 @@ export class TimelineView implements Timeline {
   async markRead(): Promise<void> {
     const mid = this.#chat.messages.filter(({ state }) => state === "sent").at(-1)?.mid;
     const { readMid = 0, unread = 0 } = this.#chat.summary ?? {};
-    if (!mid || !this.#host.login() || (mid <= readMid && unread === 0)) return;
-    await this.#host.client.markRead(this.conversation, mid);
+    if (mid && (mid > readMid || unread > 0)) await this.#host.deferred.markRead(this.#chat, mid);
   }
 
   setDraft(text: string): void {
@@ -197,6 +220,11 @@ export class TimelineView implements Timeline {
     }
     this.#snapshot.changed();
     void this.#fetch();
+  }
+
+  async #change(change: Change, mid: number, content: Content): Promise<string> {
+    if (!(Number.isSafeInteger(mid) && mid > 0)) throw new RangeError(`mid must be that of a sent item; got ${mid}`);
+    return this.#host.outbox.add(this.#chat, { ...content, replyTo: mid }, change);
   }
 
   #subscribersChanged(): void {
@@ -279,7 +307,7 @@ export class TimelineView implements Timeline {
     const items = state.items.filter((item) => isPending(item) || item.mid >= start).map(toTimelineItem);
     const lowest = Math.min(messages[0]?.mid ?? Infinity, state.gaps[0]?.[0] ?? Infinity);
     return {
-      items: reuse(previous?.items, items),
+      items: reuse(previous?.items, withQueuedChanges(items)),
       hasOlder: lowest < (start || (messages[0]?.mid ?? Infinity)),
       isCurrent: this.#host.login() > 0 && !this.#gap(),
       error: this.#error,
