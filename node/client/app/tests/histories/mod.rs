@@ -59,7 +59,9 @@ async fn observe(ports: &[u16], name: &str, recovery_key: &str) -> Encryption {
         Credentials::password(name, PASSWORD, ""),
     );
     let connect = Encryption::connect(options, MessengerOptions::default(), DeviceStore::in_memory());
-    let (observer, _) = Box::pin(connect).await.unwrap();
+    let (observer, mut events) = Box::pin(connect).await.unwrap();
+    // An echo waits behind deliveries that are not confirmed.
+    tokio::spawn(async move { while events.next().await.is_some() {} });
     Box::pin(
         observer
             .device()
