@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { copyFile, cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -30,6 +31,16 @@ test.beforeAll(async () => {
 });
 
 test.afterAll(() => rm(app, { recursive: true }));
+
+test("the README links only to its own headings, and names only existing files of the repository", async () => {
+  const readme = await readFile(join(app, "node_modules/@timcluster/client/README.md"), "utf8");
+  const found = (pattern: RegExp) => [...readme.matchAll(pattern)].map(([, text]) => text);
+  const anchors = found(/^#+ (.*)/gm).map((heading) => `#${heading.toLowerCase().replaceAll(" ", "-")}`);
+  const [links, paths] = [found(/\]\(([^)]*)\)/g), found(/`((?:docs|examples)\/[^`]*)`/g)];
+  expect(links.filter((link) => !anchors.includes(link) && !link.startsWith("https://"))).toEqual([]);
+  expect(paths.filter((path) => !existsSync(inCheckout(path)))).toEqual([]);
+  expect(Math.min(links.length, paths.length)).toBeGreaterThan(0);
+});
 
 test("the example compiles and runs", async ({ cluster }) => {
   await copyFile(inCheckout("examples/clients/typescript/chat.mts"), join(app, "chat.mts"));
