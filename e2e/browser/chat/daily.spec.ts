@@ -242,9 +242,8 @@ test("an owner invites, shares and revokes a link, removes a reaction and announ
   await press(alice, "Revoke all invitation links");
   await alice.shows("#toast", "The links no longer work.");
   await carol.goto(link);
-  await pick(carol, "Join");
   await carol.shows("dialog .error", "The invitation has expired or was withdrawn.");
-  await pick(carol, "Cancel");
+  await pick(carol, "Close");
 
   await press(alice, "Name and picture");
   await alice

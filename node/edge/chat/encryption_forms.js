@@ -1,5 +1,6 @@
 // The dialogs of end-to-end encryption: setting up, adding and removing devices, and comparing fingerprints.
 
+import { deviceName } from "./device_name.js";
 import { confirmed, showForm, showSheet } from "./dialogs.js";
 import { button, element, saveFile, toast } from "./dom.js";
 import { t } from "./i18n.js";
@@ -7,7 +8,7 @@ import { t } from "./i18n.js";
 /** @import { Chat } from "./chat.js" */
 /** @import { Conversation } from "./sdk/index.js" */
 
-const DEVICE_NAME = "chat page";
+const DEVICE_NAME = deviceName();
 export const RECOVERY_FIELD = { name: "key", label: t`Recovery key` };
 
 /** @param {string} text */

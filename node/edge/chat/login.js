@@ -1,6 +1,7 @@
 // Logging in with a password, and storing what resumes that login.
 
 import { Chat } from "./chat.js";
+import { deviceName } from "./device_name.js";
 import { byId, find, input, onSubmit, setText, template, toast } from "./dom.js";
 import { describe } from "./errors.js";
 import { t } from "./i18n.js";
@@ -22,7 +23,7 @@ const EVICTABLE = t`This browser may delete your keys and private chats, for exa
  * @param {Partial<ClientOptions>} [overrides]
  */
 export function createChat(credentials, device = deviceId(), overrides) {
-  const description = { id: device, resource: "chat page", termtyp: TERMTYP_BROWSER };
+  const description = { id: device, resource: deviceName(), termtyp: TERMTYP_BROWSER };
   const encryption = indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE));
   const options = { url: socketUrl, credentials, device: description, sync: true, encryption };
   const chat = new Chat(new Client({ ...options, ...overrides }));
@@ -82,6 +83,12 @@ async function logIn(account, stays) {
   return chat;
 }
 
+/** Describes the invitation in the page's URL. The server reveals a room and its inviter only after a login. */
+function invitationText() {
+  if (parameter("link") ?? parameter("join")) return t`You are invited to a room. Log in to see the invitation.`;
+  return (parameter("add") ?? parameter("private")) ? t`You are invited to a chat. Log in to see the invitation.` : "";
+}
+
 /**
  * @param {string} problem Why the previous session ended.
  * @param {(chat: Chat, name: string) => void} done
@@ -93,6 +100,8 @@ export function loginView(problem, done, resume) {
   const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
   const [code, toRegister] = [input("code"), byId("register")];
   toRegister.hidden = !(about.registration || about.invitationCode);
+  const invited = invitationText();
+  Object.assign(byId("invited"), { hidden: !invited, textContent: invited });
   byId("code-field").hidden = !about.invitationCode;
   code.value = parameter("code") ?? "";
   if (code.value && !toRegister.hidden) {
@@ -114,7 +123,7 @@ export function loginView(problem, done, resume) {
     const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
     try {
       if (isNew) await register(socketUrl, account, code.value.trim());
-      if (parameter("code")) clearHash();
+      if (parameter("code") && !invited) clearHash();
       const chat = await logIn(account, stays);
       // Without a profile, others see the address instead of the name.
       if (isNew) await chat.client.updateProfile({ nickName: account.name }).catch(console.warn);

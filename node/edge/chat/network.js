@@ -1,5 +1,6 @@
 // The second session of a login: the user's address, which talks to users of other clusters.
 
+import { deviceName } from "./device_name.js";
 import { confirmed, showForm } from "./dialogs.js";
 import { button, element, setText, toast } from "./dom.js";
 import { createIdentity, RECOVERY_FIELD } from "./encryption_forms.js";
@@ -117,7 +118,7 @@ export class AddressSession {
     if (mode !== "only") await this.#until(({ state }) => state === "active");
     const chat = await this.#connect();
     if ((await chat.keys.refresh()) === "ready") return;
-    await chat.changeKeys(chat.client.encryption.setUpAddress(key, "chat page"));
+    await chat.changeKeys(chat.client.encryption.setUpAddress(key, deviceName()));
   }
 
   /** @param {(status: NetworkStatus) => boolean} isDone */
