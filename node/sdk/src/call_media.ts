@@ -84,10 +84,11 @@ export class CallMedia {
     this.#run(() => this.#sendTracks());
   }
 
-  /** Returns the most likely cause of a failure, unless the peer has sent no description. */
+  /** Returns the most likely cause of a failure, unless this device is only waiting for the peer. */
   diagnose(): Failure | undefined {
     if (this.#wasConnected) return "connectionLost";
-    return this.connection?.remoteDescription ? this.#whyNoPath() : undefined;
+    const isStranded = this.connection?.localDescription && !this.#hasCandidate;
+    return isStranded || this.connection?.remoteDescription ? this.#whyNoPath() : undefined;
   }
 
   close(): void {
