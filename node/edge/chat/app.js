@@ -83,7 +83,7 @@ function showMessenger(chat, name) {
   let isLoggingOut = false;
   showConnection(client.state ?? "connecting");
   chat.unsent.restore();
-  chat.watchers.add(() => setBusy(name, chat.unsent.isUploading));
+  chat.watchers.add(() => setBusy(name, chat.unsent.isUploading || chat.inCall));
   // Reconnecting would take the connection back.
   const yieldToOtherTab = () => client.state !== "online" && otherTab(name) && showPaused(name);
   client.on("state", ({ state, error }) => {

@@ -1,11 +1,11 @@
 // The state of one login: connects the SDK's events to threads, and user actions to the SDK. No DOM.
 
 import { Applicants } from "./applicants.js";
-import { describe } from "./errors.js";
+import { attempt, describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
 import { Keys } from "./keys.js";
-import { loaded } from "./on_demand.js";
+import { calls, loaded } from "./on_demand.js";
 import { People } from "./people.js";
 import { isNetworkId, mentionsAccount } from "./sdk/index.js";
 import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./summaries.js";
@@ -44,6 +44,8 @@ export class Chat {
   hidden;
   /** Undefined until the user has a private contact or starts to add one. @type {PrivateChats | undefined} */
   private;
+  /** Whether a call is ringing or in progress. */
+  inCall = false;
   /** The keys of the last list. @type {Set<string>} */
   #listed = new Set();
   /** @type {ConversationSummary | undefined} */
@@ -85,6 +87,11 @@ export class Chat {
     );
     on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
+    // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
+    client.on(
+      "message",
+      (one) => one.extend?.["timcluster.ring"] && attempt(calls(this).then((it) => it.receive(one))),
+    );
     on("system", (message) => this.#receivedFromSystem(message));
     on("edited", (edit) => this.threads.loaded(edit.conversation)?.edit(edit));
     on("reaction", (change) => this.#reacted(change));

@@ -35,8 +35,14 @@ export function fileSize(bytes) {
   return `${Number((bytes / 1000 ** power).toFixed(1))} ${["B", "kB", "MB", "GB"][power]}`;
 }
 
-/** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}, unreadable?: object}} message */
-export const excerpt = ({ text, attachment, unreadable }) =>
+/** @typedef {{extend?: Record<string, string>, forwarded?: boolean}} Marked */
+
+/** Translates a call's record once call_button.js has loaded. @type {{text?: (message: Marked) => string | undefined}} */
+export const callRecords = {};
+
+/** One line that stands for a message. @param {{text?: string, attachment?: {name?: string}, unreadable?: object} & Marked} message */
+export const excerpt = ({ text, attachment, unreadable, ...marks }) =>
+  callRecords.text?.(marks) ||
   flatten(parse(text?.slice(0, EXCERPT_LENGTH) ?? "")).replace(/\s+/g, " ") ||
   clip(attachment?.name ?? "", LABEL_LENGTH_MAX) ||
   (unreadable ? t`Unreadable message` : t`Message without text`);

@@ -5,7 +5,7 @@ import { isPrivate, SYSTEM } from "./summaries.js";
 import { confirmed, showMenu } from "./dialogs.js";
 import { button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
 import { attempt, watchRewinds, whyUnreadable } from "./errors.js";
-import { clock, dateAndTime, dayLabel, excerpt, fileSize } from "./format.js";
+import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "./format.js";
 import { t } from "./i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 import { EVERYONE } from "./mentions.js";
@@ -87,7 +87,7 @@ export function messageView(host, item) {
     drawMedia(host, item, media);
     const absent =
       item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
-    const shown = absent ?? (item.text || (media.firstChild ? "" : excerpt(item)));
+    const shown = absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild ? "" : excerpt(item)));
     const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
     text.update(shown, named);
     drawMeta(host, item, summary, meta);
@@ -145,7 +145,7 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, t
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement) => void} */
 function drawMeta(
   { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, extend },
   { peerReadMid },
   target,
 ) {
@@ -164,7 +164,7 @@ function drawMeta(
   const labels = [
     state === "growing" && t`writing…`,
     state === "sent" && incomplete && t`incomplete`,
-    editedAt && t`edited`,
+    editedAt && !callRecords.text?.({ extend }) && t`edited`,
   ];
   render(target, [timestamp, labels, receipt, encrypted, isPinned], () => [
     ...labels.map((label) => (label ? element("span", {}, label) : "")),

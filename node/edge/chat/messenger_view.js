@@ -53,6 +53,7 @@ export function messengerView(chat, login, signal, network) {
     if (signal.aborted) return undefined;
     const forms = all.forms(chat, Boolean(network));
     details = new all.DetailsView(chat, forms);
+    all.callButton(chat, signal);
     return { ...all, ...forms, showSettings: all.settingsView(chat, login, () => network?.address.leave(), signal) };
   });
   /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */

@@ -12,3 +12,6 @@ export const loaded = (module) =>
 export const panels = () => loaded(import("./panels.js"));
 
 export const privateForms = () => loaded(import("./private_forms.js"));
+
+/** @param {import("./chat.js").Chat} chat */
+export const calls = (chat) => loaded(import("./call_view.js")).then(({ callsOf }) => callsOf(chat));

@@ -1,6 +1,7 @@
 // Web Push: subscribes this browser and registers the subscription with the server.
 
 import { t } from "./i18n.js";
+import { panels } from "./on_demand.js";
 import { isNetworkId } from "./sdk/index.js";
 import { pushAccount } from "./storage.js";
 
@@ -46,6 +47,7 @@ export async function subscribe(client) {
     return pushManager.subscribe(options);
   });
   await client.registerPush("web", endpoint);
+  await (await panels()).shareLogin();
   // An address shares the subscription of its owner.
   if (!isNetworkId(client.account)) pushAccount.set(client.account);
 }
@@ -63,6 +65,7 @@ export async function startPush(client) {
 /** Removing the worker ends its subscription. */
 async function unsubscribe() {
   pushAccount.set(undefined);
+  await caches.delete("tim.push");
   await (await navigator.serviceWorker.getRegistration(SCOPE))?.unregister();
 }
 

@@ -1,5 +1,5 @@
 // Shows a notification for each push, and a notice if the web app is opened offline.
-// A push has no content, and the worker has neither a login nor keys.
+// A push has no content, and the worker has neither a session nor keys.
 
 /**
  * The part of the worker's global scope that is used here. TypeScript cannot load its types beside the DOM's.
@@ -19,6 +19,37 @@ scope.addEventListener("push", (event) => {
   const options = { body: isChinese ? "你有新消息。" : "You have new messages.", tag: "messages", renotify: true };
   event.waitUntil(scope.registration.showNotification("TimCluster chat", options));
 });
+
+const RING_MS = 60_000;
+const RING_POLL_MS = 2000;
+
+/** Reads the list without a session, which would replace the page's. @param {object} extend The device's credential. */
+async function isRinging(extend) {
+  const request = JSON.stringify({ auth: { extend }, request: { id: 1, op: "conversations", limit: 100 } });
+  const body = new Blob([Uint8Array.of(0xe2), request]);
+  const response = await fetch(new URL("tim2", page), { method: "POST", body, signal: AbortSignal.timeout(10_000) });
+  const now = Date.parse(response.headers.get("date") ?? "") || Date.now();
+  /** @type {{conversations?: {peer?: string, unread: number, muted: boolean, timestamp: number, preview?: {extend?: object}}[]}} */
+  const { conversations = [] } = JSON.parse((await response.text()).slice(1));
+  return conversations.some(
+    ({ peer, unread, muted, timestamp, preview }) =>
+      peer && unread > 0 && !muted && now - timestamp / 1e6 < RING_MS && "timcluster.ring" in (preview?.extend ?? {}),
+  );
+}
+
+/** Shows a second notification for as long as a call rings. */
+async function ring() {
+  const login = await (await caches.match("login", { cacheName: "tim.push" }))?.json();
+  const rings = () => isRinging(login).catch(() => false);
+  if (!login || !(await rings())) return;
+  const [tag, end] = ["call", Date.now() + RING_MS];
+  await scope.registration.showNotification(isChinese ? "来电" : "Incoming call", { tag, requireInteraction: true });
+  do await new Promise((resolve) => setTimeout(resolve, RING_POLL_MS));
+  while (Date.now() < end && (await rings()));
+  for (const notification of await scope.registration.getNotifications({ tag })) notification.close();
+}
+
+scope.addEventListener("push", (event) => event.waitUntil(ring()));
 
 async function openPage() {
   const windows = await scope.clients.matchAll({ type: "window", includeUncontrolled: true });
