@@ -3,15 +3,19 @@
 import { expect, test } from "@playwright/test";
 
 const load = (name: string) => import(new URL(`../../../node/edge/chat/${name}`, import.meta.url).href);
-const { messageView } = await load("message_view.js");
+const { attachments, messageView } = await load("message_view.js");
+const { markup } = await load("formatting.js");
+const { textView } = await load("text_view.js");
 const { element, render, setText } = await load("dom.js");
 const format = await load("format.js");
+await Promise.all([attachments.load(), markup.load()]);
 
 /** `scanned` counts the characters that are given to regular expressions or serialised. */
 const cost = { nodes: 0, scanned: 0 };
 
 class FakeNode extends EventTarget {
   children: FakeNode[] = [];
+  parent?: FakeNode;
   className = "";
   classList = { toggle() {} };
   dataset = {};
@@ -34,7 +38,13 @@ class FakeNode extends EventTarget {
   }
 
   append(...children: (FakeNode | string)[]): void {
-    for (const child of children) this.children.push(typeof child === "string" ? new FakeNode(child) : child);
+    for (const child of children) {
+      this.children.push(Object.assign(typeof child === "string" ? new FakeNode(child) : child, { parent: this }));
+    }
+  }
+
+  remove(): void {
+    this.parent?.children.splice(this.parent.children.indexOf(this), 1);
   }
 
   replaceChildren(...children: (FakeNode | string)[]): void {
@@ -49,6 +59,7 @@ function measure(work: () => void): typeof cost {
   const [{ exec }, { stringify }] = [RegExp.prototype, JSON];
   const create = () => new FakeNode();
   Object.assign(globalThis, { document: { createElement: create, createElementNS: create }, Text: FakeNode });
+  Object.assign(globalThis, { isSecureContext: true });
   RegExp.prototype.exec = function (text) {
     const start = this.global || this.sticky ? this.lastIndex : 0;
     const match = exec.call(this, text);
@@ -67,7 +78,7 @@ function measure(work: () => void): typeof cost {
   } finally {
     RegExp.prototype.exec = exec;
     JSON.stringify = stringify;
-    for (const name of ["document", "Text"]) Reflect.deleteProperty(globalThis, name);
+    for (const name of ["document", "Text", "isSecureContext"]) Reflect.deleteProperty(globalThis, name);
   }
 }
 
@@ -78,6 +89,9 @@ const PIECES = [...MARKERS, " ", " ", "\n", "a", "@al", "http://b.example/", "\u
 function* patterns(count: number, length: number): Generator<string> {
   const repeat = (unit: string, share = 1) => unit.repeat((length * share) / unit.length);
   yield* ["`` ", "*a* ", "@al ", "\u0301", "\n", "x", "a😀"].map((unit) => repeat(unit));
+  yield* ["```\na\n", "- a\n", "> ", "[a](http://b.example) ", "http://b.example)"].map((unit) => repeat(unit));
+  // A parser fills up the short rows.
+  yield `${"|a".repeat(400)}\n${"|-".repeat(400)}\n${repeat("a\n")}`;
   let seed = 1;
   const below = (limit: number) => {
     seed = (seed * 48271) % 2147483647;
@@ -141,7 +155,7 @@ test("a message costs a bounded number of nodes and scanned characters, and a re
 });
 
 test("an expanded message has all of its text, in short blocks and at a linear cost", () => {
-  const unmarked = (text: string) => text.replace(/[*_~`\n◌]/g, "");
+  const unmarked = (text: string) => text.replace(/http:\/\/|[*_~`\n◌ >\\[\]()|-]/g, "");
   for (const text of patterns(45, 60_000)) {
     let shown!: ReturnType<typeof view>;
     const { nodes, scanned } = measure(() => {
@@ -155,14 +169,51 @@ test("an expanded message has all of its text, in short blocks and at a linear c
       nodes: nodes < 3200,
       scanned: scanned < 150_000 + text.length,
       blocks: blocks.every((block) => block.length < 4200 && !HALF_A_CHARACTER.test(block)),
-      // A code block also drops the name of its language.
-      start: /```[\w+-]+\n/.test(text) || unmarked(textContent) === unmarked(text),
+      start: unmarked(textContent) === unmarked(text),
       rest: text.endsWith(plain) && plain.length >= text.length - 16_000,
       redraw: measure(shown.draw).scanned < 10_000,
     };
     const exceeded = Object.entries(within).flatMap(([name, isWithin]) => (isWithin ? [] : name));
     expect(exceeded, `${label(text)}: ${nodes} nodes, ${scanned} characters`).toEqual([]);
   }
+});
+
+test("a piece of a streamed message creates nodes only for the last block, and few streams are parsed", () => {
+  const text = "## Step\n\n- **a**\n- b\n\n```\nc\n```\n".repeat(10);
+  let shown: ReturnType<typeof textView>;
+  const whole = measure(() => {
+    shown = textView({}, () => {});
+    shown.update(`${text}- d`, [], "fixed");
+  });
+  expect(whole.nodes).toBeGreaterThan(150);
+  expect(measure(() => shown.update(`${text}- done`, [], "fixed")).nodes).toBe(3);
+
+  // On this clock a redraw takes a second, so the next piece waits. The stored message does not.
+  let now = performance.now();
+  performance.now = () => {
+    now += 1000;
+    return now;
+  };
+  try {
+    const update = (word: string, mode: string) => measure(() => shown.update(`${text}- ${word}`, [], mode)).nodes;
+    expect([update("a", "growing"), update("b", "growing"), update("c", "fixed")]).toEqual([3, 0, 3]);
+  } finally {
+    Reflect.deleteProperty(performance, "now");
+  }
+
+  const items = Array.from({ length: 100 }, () => ({
+    from: "al",
+    state: "growing",
+    text,
+    timestamp: 1,
+    reactions: new Map(),
+  }));
+  const chat = { author: String, people: { profile() {} }, thread: () => ({ items }) };
+  const host = { chat, conversation: { account: "al" } };
+  const { nodes } = measure(() => {
+    for (const item of items) messageView(host, item).update({ summary: {} });
+  });
+  expect(nodes).toBeLessThan(3 * whole.nodes + 40 * items.length);
 });
 
 test("other text is clipped on its way into the DOM, and a search result is parsed only near its match", () => {

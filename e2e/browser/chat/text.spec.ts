@@ -6,7 +6,8 @@ import { expect, test } from "@playwright/test";
 const directory = new URL("../../../node/edge/chat/", import.meta.url);
 const read = (name: string) => readFileSync(new URL(name, directory), "utf8");
 const { default: chinese } = await import(new URL("zh.js", directory).href);
-const { flatten, parse, splitMentions } = await import(new URL("markup.js", directory).href);
+const { flatten, format, markup, mentionedNames, parse } = await import(new URL("formatting.js", directory).href);
+await markup.load();
 
 const TRANSLATED = /(?<![\w`])t`([^`]*)`/g;
 /** The page's scripts without comments. The log of protocol frames is English, and the worker has its own text. */
@@ -40,7 +41,7 @@ test("every string has a Chinese translation with the same placeholders, and non
   expect(untranslated.filter((text) => !names.test(text))).toEqual([]);
 });
 
-type Part = string | { tag: string; parts: Part[] };
+type Part = string | { tag: string; value?: string; parts: Part[] };
 const show = (parts: Part[]): string =>
   parts.map((part) => (typeof part === "string" ? part : `‹${part.tag} ${show(part.parts)}›`)).join("");
 
@@ -57,25 +58,70 @@ test("links end where their sentence goes on, and only paired markers format", (
     expect(show(parse(expected.replace(/‹link |›/g, "")))).toBe(expected);
   }
   expect(show(parse("**a _b_ http://c.example** 很*好*啊 ~~d~~ `**e**`\n```js\n<f>\n```\ng"))).toBe(
-    "‹strong a ‹em b› ‹link http://c.example›› 很‹em 好›啊 ‹s d› ‹code **e**›\n‹pre <f>›g",
+    "‹strong a ‹em b› ‹link http://c.example›› 很‹em 好›啊 ‹s d› ‹code **e**›‹pre <f>›g",
   );
-  expect(splitMentions("@al (x), @al, @alice, a@al @李雷你好", ["al", "al (x)", "李雷"])).toEqual([
-    ...["", "al (x)", ", ", "al", ", @alice, a@al ", "李雷", "你好"],
-  ]);
+  expect(show(format("@al (x), @al, @alice, a@al @李雷你好", true, ["al", "al (x)", "李雷"]).parts)).toBe(
+    "‹mention @al (x)›, ‹mention @al›, @alice, a@al ‹mention @李雷›你好",
+  );
+});
+
+test("Markdown has blocks, a link shows its host, and other text stays as it was written", () => {
+  for (const [source, expected = source] of [
+    ["## a\n> b\n\n- c\n  1. d\n\ne\n\nf", "‹h2 a›‹blockquote b›‹ul ‹li c‹ol ‹li d››››e\n\nf"],
+    ["| a | b |\n|---|--:|\n| 1 |", "‹table ‹thead ‹tr ‹th a›‹th b›››‹tbody ‹tr ‹td 1›‹td ››››"],
+    ["**注意：**不要", "‹strong 注意：›不要"],
+    ["[http://bank.example](http://evil.example/a)", "‹label http://bank.example› (‹link evil.example›)"],
+    ["[bank](http://b\u0430nk.example)", "‹label bank› (‹link xn--bnk-6cd.example›)"],
+    ["[http://a.example](http://a.example)", "‹link http://a.example›"],
+    ["![cat](http://a.example/cat.png)", "‹label cat› (‹link a.example›)"],
+    ["[a](javascript:alert(1)) [b](data:image/png;base64,AA) [c](//a.example) [d](/chat) ![e](blob:x)"],
+    ["[a](http://bank.example@evil.example)"],
+    ["<b>a</b> &amp; *\n    indented\n[note]: hidden\n==="],
+    ["+"],
+    ["#"],
+  ]) {
+    expect(show(parse(source))).toBe(expected);
+  }
+  expect(flatten(parse("3. a\n7. b")).replace(/\s+/g, " ")).toBe(" 3. a 7. b ");
+  for (const deep of [`a\n${"> ".repeat(30)}b`, `a\n${"- ".repeat(30)}b`, `${"*".repeat(7000)}a${"*".repeat(7000)}`]) {
+    expect(parse(deep)).toEqual([deep]);
+  }
+});
+
+test("only a visible mention names an account", () => {
+  const names = ["everyone", "maya", "a*b*"];
+  for (const text of ["@maya", "@Maya", "＠MAYA", "**@maya**", "> @maya", "| a |\n|-|\n| @maya |", "`a` @maya"]) {
+    expect(mentionedNames(text, names), text).toEqual(["maya"]);
+  }
+  expect(mentionedNames("@a\\*b\\* @Everyone", names)).toEqual(["everyone", "a*b*"]);
+  for (const text of [
+    "`@everyone`",
+    "```\n@everyone\n```",
+    "``` @everyone\nunclosed @maya",
+    "https://example.org/@maya/post",
+    "example.org/a/@maya",
+    "[@maya](http://a.example) [a](http://a.example/@maya) ![@maya](http://a.example)",
+    '[a](http://a.example "@maya")',
+    "| a |\n|-|\n| b | @maya |",
+    "me@maya.example @mayas",
+    `${"word ".repeat(4000)}@maya`,
+  ]) {
+    expect(mentionedNames(text, names), text.slice(0, 80)).toEqual([]);
+  }
 });
 
 test("formatting drops nothing but its markers", () => {
   const pieces = ["*", "**", "_", "~~", "`", " ", "1", "好", "，", "(", ")", ".", "http://b.example", "\n", "```"];
-  const unmarked = (text: string) => text.replace(/[*_~`\n]/g, "");
+  const unmarked = (text: string) => text.replace(/[*_~`\n ]/g, "").replace(/(?<=1)[.)]+/g, "");
   let seed = 1;
   const next = () => {
     seed = (seed * 48271) % 2147483647;
     return pieces[seed % pieces.length];
   };
   for (let round = 0; round < 5000; round++) {
-    // A code block also drops the name of its language.
+    // The line that opens a code block is shown apart from the code.
     const text = Array.from({ length: 12 }, next).join("");
-    if (/```[\w+-]+\n/.test(text)) continue;
+    if (/(```|~~~)[^`\n]/.test(text)) continue;
     if (unmarked(flatten(parse(text))) !== unmarked(text)) throw new Error(JSON.stringify(text));
   }
 });

@@ -2,7 +2,7 @@
 //
 // Layout is quadratic in a block's inline elements, in a run of combining marks, and in Arabic or Thai without spaces.
 
-/** @import { Part } from "./markup.js" */
+/** @import { Part } from "./formatting.js" */
 
 /** The longest text in one block, and so in a collapsed message. Lengths are in UTF-16 code units. */
 const BLOCK_LENGTH_MAX = 4000;
@@ -55,20 +55,24 @@ export function expand(text) {
 function countElements(parts, depth = 0) {
   if (depth > DEPTH_MAX) return Infinity;
   const nested = parts.filter((part) => typeof part !== "string");
-  return nested.reduce((sum, part) => sum + 1 + countElements(part.parts, depth + 1), 0);
+  return nested.reduce((sum, part) => sum + (part.elements ?? 1) + countElements(part.parts, depth + 1), 0);
 }
 
 /**
- * Halves the formatted part of a text until it has few enough elements. The rest stays plain.
+ * Shortens the formatted part of a text, by half or more, until it has few enough elements. The rest stays plain.
  * @param {string} text From `collapse` or `expand`.
  * @param {boolean} isWhole Otherwise the last word stays plain, because it may be part of a link.
  * @param {(text: string) => Part[]} parse
- * @returns {Part[]}
+ * @returns {{parts: Part[], rest: string}}
  */
 export function formatBounded(text, isWhole, parse) {
-  for (let end = isWhole ? text.length : wordsEnd(text); end > 0; end = wordsEnd(text.slice(0, end / 2))) {
-    const parts = parse(text.slice(0, end));
-    if (countElements(parts) <= ELEMENTS_MAX) return [...parts, text.slice(end)];
+  for (let end = isWhole ? text.length : wordsEnd(text); end > 0; ) {
+    // A parser may drop the space before the rest.
+    const start = text.slice(0, end).trimEnd();
+    const parts = parse(start);
+    const excess = countElements(parts) / ELEMENTS_MAX;
+    if (excess <= 1) return { parts, rest: text.slice(start.length) };
+    end = wordsEnd(text.slice(0, end / Math.max(2, excess)));
   }
-  return [text];
+  return { parts: [], rest: text };
 }

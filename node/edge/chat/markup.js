@@ -1,92 +1,139 @@
-// Finds the formatting, links and mentions in a message's text. It returns a tree of strings, never HTML. No DOM.
+// Parses Markdown with markdown-it, and converts its tokens to a tree of strings. Its HTML renderer is not used. No DOM.
 
-/** @typedef {string | {tag: "pre" | "code" | "link" | "mention" | "strong" | "em" | "s", parts: Part[]}} Part */
+import { flatten } from "./formatting.js";
+import MarkdownIt from "./vendor/markdown-it.js";
 
-/** A span is short and on one line, which keeps the search linear. @param {string} marker @param {string} name */
-const span = (marker, name) => `(?<![\\w\\\\*~])${marker}(?<${name}>[^\\s*~_](?:.{0,500}?\\S)??)${marker}(?![\\w*~])`;
-const TOKEN = new RegExp(
-  [
-    "```(?:[\\w+-]{0,20}\\n)?(?<pre>[^]+?)\\n?```\\n?",
-    "`(?<code>[^`\\n]+)`",
-    // Punctuation outside ASCII ends a link, because Chinese and Japanese put no space after it.
-    "(?<link>\\bhttps?://[!#-;=?-_a-~\\p{L}\\p{N}\\p{M}]+)",
-    span("\\*\\*", "strong"),
-    span("~~", "s"),
-    span("\\*", "em"),
-    span("_", "em2"),
-  ].join("|"),
-  "giu",
+/** @import { Part } from "./formatting.js" */
+/** @import { StateInline, Token } from "./vendor/markdown-it.js" */
+
+/** The parser drops deeper blocks, and has no limit for emphasis. Such a text stays plain. */
+const NESTING_MAX = 20;
+/** The parser fills up short table rows, so a few kilobytes could become a million cells. */
+const ADDED_CELLS_MAX = 500;
+/** What markup_view.js creates for a code block and for a table. */
+const [CODE_ELEMENTS, TABLE_ELEMENTS] = [6, 2];
+
+const CJK = "[\\p{scx=Han}\\p{scx=Hira}\\p{scx=Kana}\\p{scx=Hang}！（），：；？]";
+/** Not brackets, or punctuation outside ASCII, because Chinese and Japanese put no space after it. */
+const IN_URL = "[!#-'*-;=?-Z\\\\^_a-z|~\\p{L}\\p{N}\\p{M}]";
+/** A URL after its scheme: a host that runs into CJK text, or everything up to an unpaired bracket. */
+const URL_REST = new RegExp(
+  `://(?:[\\w.:-]+\\.[\\w:]+(?=${CJK})|(?:${IN_URL}|\\(${IN_URL}*\\)|\\[${IN_URL}*\\]|\\{${IN_URL}*\\})+)`,
+  "uy",
 );
-const HOST_BEFORE_CJK = /^\w+:\/\/[\w.:-]+\.[\w:]+(?=[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Hang}])/u;
-const OPENING = new Map([
-  [")", "("],
-  ["]", "["],
-  ["}", "{"],
-]);
+const HAS_CJK = new RegExp(CJK, "u");
+/** Markers that are meant literally in a chat: 2*3*4, __init__ and ¯\_(ツ)_/¯. */
+const LITERAL = /(?<=\w)\*(?=\w)|__+|(?<=¯)\\_/y;
 
-/** Drops what belongs to the sentence: from a bracket that the link has not opened, and final punctuation. @param {string} text */
-function trimLink(text) {
-  const link = HOST_BEFORE_CJK.exec(text)?.[0] ?? text;
-  const open = [];
-  let end = 0;
-  for (; end < link.length; end++) {
-    const character = link.charAt(end);
-    if ("([{".includes(character)) open.push(character);
-    else if (OPENING.has(character) && open.pop() !== OPENING.get(character)) break;
-  }
-  while (".,;:!?'*".includes(link.charAt(end - 1))) end--;
-  return link.slice(0, end);
+/** A user name can pose as the host. @param {string} url */
+function isSafe(url) {
+  if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) return false;
+  const { username, password } = new URL(url);
+  return !username && !password;
 }
 
-/** A user name can pose as the host. @param {string} link */
-const isSafe = (link) => URL.canParse(link) && !new URL(link).username && !new URL(link).password;
+/** @param {RegExp} pattern @param {StateInline} state */
+function matchAt(pattern, { src, pos }) {
+  pattern.lastIndex = pos;
+  return pattern.exec(src)?.[0] ?? "";
+}
+
+/** Replaces markdown-it's rule, which takes the rest of a Chinese sentence for part of a URL. @type {(state: StateInline, isSilent: boolean) => boolean} */
+function bareUrl(state, isSilent) {
+  if (isSilent || state.linkLevel > 0 || !state.src.startsWith("://", state.pos)) return false;
+  const [scheme] = /\bhttps?$/i.exec(state.pending.slice(-6)) ?? [];
+  const rest = scheme ? matchAt(URL_REST, state) : "";
+  if (!scheme || !rest) return false;
+  let end = rest.length;
+  while (".,;:!?'*~".includes(rest.charAt(end - 1))) end--;
+  const url = scheme + rest.slice(0, end);
+  state.pos += end;
+  state.pending = state.pending.slice(0, -scheme.length);
+  state.push(isSafe(url) ? "url" : "text", "", 0).content = url;
+  return true;
+}
+
+/** @type {(state: StateInline, isSilent: boolean) => boolean} */
+function literal(state, isSilent) {
+  const text = "*_\\".includes(state.src.charAt(state.pos)) ? matchAt(LITERAL, state) : "";
+  if (!isSilent) state.pending += text;
+  state.pos += text.length;
+  return text !== "";
+}
+
+const parser = new MarkdownIt({ html: false, maxNesting: NESTING_MAX });
+// These would hide or change text that was not meant as Markdown. Without `newline`, lines and indentation stay.
+parser.disable(["code", "lheading", "reference", "entity", "autolink", "newline"]);
+parser.inline.ruler.at("linkify", bareUrl);
+parser.inline.ruler.before("escape", "literal", literal);
+Object.assign(parser, { validateLink: isSafe, normalizeLink: String });
+parser.inline.State = class extends parser.inline.State {
+  /** CommonMark needs a space after `**注意：**`, which CJK text does not have. @type {StateInline["scanDelims"]} */
+  scanDelims(start, canSplitWord) {
+    const found = super.scanDelims(start, canSplitWord);
+    const [before, after] = [this.src.charAt(start - 1), this.src.charAt(start + found.length)];
+    if (!canSplitWord || !HAS_CJK.test(before + after)) return found;
+    return { ...found, can_open: after.trim() !== "", can_close: before.trim() !== "" };
+  }
+};
+
+/** A label is never clickable. The link after it shows the host, in Punycode. @type {(label: Part[], url: string) => Part[]} */
+function labelledLink(label, url) {
+  if (!isSafe(url)) return label;
+  if (flatten(label) === url) return [{ tag: "link", value: url, parts: [url] }];
+  return [{ tag: "label", parts: label }, " (", { tag: "link", value: url, parts: [new URL(url).host] }, ")"];
+}
+
+/** Returns the parts for a token, or for the opening one of a pair. @type {(token: Token, parts: Part[]) => Part[]} */
+function convert(token, parts) {
+  const { type, tag, content, info, block: isBlock } = token;
+  if (type === "inline") return toParts(token.children ?? []);
+  if (type === "paragraph_open") return parts;
+  if (type === "text") return [content];
+  if (type === "hardbreak") return ["\\\n"];
+  if (type === "url") return labelledLink([content], content);
+  if (type === "link_open") return labelledLink(parts, String(token.attrGet("href")));
+  // Loading a picture would tell its server who is reading.
+  if (type === "image") return labelledLink([content], String(token.attrGet("src")));
+  if (type === "code_inline") return [{ tag, parts: [content] }];
+  if (type === "fence") {
+    return [{ tag: "pre", parts: [content.replace(/\n$/, "")], value: info.trim(), isBlock, elements: CODE_ELEMENTS }];
+  }
+  const value = info || String(token.attrGet("style") ?? "").replace("text-align:", "");
+  return [{ tag, parts, value, isBlock, elements: tag === "table" ? TABLE_ELEMENTS : 1 }];
+}
+
+/** @param {Token[]} tokens @returns {Part[]} */
+function toParts(tokens) {
+  /** @type {{token: Token, before: Part[]}[]} */
+  const open = [];
+  /** @type {Part[]} */
+  let parts = [];
+  for (const [index, token] of tokens.entries()) {
+    // Paragraphs are text, so that a plain remainder continues the last one.
+    if (token.type === "paragraph_open" && tokens[index - 1]?.type === "paragraph_close") parts.push("\n\n");
+    if (token.nesting > 0) {
+      open.push({ token, before: parts });
+      parts = [];
+      continue;
+    }
+    const pair = token.nesting < 0 ? open.pop() : undefined;
+    const converted = pair ? convert(pair.token, parts) : convert(token, []);
+    parts = pair?.before ?? parts;
+    for (const part of converted) if (part) parts.push(part);
+  }
+  return parts;
+}
 
 /**
- * Parses a subset of Markdown. A link's text is always its target, which is HTTP or HTTPS.
+ * Every link is to an HTTP or HTTPS URL, and its text is that URL or its host.
  * @param {string} text The caller limits its length.
  * @returns {Part[]}
  */
 export function parse(text) {
-  /** @type {Part[]} */
-  const parts = [];
-  let end = 0;
-  for (const { 0: match, index, groups = {} } of text.matchAll(TOKEN)) {
-    const { pre, code, link, strong, s, em = groups.em2 } = groups;
-    const target = link && trimLink(link);
-    if (target && !isSafe(target)) continue;
-    parts.push(text.slice(end, index));
-    end = index + (target ?? match).length;
-    if (target) parts.push({ tag: "link", parts: [target] });
-    else if (pre ?? code) parts.push({ tag: pre ? "pre" : "code", parts: [pre ?? code ?? ""] });
-    else parts.push({ tag: strong ? "strong" : s ? "s" : "em", parts: parse(strong ?? s ?? em ?? "") });
-  }
-  return [...parts, text.slice(end)].filter(Boolean);
-}
-
-/** Returns the text without its formatting. @param {Part[]} parts @returns {string} */
-export const flatten = (parts) => parts.map((part) => (typeof part === "string" ? part : flatten(part.parts))).join("");
-
-/** Matches `@name` with the longest name that fits. @param {string[]} names */
-function mentionPattern(names) {
-  const escaped = names
-    .filter(Boolean)
-    .sort((one, other) => other.length - one.length)
-    .map((name) => name.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"));
-  return new RegExp(`(?<!\\w)@(${escaped.join("|") || "(?!)"})(?!\\w)`);
-}
-
-/** Splits text at each `@name`. The odd items are the names. @param {string} text @param {string[]} names */
-export const splitMentions = (text, names) => text.split(mentionPattern(names));
-
-/** Turns each `@name` outside code and links into a part. @param {Part[]} parts @param {string[]} names */
-export function markMentions(parts, names) {
-  const pattern = mentionPattern(names);
-  /** @type {(part: Part) => Part | Part[]} */
-  const mark = (part) => {
-    if (typeof part === "string") {
-      return part.split(pattern).map((text, index) => (index % 2 ? { tag: "mention", parts: [`@${text}`] } : text));
-    }
-    return ["link", "code", "pre"].includes(part.tag) ? part : { ...part, parts: part.parts.flatMap(mark) };
-  };
-  return parts.flatMap(mark);
+  const tokens = parser.parse(text, { tableCellBudget: ADDED_CELLS_MAX });
+  /** @param {Token} token @returns {boolean} */
+  const isTooDeep = ({ level, children }) => level >= NESTING_MAX - 1 || Boolean(children?.some(isTooDeep));
+  // A message such as "+" or "#" has only markers.
+  return tokens.some(({ content }) => content) && !tokens.some(isTooDeep) ? toParts(tokens) : [text];
 }

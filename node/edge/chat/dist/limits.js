@@ -1,5 +1,5 @@
-const _=4e3,M=100,L=16e3,A=500,p=16,u=256,E=/[\p{M}\p{Cf}]{30}(?=[\p{M}\p{Cf}])/gu,l=n=>n.replace(E,"$&◌"),f=(n,s)=>n.slice(0,(n.codePointAt(s-1)??0)>65535?s-1:s),d=(n,s=4e3)=>l(n.length>s?`${f(n,s)}…`:n),r=n=>Math.max(n.lastIndexOf(`
-`),n.lastIndexOf(" "))+1;function e(n,s=4e3){if(n.length<=s)return n;const c=f(n,s),o=[c.lastIndexOf(`
-`)+1,r(c)].find(t=>t>s/2);return c.slice(0,o)}const T=n=>e(n).split(`
+const L=4e3,A=100,p=16e3,a=500,d=16,u=256,M=/[\p{M}\p{Cf}]{30}(?=[\p{M}\p{Cf}])/gu,_=n=>n.replace(M,"$&◌"),l=(n,s)=>n.slice(0,(n.codePointAt(s-1)??0)>65535?s-1:s),T=(n,s=4e3)=>_(n.length>s?`${l(n,s)}…`:n),e=n=>Math.max(n.lastIndexOf(`
+`),n.lastIndexOf(" "))+1;function r(n,s=4e3){if(n.length<=s)return n;const c=l(n,s),t=[c.lastIndexOf(`
+`)+1,e(c)].find(o=>o>s/2);return c.slice(0,t)}const X=n=>r(n).split(`
 `,100).join(`
-`);function a(n){const s=e(n,16e3),c=[];for(let o=s.length;o<n.length;){const t=e(n.slice(o,o+4e3+1));c.push(t),o+=t.length}return{start:s,blocks:c}}function i(n,s=0){return s>16?1/0:n.filter(o=>typeof o!="string").reduce((o,t)=>o+1+i(t.parts,s+1),0)}function X(n,s,c){for(let o=s?n.length:r(n);o>0;o=r(n.slice(0,o/2))){const t=c(n.slice(0,o));if(i(t)<=500)return[...t,n.slice(o)]}return[n]}export{u as LABEL_LENGTH_MAX,d as clip,T as collapse,a as expand,X as formatBounded,l as splitMarks};
+`);function O(n){const s=r(n,16e3),c=[];for(let t=s.length;t<n.length;){const o=r(n.slice(t,t+4e3+1));c.push(o),t+=o.length}return{start:s,blocks:c}}function E(n,s=0){return s>16?1/0:n.filter(t=>typeof t!="string").reduce((t,o)=>t+(o.elements??1)+E(o.parts,s+1),0)}function N(n,s,c){for(let t=s?n.length:e(n);t>0;){const o=n.slice(0,t).trimEnd(),f=c(o),i=E(f)/500;if(i<=1)return{parts:f,rest:n.slice(o.length)};t=e(n.slice(0,t/Math.max(2,i)))}return{parts:[],rest:n}}export{u as LABEL_LENGTH_MAX,T as clip,X as collapse,O as expand,N as formatBounded,_ as splitMarks};
