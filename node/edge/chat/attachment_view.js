@@ -1,24 +1,36 @@
-// A message's picture, audio or file.
+// A message's picture, voice message, audio or file.
 
+import "./styles.js";
 import { showPicture } from "./dialogs.js";
 import { button, element, icon, isShowable, saveFile, toast } from "./dom.js";
 import { attempt } from "./errors.js";
 import { fileSize } from "./format.js";
 import { t } from "./i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "./limits.js";
+import { thumbnailOf, voiceMillisOf } from "./media.js";
+import { voicePlayer } from "./voice_player.js";
 
+/** @import { Media } from "./media.js" */
 /** @import { Attachment, Client, Conversation } from "./sdk/index.js" */
 
 /** The picture types that the server serves inline. SVG is not one, because it can contain scripts. */
 export const PICTURE = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;
 const AUDIO = /^audio\/(mpeg|mp4|aac|ogg|wav|webm|flac|x-m4a|x-wav)$/;
-/** Larger pictures are shown as files, so that opening a conversation stays cheap. */
-const PICTURE_BYTES_MAX = 10_000_000;
+/** Larger voice messages, and larger pictures without a thumbnail, are shown as files. */
+const INLINE_BYTES_MAX = 10_000_000;
+const THUMBNAIL_PIXELS_MAX = 1024 * 1024;
 export const PICTURE_PIXELS_MAX = 52_000_000;
 /** A picture stays visible after its URL is revoked. */
-const DECRYPTED_URL_MS = 60_000;
+const BLOB_URL_MS = 60_000;
 /** A player reads its URL for as long as it exists. */
 const players = new FinalizationRegistry((/** @type {string} */ url) => URL.revokeObjectURL(url));
+
+/** @param {Blob} blob */
+function temporary(blob) {
+  const url = URL.createObjectURL(blob);
+  setTimeout(() => URL.revokeObjectURL(url), BLOB_URL_MS);
+  return { url };
+}
 
 /**
  * @param {string} name
@@ -35,36 +47,50 @@ export function fileLabel(name, detail) {
  * @param {Conversation} conversation
  * @param {number} mid
  * @param {Attachment} attachment
+ * @param {Media} media
  */
-export function attachmentView(client, conversation, mid, { name: fullName, mediaType, size, key }) {
+export function attachmentView(client, conversation, mid, { name: fullName, mediaType, size, key }, media) {
   // The server cannot limit an encrypted name.
   const name = clip(fullName, LABEL_LENGTH_MAX);
-  const decrypt = async () => new Blob([await client.download(conversation, mid)], { type: mediaType });
+  const read = async () => new Blob([await client.download(conversation, mid)], { type: mediaType });
   /** Each use requests a new URL, because they expire. */
-  async function locate() {
-    if (!key) return client.downloadUrl(conversation, mid);
-    const url = URL.createObjectURL(await decrypt());
-    setTimeout(() => URL.revokeObjectURL(url), DECRYPTED_URL_MS);
-    return { url };
-  }
+  const locate = async () => (key ? temporary(await read()) : client.downloadUrl(conversation, mid));
   async function download() {
-    if (key) return saveFile(await decrypt(), name);
+    if (key) return saveFile(await read(), name);
     element("a", { href: (await locate()).url, download: name, target: "_blank", rel: "noopener" }).click();
   }
   const file = button(fileLabel(name, fileSize(size)), () => attempt(download()), { className: "download" });
+  if (AUDIO.test(mediaType) && voiceMillisOf(media) > 0 && size <= INLINE_BYTES_MAX) {
+    return voicePlayer(voiceMillisOf(media) / 1000, async (player) => {
+      player.src = URL.createObjectURL(await read());
+      players.register(player, player.src);
+    });
+  }
   if (AUDIO.test(mediaType)) {
-    const source = async () => (key ? URL.createObjectURL(await decrypt()) : (await locate()).url);
+    const source = async () => (key ? URL.createObjectURL(await read()) : (await locate()).url);
     return element("div", { className: "audio" }, file, audioPlayer(name, source));
   }
-  if (!PICTURE.test(mediaType) || size > PICTURE_BYTES_MAX) return file;
+  const small = thumbnailOf(media);
+  if (!PICTURE.test(mediaType) || (size > INLINE_BYTES_MAX && !small)) return file;
 
   const fallBack = () => picture.replaceWith(file);
   const image = element("img", { alt: name, onerror: fallBack });
-  const enlarge = () => attempt(locate().then(({ url }) => showPicture(url, name)));
-  const picture = button(image, enlarge, { className: "picture" });
-  async function load() {
+  async function enlarge() {
     const { url } = await locate();
-    if (await isShowable(url, PICTURE_PIXELS_MAX)) image.src = url;
+    // A thumbnail proves nothing about the file.
+    if (!(await isShowable(url, PICTURE_PIXELS_MAX))) fallBack();
+    else if (picture.isConnected) showPicture(url, name);
+  }
+  async function open() {
+    if (picture.ariaBusy) return;
+    picture.ariaBusy = "true";
+    await attempt(enlarge());
+    picture.ariaBusy = null;
+  }
+  const picture = button(image, open, { className: "picture" });
+  async function load() {
+    const { url } = small ? temporary(small) : await locate();
+    if (await isShowable(url, small ? THUMBNAIL_PIXELS_MAX : PICTURE_PIXELS_MAX)) image.src = url;
     else fallBack();
   }
   const observer = new IntersectionObserver((entries) => {

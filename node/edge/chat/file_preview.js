@@ -5,17 +5,23 @@ import { showForm } from "./dialogs.js";
 import { element, isShowable } from "./dom.js";
 import { fileSize } from "./format.js";
 import { t } from "./i18n.js";
-import { withoutLocation } from "./photos.js";
+import { THUMBNAIL_BYTES_MAX, withThumbnail } from "./media.js";
+import { awaitedForMentions } from "./mentions.js";
+import { thumbnail, withoutLocation } from "./photos.js";
+
+/** @import { Media } from "./media.js" */
+/** @import { Conversation } from "./sdk/index.js" */
 
 const FILES_MAX = 20;
 
 /**
  * @param {File[]} chosen
- * @param {(caption: string | undefined, file: File) => void} send The first file gets the caption.
+ * @param {Conversation} conversation
+ * @param {(caption: string | undefined, file: File, media?: Media) => void} send The first file gets the caption.
  */
-export async function previewFiles(chosen, send) {
+export async function previewFiles(chosen, conversation, send) {
   if (chosen.length > FILES_MAX) throw new Error(t`Choose at most ${FILES_MAX} files at a time.`);
-  /** @type {File[]} */
+  /** @type {{file: File, media?: Media}[]} */
   const files = [];
   /** @type {string[]} */
   const urls = [];
@@ -24,19 +30,30 @@ export async function previewFiles(chosen, send) {
   for (const each of chosen) {
     const { file, mayLocate } = await withoutLocation(each);
     const row = element("li", {}, fileLabel(file.name, fileSize(file.size)));
+    /** @type {Blob | undefined} */
+    let small;
     if (PICTURE.test(file.type)) {
       const src = URL.createObjectURL(file);
       urls.push(src);
-      if (await isShowable(src, PICTURE_PIXELS_MAX)) row.prepend(element("img", { src, alt: "" }));
+      if (await isShowable(src, PICTURE_PIXELS_MAX)) {
+        row.prepend(element("img", { src, alt: "" }));
+        // A GIF is sent for its animation.
+        if (file.type !== "image/gif") small = await thumbnail(file, THUMBNAIL_BYTES_MAX);
+      }
     }
     if (mayLocate) row.append(element("p", { className: "error" }, t`This file may show where it was recorded.`));
-    files.push(file);
+    files.push({ file, media: small && (await withThumbnail(small)) });
     list.append(row);
   }
   const title = files.length === 1 ? t`Send a file` : t`Send ${files.length} files`;
   const fields = [{ name: "caption", label: t`Caption (optional)`, optional: true, maxLength: 4000 }];
   await showForm({ title, label: t`Send`, content: [list], fields }, async (value) => {
-    for (const [index, file] of files.entries()) send((index === 0 && value("caption")) || undefined, file);
+    await awaitedForMentions(value("caption"), conversation);
+    // The user has cancelled meanwhile.
+    if (!list.isConnected) return;
+    for (const [index, { file, media }] of files.entries()) {
+      send((index === 0 && value("caption")) || undefined, file, media);
+    }
   });
   for (const url of urls) URL.revokeObjectURL(url);
 }
