@@ -1,16 +1,38 @@
 // The form under a thread: new messages, replies, edits and files.
 
-import { find, isComposing, isSendKey, onSubmit, setText, toast } from "./dom.js";
+import { button, drawnIcon, find, isComposing, isSendKey, onSubmit, setText, toast } from "./dom.js";
 import { attempt } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
-import { mentionsIn, suggestions } from "./mentions.js";
-import { panels } from "./on_demand.js";
+import { late } from "./late.js";
+import { awaitedForMentions, mentionsIn } from "./mentions.js";
+import { loaded } from "./on_demand.js";
 import { isPrivate } from "./summaries.js";
 
 /** @import { Chat } from "./chat.js" */
+/** @import { Media } from "./media.js" */
 /** @import { Conversation } from "./sdk/index.js" */
 /** @import { Item } from "./thread.js" */
+
+const SMILEY = "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18M8.5 14.5a4.5 4.5 0 0 0 7 0M9 10v0m6 0v0";
+const MICROPHONE = "M9 6a3 3 0 0 1 6 0v5a3 3 0 0 1-6 0zm-3 5a6 6 0 0 0 12 0m-6 6v4";
+
+const completion = late(() => import("./suggestions.js"));
+
+/** @param {(emoji: string) => unknown} choose */
+export const chooseEmoji = (choose) => loaded(import("./emoji_picker.js")).then(({ pickEmoji }) => pickEmoji(choose));
+
+/** Returns a button that ignores clicks until its action has ended. @type {(path: string, label: string, action: () => Promise<unknown>) => HTMLElement} */
+function tool(path, ariaLabel, action) {
+  let isBusy = false;
+  async function run() {
+    if (isBusy) return;
+    isBusy = true;
+    await attempt(action());
+    isBusy = false;
+  }
+  return button(drawnIcon(path), run, { className: "icon tool", ariaLabel });
+}
 
 /** Spreadsheets add a picture to their text. File managers add the names to their files. @param {DataTransfer} data */
 function pastedFiles(data) {
@@ -31,7 +53,9 @@ export function composer(root, chat, conversation, sent) {
   const field = find(form, "textarea", HTMLTextAreaElement);
   const picker = find(form, "[type=file]", HTMLInputElement);
   const context = find(form, ".context", HTMLElement);
-  const names = suggestions(field, chat, conversation);
+  /** @type {ReturnType<typeof import("./suggestions.js").suggestions> | undefined} */
+  let names;
+  const voice = tool(MICROPHONE, t`Record a voice message`, record);
   /** @type {{mode: "reply" | "edit", item: Item} | undefined} */
   let target;
 
@@ -42,15 +66,20 @@ export function composer(root, chat, conversation, sent) {
   }
 
   function resize() {
+    // The microphone needs HTTPS.
+    voice.hidden = Boolean(
+      field.value || target?.mode === "edit" || isPrivate(conversation) || !navigator.mediaDevices,
+    );
     field.style.height = "";
     if (field.scrollHeight > field.clientHeight) field.style.height = `${field.scrollHeight}px`;
   }
 
   /** @param {typeof target} next */
   function setTarget(next) {
-    if (next?.mode === "edit") fill(next.item.text ?? "");
-    else if (target?.mode === "edit") fill(thread.draft);
+    const wasEdit = target?.mode === "edit";
     target = next;
+    if (next?.mode === "edit") fill(next.item.text ?? "");
+    else if (wasEdit) fill(thread.draft);
     draw();
     field.focus();
   }
@@ -64,15 +93,34 @@ export function composer(root, chat, conversation, sent) {
     setText(find(context, "span", HTMLElement), target ? excerpt(target.item) : "");
     // A draft is filled in before the field has a size.
     if (field.value && !field.style.height) resize();
-    names.draw();
+    suggest();
   }
 
-  /** @param {string | undefined} text @param {File} [file] */
-  function send(text, file) {
+  function suggest() {
+    if (conversation.account === undefined && field.value)
+      names ??= completion.get()?.suggestions(field, chat, conversation);
+    names?.draw();
+  }
+
+  /** @param {string | undefined} text @param {File} [file] @param {Media} [media] */
+  function send(text, file, media) {
     const replyTo = target?.mode === "reply" ? target.item.mid : undefined;
-    chat.unsent.send(conversation, { text, file, replyTo, mentions: mentionsIn(text ?? "", chat, conversation) });
+    const mentions = mentionsIn(text ?? "", chat, conversation);
+    chat.unsent.send(conversation, { ...media, text, file, replyTo, mentions });
     if (replyTo) setTarget(undefined);
     sent();
+  }
+
+  async function record() {
+    const { recordVoice } = await loaded(import("./voice_recorder.js"));
+    await recordVoice(voice, (file, media) => send(undefined, file, media));
+  }
+
+  /** @param {string} emoji */
+  function insert(emoji) {
+    field.setRangeText(emoji, field.selectionStart, field.selectionEnd, "end");
+    field.dispatchEvent(new Event("input"));
+    field.focus();
   }
 
   /** @param {Event} event @param {File[]} files */
@@ -80,7 +128,8 @@ export function composer(root, chat, conversation, sent) {
     if (files.length === 0) return;
     event.preventDefault();
     if (isPrivate(conversation)) toast(t`Files cannot be sent to a private contact.`);
-    else if (!form.hidden) attempt(panels().then(({ previewFiles }) => previewFiles(files, send)));
+    else if (!form.hidden)
+      attempt(loaded(import("./file_preview.js")).then(({ previewFiles }) => previewFiles(files, conversation, send)));
   }
 
   onSubmit(form, async () => {
@@ -89,9 +138,12 @@ export function composer(root, chat, conversation, sent) {
     if (edited?.mode === "edit") {
       if (!text && !edited.item.attachment) return;
       // After a failure the text stays in the field.
-      const isDone = text === edited.item.text || (await attempt(chat.edit(conversation, edited.item.mid, text)));
+      const isDone = text === edited.item.text || (await attempt(chat.edit(conversation, edited.item, text)));
       if (isDone && target === edited) setTarget(undefined);
     } else if (text) {
+      // Meanwhile the text stays in the field, where the user can change it or submit it again.
+      const parser = awaitedForMentions(text, conversation);
+      if (parser && !((await attempt(parser)) && field.isConnected && field.value.trim() === text)) return;
       thread.draft = "";
       fill("");
       send(text);
@@ -99,8 +151,10 @@ export function composer(root, chat, conversation, sent) {
   });
   field.addEventListener("input", () => {
     resize();
-    names.draw();
+    suggest();
     if (target?.mode === "edit") return;
+    // This starts to load the parser, so that sending need not wait for it.
+    awaitedForMentions(field.value, conversation);
     thread.draft = field.value;
     chat.unsent.save();
     if (field.value && conversation.account !== chat.me && !isPrivate(conversation))
@@ -108,7 +162,7 @@ export function composer(root, chat, conversation, sent) {
   });
   field.addEventListener("keydown", (event) => {
     if (isComposing(event)) return;
-    if (names.handle(event)) return event.preventDefault();
+    if (names?.handle(event)) return event.preventDefault();
     const last = thread.items.findLast(({ from, state }) => from === chat.me && state === "sent");
     if (isSendKey(event)) form.requestSubmit();
     else if (event.key === "Escape" && target) setTarget(undefined);
@@ -129,6 +183,10 @@ export function composer(root, chat, conversation, sent) {
   );
   root.addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
   root.addEventListener("drop", (event) => offerFiles(event, [...(event.dataTransfer?.files ?? [])]));
+  field.after(
+    tool(SMILEY, t`Emoji`, () => chooseEmoji(insert)),
+    voice,
+  );
   fill(thread.draft);
 
   return { form, field, draw, setTarget, dropTarget: () => target && setTarget(undefined) };

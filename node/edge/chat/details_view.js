@@ -1,7 +1,19 @@
 // The panel beside a conversation: preferences, the contact's or room's actions, members and moderation.
 
 import { confirmed, showMenu } from "./dialogs.js";
-import { button, byId, copyLink, drawAvatar, element, icon, keyedList, render, setText, toast } from "./dom.js";
+import {
+  botMark,
+  button,
+  byId,
+  copyLink,
+  drawAvatar,
+  element,
+  icon,
+  keyedList,
+  render,
+  setText,
+  toast,
+} from "./dom.js";
 import { compareFingerprints, encryptChat } from "./encryption_forms.js";
 import { attempt } from "./errors.js";
 import { t } from "./i18n.js";
@@ -39,6 +51,7 @@ export class DetailsView {
   /** @type {RoomInvitation[]} */
   #invitations = [];
   #requests = 0;
+  #botMark = botMark();
   #drawSwitches = keyedList(byId("switches"), (/** @type {Switch} */ { label }) => label, switchRow);
   #drawPeople;
 
@@ -89,6 +102,9 @@ export class DetailsView {
     const { account, room } = this.#conversation;
     drawAvatar(byId("details-avatar"), subject);
     setText(byId("details-name"), subject.name);
+    const isBot = account !== undefined && this.#chat.people.profile(account)?.bot;
+    if (!isBot) this.#botMark.remove();
+    else if (!this.#botMark.isConnected) byId("details-name").after(this.#botMark);
     byId("room").hidden = room === undefined;
     if (isPrivate(this.#conversation)) {
       const { identity = "", actions = [] } = this.#chat.private?.details(this.#conversation) ?? {};
@@ -159,7 +175,7 @@ export class DetailsView {
     const [chat, { room = "" }] = [this.#chat, conversation];
     /** @param {{pinned?: boolean, muted?: boolean}} change */
     const prefer = (change) => chat.apply(chat.client.setPreferences(conversation, change));
-    /** @param {{closed?: boolean, historyHidden?: boolean, announcement?: boolean}} change */
+    /** @param {Parameters<Chat["client"]["configureRoom"]>[1]} change */
     const configure = (change) => chat.apply(chat.client.configureRoom(room, change));
     /** @type {Switch[]} */
     const switches = [
@@ -172,8 +188,13 @@ export class DetailsView {
       },
       { label: t`Close the room`, checked: closed, set: (closed) => configure({ closed }) },
       { label: t`Only managers can write`, checked: announcement, set: (on) => configure({ announcement: on }) },
+      {
+        label: t`Only managers can mention everyone`,
+        checked: this.#room.mentionEveryone === "leaders",
+        set: (on) => configure({ mentionEveryone: on ? "leaders" : "members" }).then(() => this.#fetchRoom()),
+      },
     ];
-    return switches.slice(0, moderator ? (chat.isAddress ? 4 : 5) : key ? 2 : 0);
+    return switches.slice(0, moderator ? (chat.isAddress ? 4 : 6) : key ? 2 : 0);
   }
 
   /** @param {ConversationSummary} summary @returns {Action[]} */
@@ -352,7 +373,7 @@ function switchRow(first) {
 /** @param {Chat} chat */
 function personRow(chat) {
   const [avatar, name, detail] = [element("span"), element("strong"), element("span", { dir: "auto" })];
-  const controls = element("span", { className: "buttons" });
+  const [mark, controls] = [element("span"), element("span", { className: "buttons" })];
   /** @type {Action[]} */
   let current = [];
   const more = button(icon("more"), () => showMenu(more, current), { className: "icon" });
@@ -361,7 +382,10 @@ function personRow(chat) {
   function update({ account, note, actions, inline }) {
     const shown = chat.people.name(account);
     current = actions;
-    drawAvatar(avatar, { ...chat.people.subject(account), online: chat.people.online.has(account) });
+    const subject = chat.people.subject(account);
+    drawAvatar(avatar, { ...subject, online: chat.people.online.has(account) });
+    render(mark, subject.bot, () => (subject.bot ? [botMark()] : []));
+    mark.hidden = !subject.bot;
     setText(name, account === chat.me ? t`${shown} (you)` : shown);
     name.title = displayAddress(account);
     setText(detail, note);
@@ -373,5 +397,8 @@ function personRow(chat) {
       );
     });
   }
-  return { node: element("li", {}, avatar, element("span", { className: "titles" }, name, detail), controls), update };
+  return {
+    node: element("li", {}, avatar, element("span", { className: "titles" }, name, detail), mark, controls),
+    update,
+  };
 }

@@ -56,11 +56,11 @@ export function confirmed(question, label) {
 
 /**
  * Shows a form. If `submit` fails, the form stays open with its input and shows the error.
- * @param {{title: string, label: string, fields: Field[], content?: Node[], context?: string, danger?: boolean}} form
+ * @param {{title: string, label: string, fields: Field[], content?: Node[], below?: Node[], context?: string, danger?: boolean}} form
  * @param {(value: (name: string) => string) => Promise<unknown>} submit
  * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
-export function showForm({ title, label, fields, content = [], context, danger }, submit) {
+export function showForm({ title, label, fields, content = [], below = [], context, danger }, submit) {
   const labels = fields.map(
     ({ name, label, value = "", optional, checkbox, required = false, password, maxLength = 400 }) => {
       if (checkbox) {
@@ -77,7 +77,7 @@ export function showForm({ title, label, fields, content = [], context, danger }
   const cancel = button(t`Cancel`, () => dialog.close());
   const buttons = element("p", { className: "buttons" }, cancel, ok);
   const form = element("form", { className: "fields", autocomplete: "off" }, element("h2", {}, title));
-  form.append(...content, ...labels, error, buttons);
+  form.append(...content, ...labels, ...below, error, buttons);
   const dialog = show("", title, form);
   onSubmit(form, async () => {
     if (form.ariaBusy) return;

@@ -8,6 +8,7 @@ const TOAST_MS = 6000;
 const DOWNLOAD_MS = 60_000;
 const AVATAR_COLOURS = 7;
 const IME_KEY_CODE = 229;
+const ROBOT = "M5 9h14v10H5zm7 0V5M9.5 13v2m5-2v2";
 
 /**
  * @template {Element} T
@@ -71,6 +72,19 @@ export function icon(name, label) {
   return Object.assign(svg, label ? { role: "img", ariaLabel: label } : { ariaHidden: "true" });
 }
 
+/** Returns a decorative icon that is not in index.html. @param {string} path On a grid of 24 by 24. */
+export function drawnIcon(path, className = "") {
+  const [svg, shape] = [document.createElementNS(SVG, "svg"), document.createElementNS(SVG, "path")];
+  shape.setAttribute("d", path);
+  svg.setAttribute("viewBox", "0 0 24 24");
+  svg.setAttribute("class", className);
+  svg.append(shape);
+  return Object.assign(svg, { ariaHidden: "true" });
+}
+
+/** It is an element of its own, so no name or text can imitate it. */
+export const botMark = () => element("span", { className: "bot" }, t`Bot`);
+
 /** Returns a class name for the colour of an account or room. @param {string} id */
 export const colourOf = (id) =>
   `colour-${[...id].reduce((sum, character) => (sum * 31 + character.charCodeAt(0)) >>> 0, 0) % AVATAR_COLOURS}`;
@@ -78,17 +92,18 @@ export const colourOf = (id) =>
 /**
  * Draws a picture, an icon or an initial into `target`.
  * @param {HTMLElement} target
- * @param {{id: string, name: string, symbol?: string, picture?: string, online?: boolean}} subject
+ * @param {{id: string, name: string, symbol?: string, picture?: string, online?: boolean, bot?: boolean}} subject
  */
-export function drawAvatar(target, { id, name, symbol, picture, online }) {
-  target.className = `avatar ${colourOf(id)}${online ? " online" : ""}`;
-  target.ariaHidden = "true";
+export function drawAvatar(target, { id, name, symbol, picture, online, bot }) {
+  target.className = `avatar ${colourOf(id)}${online && !bot ? " online" : ""}`;
+  Object.assign(target, { ariaHidden: bot ? null : "true", role: bot ? "img" : null, ariaLabel: bot ? t`Bot` : null });
   const [initial = ""] = name.trim();
-  render(target, [symbol, initial, picture], () => {
+  render(target, [symbol, initial, picture, bot], () => {
     const plain = symbol ? icon(symbol) : initial.toUpperCase();
-    if (!picture) return [plain];
+    const badges = bot ? [drawnIcon(ROBOT, "robot")] : [];
+    if (!picture) return [plain, ...badges];
     const image = element("img", { src: picture, alt: "", onerror: () => image.replaceWith(plain) });
-    return [image];
+    return [image, ...badges];
   });
 }
 

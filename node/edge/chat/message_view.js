@@ -1,12 +1,13 @@
 // One message: its bubble, reactions, receipt and menu.
 
-import { attachmentView, fileLabel } from "./attachment_view.js";
+import { chooseEmoji } from "./composer.js";
 import { isPrivate, SYSTEM } from "./summaries.js";
 import { confirmed, showMenu } from "./dialogs.js";
-import { button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
+import { botMark, button, colourOf, drawAvatar, element, icon, render, setText } from "./dom.js";
 import { attempt, watchRewinds, whyUnreadable } from "./errors.js";
 import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "./format.js";
 import { t } from "./i18n.js";
+import { late } from "./late.js";
 import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 import { EVERYONE } from "./mentions.js";
 import { panels } from "./on_demand.js";
@@ -41,7 +42,11 @@ const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
 const NAMES_MAX = 10;
 const CHIPS_MAX = 20;
 const REMOVALS_MAX = 50;
+/** Each is parsed again at every redraw. Further ones stay plain until they are stored. */
+const FORMATTED_STREAMS_MAX = 3;
 const RETIRED = t`From a removed device, an earlier identity or a former member`;
+
+export const attachments = late(() => import("./attachment_view.js"));
 
 /**
  * @param {Host} host
@@ -56,10 +61,10 @@ export function messageView(host, item) {
   const part = (className) => element("div", { className });
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
-  const [author, divider, forwarded] = [part("author"), part("divider"), part("forwarded")];
+  const [author, divider, forwarded, controls] = [part("author"), part("divider"), part("forwarded"), part("controls")];
   const text = textView(item, host.stay);
   const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
-  const body = element("div", { className: "body" }, text.node, text.toggle, meta);
+  const body = element("div", { className: "body" }, text.node, text.toggle, controls, meta);
   const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
   const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
   const node = element("li", {}, day, divider, line, reactions, note);
@@ -89,8 +94,15 @@ export function messageView(host, item) {
       item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
     const shown = absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild ? "" : excerpt(item)));
     const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
-    text.update(shown, named);
-    drawMeta(host, item, summary, meta);
+    const isGrowing = item.state === "growing";
+    const streams = isGrowing ? chat.thread(conversation).items.filter(({ state }) => state === "growing") : [];
+    text.update(
+      shown,
+      named,
+      streams.indexOf(item) >= FORMATTED_STREAMS_MAX ? "plain" : isGrowing ? "growing" : "fixed",
+    );
+    render(controls, isGrowing, () => (isGrowing && !isMine ? [stopButton(host, item)] : []));
+    drawMeta(host, item, summary, meta, item.bot || chat.people.profile(item.from)?.bot);
     drawReactions(host, item, reactions);
     setText(note, item.state === "failed" ? t`Not sent. ${item.note ?? ""}` : "");
     more.hidden =
@@ -103,6 +115,13 @@ export function messageView(host, item) {
     more.tabIndex = isLast ? 0 : -1;
   }
   return { node, update };
+}
+
+/** @param {Host} host @param {Item} item */
+function stopButton({ chat, conversation }, item) {
+  const { from, id = "" } = item;
+  const stop = () => attempt(chat.client.stopStream({ conversation, from, id }));
+  return button(t`Stop`, stop, { ariaLabel: t`Stop this reply` });
 }
 
 /** @param {Chat} chat @param {Item} item */
@@ -133,21 +152,23 @@ function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
 }
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
-function drawMedia({ chat, conversation }, { attachment, upload, mid, state }, target) {
-  render(target, [attachment?.id, upload?.percent, state], () => {
-    if (attachment) return [attachmentView(chat.client, conversation, mid, attachment)];
-    if (!upload) return [];
+function drawMedia({ chat, conversation }, { attachment, upload, mid, state, data, extend }, target) {
+  const view = (attachment || upload) && attachments.get();
+  render(target, view && [attachment?.id, upload?.percent, state], () => {
+    if (view && attachment) return [view.attachmentView(chat.client, conversation, mid, attachment, { data, extend })];
+    if (!view || !upload) return [];
     const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: t`Upload` });
-    return [fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
+    return [view.fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
   });
 }
 
-/** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement) => void} */
+/** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement, isBot?: boolean) => void} */
 function drawMeta(
   { chat, conversation },
   { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, extend },
   { peerReadMid },
   target,
+  isBot,
 ) {
   const thread = chat.thread(conversation);
   let [symbol, receipt] = ["", ""];
@@ -166,7 +187,8 @@ function drawMeta(
     state === "sent" && incomplete && t`incomplete`,
     editedAt && !callRecords.text?.({ extend }) && t`edited`,
   ];
-  render(target, [timestamp, labels, receipt, encrypted, isPinned], () => [
+  render(target, [timestamp, labels, receipt, encrypted, isPinned, isBot], () => [
+    isBot ? botMark() : "",
     ...labels.map((label) => (label ? element("span", {}, label) : "")),
     encrypted?.retired ? element("span", { title: RETIRED }, t`old key`) : "",
     isPinned ? icon("pinned", t`Pinned message`) : "",
@@ -265,6 +287,9 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   if (isMine || (account !== undefined && isOnServer) || moderator) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
   }
+  /** @param {string} emoji */
+  const react = (emoji) => isCurrent() && attempt(chat.react(conversation, mid, emoji));
+  if (canWrite()) actions.unshift({ label: t`More reactions`, run: () => attempt(chooseEmoji(react)) });
   const reactions = REACTIONS.map((label) => {
     const pressed = item.reactions.get(chat.me)?.text === label;
     return { label, pressed, run: () => attempt(chat.react(conversation, item.mid, pressed ? "" : label)) };

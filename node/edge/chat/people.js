@@ -5,7 +5,9 @@ import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 import { displayAddress, isNetworkId } from "./sdk/index.js";
 import { isLocal } from "./summaries.js";
 
-/** @import { Client } from "./sdk/index.js" */
+/** @import { Client, Profile, Room } from "./sdk/index.js" */
+
+/** @typedef {Pick<Profile, "bot"> & Pick<Room, "mentionEveryone">} Flags */
 
 const Presence = { Request: 1, Response: 2 };
 const PROFILES_PER_REQUEST = 100;
@@ -25,7 +27,7 @@ const lookOf = (name) =>
 
 /** Profiles or room details, fetched in batches when they are first shown. */
 class Cache {
-  /** @type {Map<string, {name: string, look: string, cover?: string, picture?: string}>} */
+  /** @type {Map<string, {name: string, look: string, cover?: string, picture?: string} & Flags>} */
   entries = new Map();
   /** Delete an ID to fetch it again. @type {Set<string>} */
   requested = new Set();
@@ -35,7 +37,7 @@ class Cache {
   #changed;
 
   /**
-   * @param {(ids: string[]) => Promise<Map<string, {nickName?: string, topic?: string, cover?: string}>>} fetch
+   * @param {(ids: string[]) => Promise<Map<string, {nickName?: string, topic?: string, cover?: string} & Flags>>} fetch
    * @param {() => void} changed
    */
   constructor(fetch, changed) {
@@ -57,11 +59,11 @@ class Cache {
     while (wanted.length > 0) {
       // Missing ones are requested again after the next login.
       const found = await this.#fetch(wanted.splice(0, PROFILES_PER_REQUEST)).catch(() => []);
-      for (const [id, { topic = "", nickName = topic, cover }] of found) {
+      for (const [id, { topic = "", nickName = topic, cover, bot, mentionEveryone }] of found) {
         const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
         const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
         const known = this.entries.get(id);
-        this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture });
+        this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, mentionEveryone });
         if (known?.cover !== cover) void this.#replacePicture(id, cover);
       }
       this.#changed();
@@ -152,7 +154,8 @@ export class People {
 
   /** Returns what `drawAvatar` needs. @param {string} account */
   subject(account) {
-    return { id: account, name: this.name(account), picture: this.profile(account)?.picture };
+    const { picture, bot } = this.profile(account) ?? {};
+    return { id: account, name: this.name(account), picture, bot };
   }
 
   /** Returns a room's topic and picture, once they have arrived. @param {string} room */
