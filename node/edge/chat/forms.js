@@ -5,6 +5,7 @@ import { button, copyLink, drawAvatar, element, setText, toast } from "./dom.js"
 import { prepareDevice } from "./encryption_forms.js";
 import { dateAndTime } from "./format.js";
 import { t } from "./i18n.js";
+import { confirmLink } from "./join_link.js";
 import { accountOf } from "./names.js";
 import { invitation, select } from "./navigation.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
@@ -139,13 +140,7 @@ export function forms(chat, hasNetwork) {
         else toast(t`Request sent. The room appears once a manager accepts it.`);
       });
     },
-    /** Opening a link must not join by itself. @param {string} token */
-    joinByLink(token) {
-      const content = [element("p", {}, t`This link invites you to a room. Its members will see your name.`)];
-      showForm({ title: t`Join a room`, label: t`Join`, content, fields: [], context: "link" }, async () =>
-        select({ room: await chat.apply(client.joinByLink(token)) }),
-      );
-    },
+    joinByLink: (/** @type {string} */ token) => confirmLink(chat, token),
     /** @param {string} room */
     async createLink(room) {
       const lifetimes = new Map([

@@ -18,7 +18,8 @@ import { ThreadView } from "./thread_view.js";
 /** @import { AddressSession } from "./network.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 
-const TITLE = t`TimCluster chat`;
+/** The configured name, or the translated default. */
+const pageName = () => byId("page-name").textContent ?? "";
 
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
 function stateText(chat, { conversation, contact, members }) {
@@ -133,7 +134,7 @@ export function messengerView(chat, login, signal, network) {
     const otherChats = chat.isAddress ? t`Local chats` : t`Network chats`;
     setText(byId("other-chats"), otherNews ? `${otherChats} (${otherNews})` : otherChats);
     const news = chat.news + otherNews;
-    document.title = news > 0 ? `(${news}) ${TITLE}` : TITLE;
+    document.title = news > 0 ? `(${news}) ${pageName()}` : pageName();
   }
 
   function toggleDetails() {
@@ -192,7 +193,7 @@ export function messengerView(chat, login, signal, network) {
   signal.addEventListener("abort", () => {
     open?.view.close();
     details?.close();
-    document.title = TITLE;
+    document.title = pageName();
   });
   chat.on = { change: () => keepFocus(draw), notice: toast, message: announce };
   navigate();

@@ -13,7 +13,7 @@ const SCOPE = "chat/";
 /** @typedef {{createPolicy(name: string, rules: {createScriptURL(): string}): {createScriptURL(url: string): string}}} TrustedTypes */
 const { trustedTypes } = /** @type {{trustedTypes?: TrustedTypes}} */ (globalThis);
 /** The page's only Trusted Types policy can produce only this URL. */
-const workerUrl =
+export const workerUrl =
   trustedTypes?.createPolicy("service-worker", { createScriptURL: () => WORKER }).createScriptURL("") ?? WORKER;
 
 /** Browsers offer service workers only over HTTPS and on localhost. */
