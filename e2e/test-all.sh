@@ -192,6 +192,7 @@ style_tier() {
     step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/edge/chat
     step "minified chat page" node e2e/browser/generate_page.mjs --check
     step "WebAssembly module" node/client/e2ee/wasm/generate --check
+    step "chat page's vendored files" node node/edge/chat/vendor/generate.mjs --check
     step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot

@@ -4,6 +4,7 @@ import { Applicants } from "./applicants.js";
 import { attempt, describe } from "./errors.js";
 import { excerpt } from "./format.js";
 import { t } from "./i18n.js";
+import { redraws } from "./late.js";
 import { Keys } from "./keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./people.js";
@@ -67,6 +68,8 @@ export class Chat {
         this.changed();
       });
     on("state", ({ state }) => state === "online" && this.#resync());
+    const redraw = () => this.changed();
+    on("state", ({ state }) => (state === "closed" ? redraws.delete(redraw) : redraws.add(redraw)));
     on("rewind", () => {
       this.threads.rewound();
       this.people.refreshAll();
@@ -206,13 +209,14 @@ export class Chat {
   }
 
   /**
+   * An edit replaces `data` and `extend` too, so it repeats them.
    * @param {Conversation} conversation
-   * @param {number} mid
+   * @param {Item} item
    * @param {string} text
    */
-  async edit(conversation, mid, text) {
+  async edit(conversation, { mid, data, extend }, text) {
     const channel = await this.channel(conversation);
-    this.thread(conversation).edit(await channel.edit(conversation, mid, { text }));
+    this.thread(conversation).edit(await channel.edit(conversation, mid, { text, data, extend }));
     this.changed();
   }
 

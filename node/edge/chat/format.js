@@ -1,8 +1,8 @@
 // Formats times, sizes and message text. No DOM.
 
+import { flatten, parse } from "./formatting.js";
 import { t } from "./i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "./limits.js";
-import { flatten, parse } from "./markup.js";
 
 const DAY_MS = 86_400_000;
 const EXCERPT_LENGTH = 200;

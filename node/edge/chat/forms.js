@@ -3,11 +3,13 @@
 import { showForm, showSheet } from "./dialogs.js";
 import { button, copyLink, drawAvatar, element, setText, toast } from "./dom.js";
 import { prepareDevice } from "./encryption_forms.js";
+import { attempt } from "./errors.js";
 import { dateAndTime } from "./format.js";
 import { t } from "./i18n.js";
 import { confirmLink } from "./join_link.js";
 import { accountOf } from "./names.js";
 import { invitation, select } from "./navigation.js";
+import { loaded } from "./on_demand.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
 import { avatarUrl } from "./photos.js";
 import { Code, isMeantAsAddress, readAddress } from "./sdk/index.js";
@@ -85,6 +87,14 @@ export function forms(chat, hasNetwork) {
     chat.isAddress ? readAddress(text) : accountOf(client, text);
   const accountField = { name: "account", label: chat.isAddress ? t`Address` : t`Login name or address` };
   const textField = { name: "text", label: t`Message (optional)`, optional: true };
+  /** @type {(room: string | undefined, show: (picker: ReturnType<typeof import("./contact_picker.js").contactPicker>) => Promise<unknown>) => void} */
+  const withPicker = (room, show) =>
+    attempt(
+      loaded(import("./contact_picker.js")).then(({ contactPicker }) => {
+        const picker = contactPicker(chat, room);
+        return show(picker).finally(picker.close);
+      }),
+    );
 
   return {
     /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
@@ -120,16 +130,20 @@ export function forms(chat, hasNetwork) {
         { name: "open", label: t`Anyone with its ID can join`, checkbox: true },
         { name: "encrypted", label: t`End-to-end encrypted`, checkbox: true },
       ].slice(0, chat.isAddress ? 1 : 3);
-      /** Kept if encrypting fails, so that a retry creates no second room. @type {string | undefined} */
+      /** Kept if a later step fails, so that a retry creates no second room. @type {string | undefined} */
       let room;
-      showForm({ title: t`Create a room`, label: t`Create`, fields }, async (value) => {
-        const [open, encrypted] = [value("open") !== "", value("encrypted") !== "" || chat.isAddress];
-        if (open && encrypted) throw new Error(t`An encrypted room is private: only you can add members.`);
-        if (encrypted && !(await prepareDevice(chat))) throw new Error(t`An encrypted room needs keys on this device.`);
-        room ??= await chat.apply(client.createRoom(value("topic"), { open }));
-        if (encrypted) await chat.encrypt({ room });
-        select({ room });
-      });
+      withPicker(undefined, (picker) =>
+        showForm({ title: t`Create a room`, label: t`Create`, fields, below: [picker.node] }, async (value) => {
+          const [open, encrypted] = [value("open") !== "", value("encrypted") !== "" || chat.isAddress];
+          if (open && encrypted) throw new Error(t`An encrypted room is private: only you can add members.`);
+          if (encrypted && !(await prepareDevice(chat)))
+            throw new Error(t`An encrypted room needs keys on this device.`);
+          room ??= await chat.apply(client.createRoom(value("topic"), { open }));
+          if (encrypted && !chat.summary({ room }).encrypted) await chat.encrypt({ room });
+          await picker.addTo(room);
+          select({ room });
+        }),
+      );
     },
     joinRoom(id = "") {
       const fields = [{ name: "room", label: t`Room ID`, value: id }, textField];
@@ -174,13 +188,15 @@ export function forms(chat, hasNetwork) {
     },
     /** @param {string} room @param {() => unknown} done */
     addMember(room, done) {
-      showForm({ title: t`Add a member`, label: t`Add`, fields: [accountField], context: "member" }, async (value) => {
-        const account = await addressOf(value("account"));
-        await chat.apply(client.addMember(room, account));
-        const isMember = (await client.members(room)).includes(account);
-        if (!isMember) toast(t`Invitation sent. They become a member once they accept it.`);
-        done();
-      });
+      const fields = [{ ...accountField, optional: true }];
+      const form = { title: t`Add members`, label: t`Add`, fields, context: "member" };
+      withPicker(room, (picker) =>
+        showForm({ ...form, below: [picker.node] }, async (value) => {
+          const typed = value("account") ? [await addressOf(value("account"))] : [];
+          if (typed.length + picker.chosen.size === 0) throw new Error(t`Choose a friend, or enter a name or address.`);
+          await picker.addTo(room, ...typed).finally(done);
+        }),
+      );
     },
     /** @param {string} room */
     editRoom(room) {

@@ -27,6 +27,8 @@ function stateText(chat, { conversation, contact, members }) {
   if (isPrivate(conversation)) return chat.private?.stateText(conversation) ?? "";
   if (account === undefined) return members === undefined ? "" : members === 1 ? t`1 member` : t`${members} members`;
   if (contact === "outgoing") return t`friend request sent`;
+  // A bot needs no connection to answer.
+  if (chat.people.profile(account)?.bot) return t`Bot`;
   if (contact === "incoming") return t`wants to be your friend`;
   if (contact === "none") return chat.synced ? t`not a friend` : "";
   if (contact !== "friend") return "";

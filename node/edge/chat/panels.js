@@ -3,7 +3,6 @@
 export { callButton } from "./call_button.js";
 export { DetailsView } from "./details_view.js";
 export { compareFingerprints, prepareDevice } from "./encryption_forms.js";
-export { previewFiles } from "./file_preview.js";
 export { forms } from "./forms.js";
 export { showForward, showHidden, showPins, showSearch } from "./pickers.js";
 export { shareLogin } from "./push_login.js";

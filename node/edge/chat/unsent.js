@@ -90,7 +90,7 @@ export class Unsent {
   /**
    * Shows the message at once. The thread records whether it was stored.
    * @param {Conversation} conversation
-   * @param {Pick<Item, "text" | "replyTo" | "mentions"> & {file?: File}} content
+   * @param {Pick<Item, "text" | "replyTo" | "mentions" | "data" | "extend"> & {file?: File}} content
    */
   send(conversation, { file, ...content }) {
     const upload = file && { file, name: file.name, percent: 0, abort: new AbortController() };
@@ -103,14 +103,14 @@ export class Unsent {
    * @param {Item} item
    */
   async retry(conversation, item) {
-    const { id, text, replyTo, mentions, upload, state } = item;
+    const { id, text, replyTo, mentions, upload, data, extend, state } = item;
     if (state !== "failed") return;
-    await this.#submit(conversation, { id, text, replyTo, mentions, upload });
+    await this.#submit(conversation, { id, text, replyTo, mentions, upload, data, extend });
   }
 
   /**
    * @param {Conversation} conversation
-   * @param {Pick<Item, "id" | "text" | "replyTo" | "mentions" | "upload">} content
+   * @param {Pick<Item, "id" | "text" | "replyTo" | "mentions" | "upload" | "data" | "extend">} content
    */
   async #submit(conversation, content) {
     const { upload } = content;
