@@ -141,6 +141,7 @@ impl Encryption {
     /// Like [`Client::connect_messenger`], but logs in as the store's device and decrypts the events. A delivery is confirmed
     /// only after its key was fetched or found missing. The events end when the last clone of the result is dropped.
     ///
+    /// Keep reading the events: unconfirmed deliveries hold back the echoes of later messages.
     /// Call [`Device::sync`] next, and before exiting.
     ///
     /// # Errors
