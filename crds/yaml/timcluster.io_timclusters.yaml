@@ -229,6 +229,43 @@ spec:
                 required:
                 - s3
                 type: object
+              calls:
+                description: |-
+                  The TURN server for voice and video calls. Without one, calls need a direct path between the devices. A change triggers a
+                  rolling restart.
+                properties:
+                  turn:
+                    description: Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy it.
+                    properties:
+                      secretRef:
+                        description: Secret that contains the shared secret. Nodes reload its content without a restart.
+                        properties:
+                          key:
+                            default: secret
+                            description: Key in the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      urls:
+                        description: URLs at which clients reach it, such as `turn:turn.example.org:3478`.
+                        items:
+                          type: string
+                        maxItems: 8
+                        minItems: 1
+                        type: array
+                    required:
+                    - secretRef
+                    - urls
+                    type: object
+                type: object
               clusterId:
                 description: Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to NAMESPACE.NAME.
                 maxLength: 105
