@@ -7,7 +7,9 @@ use crate::error_codes::{Source, has_word, sources};
 use std::collections::BTreeSet;
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
-const READ_THROUGH_METHODS: [(&str, &str, &str); 9] = [
+const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
+    ("ChatPage", "accent_color", "accents"),
+    ("ChatPage", "dark_accent_color", "accents"),
     ("S3", "endpoint", "endpoint_url"),
     ("Storage", "connections_max", "connections_per_node"),
     ("Identity", "engine_shards", "engine_shards_for"),

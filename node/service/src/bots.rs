@@ -1,6 +1,4 @@
-//! Bots: what their credentials reach, and the requests that carry one instead of belonging to a session.
-
-pub mod scope;
+//! Requests that carry a bot's credential instead of belonging to a session.
 
 use crate::accounts::Requester;
 use crate::error::Error;

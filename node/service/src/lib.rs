@@ -11,6 +11,7 @@ pub mod address_rate;
 mod allow_list;
 pub mod attachments;
 mod audience;
+pub mod bot_scope;
 pub mod bots;
 mod budget;
 mod ceiling;

@@ -8,7 +8,7 @@ use axum::http::request::Parts;
 use std::net::IpAddr;
 use tim_catalogue::{administration as causes, protocol};
 use tim_core::id::AccountId;
-use tim_node_service::bots::scope;
+use tim_node_service::bot_scope;
 use tim_node_service::{Error, Principal, Service};
 
 /// In a bot's request, `{account}` may be this instead of its ID.
@@ -89,7 +89,7 @@ async fn admit_bot(
             observed,
         ));
     }
-    match scope::allows_route(&bot, method, path) {
+    match bot_scope::allows_route(&bot, method, path) {
         true => Ok(bot),
         false => Err(not_for_bots()),
     }

@@ -74,7 +74,7 @@ pub struct LoggedIn {
     pub grant: Grant,
     /// Whether a used token resumed an earlier session.
     pub is_resumed: bool,
-    /// Whether [`crate::bots::scope`] limits the session.
+    /// Whether the session is limited to a bot's requests.
     pub is_bot: bool,
     /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one that a JWT
     /// login causes itself, do not concern this login.

@@ -219,7 +219,9 @@ impl Scene {
         let response = end_body(socket).await;
         let mid = receives(&mut self.bob, 6, "a世", false).await.unwrap();
         assert!(
-            response.ends_with(&format!(r#"{{"number":"{mid}","id":"6"}}"#)),
+            response.ends_with(&format!(
+                r#"{{"number":"{mid}","id":"6","message":{{"number":{mid}}}}}"#
+            )),
             "{response}"
         );
 

@@ -1,6 +1,7 @@
 //! Dispatches client frames, with one file per command. An unsupported command gets an error and is never ignored.
 
 mod big_data;
+mod bot_scope;
 mod business;
 mod extension;
 mod frame_id;

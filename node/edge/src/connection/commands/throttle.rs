@@ -1,13 +1,12 @@
 //! Rejects disabled commands, rate-limited requests and those that a bot may not make, before they are handled.
 
-use super::{big_data, extension, frame_id, message};
+use super::{big_data, bot_scope, extension, frame_id, message};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
-use tim_node_service::bots::scope;
 use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, Command};
 
@@ -88,7 +87,7 @@ pub(super) fn judge(
 
 fn not_for_bots(connection: &Connection, frame: &ClientFrame) -> Option<Refusal> {
     connection.live.as_ref().filter(|live| live.is_bot)?;
-    scope::check_frame(frame).err().map(Refusal::from)
+    bot_scope::check_frame(frame).err().map(Refusal::from)
 }
 
 /// Rejects a large message at the node's limit on uncommitted bytes, because it holds memory while it waits for a

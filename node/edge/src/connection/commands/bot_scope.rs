@@ -1,16 +1,15 @@
-//! The allow-list of everything that a bot's credential reaches, on a client connection and in the admin API.
+//! The allow-list of frames that a bot's session may send.
 //!
-//! A new command, operation or route is refused until it is listed here. An ordinary user's permissions apply on top.
+//! A new command or operation is refused until it is listed here. An ordinary user's permissions apply on top.
 
-use crate::error::Error;
-use crate::principal::Principal;
-use crate::route::Route;
-use tim_catalogue::protocol::NOT_FOR_BOTS;
+use tim_node_service::Error;
+use tim_node_service::bot_scope::refusal;
+use tim_node_service::route::Route;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::extension::{COMMAND, TimRequest, op};
 use tim_wire::structs::operation::{APPLICATION_FIRST, NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
-use tim_wire::{ClientFrame, ClientRequest, ErrorCode};
+use tim_wire::{ClientFrame, ClientRequest};
 
 /// The operations of command 98, besides those of a stream's writer.
 const OPERATIONS: &[&str] = &[
@@ -40,39 +39,8 @@ const BUSINESS: &[i32] = &[
     business::LEAVE_ROOM,
 ];
 
-/// The routes below `/accounts/{account}` for every bot credential. They read nothing, because the account may be a person's.
-const WRITING_ROUTES: &[(&str, &str)] = &[
-    ("POST", "messages"),
-    ("POST", "streamed-messages"),
-    ("POST", "attachments"),
-    ("PUT", "history/{peer}/{number}"),
-    ("PUT", "history/{peer}/{number}/reaction"),
-    ("PUT", "rooms/{room}/history/{number}"),
-    ("PUT", "rooms/{room}/history/{number}/reaction"),
-];
-
-/// The further routes for the credential of a bot account.
-const BOT_ACCOUNT_ROUTES: &[(&str, &str)] = &[
-    ("POST", "conversations"),
-    ("PUT", "roster/{peer}"),
-    ("DELETE", "roster/{peer}"),
-    ("PUT", "invitations/{room}"),
-    ("DELETE", "invitations/{room}"),
-    ("DELETE", "rooms/{room}"),
-    ("GET", "history/{peer}"),
-    ("GET", "history/{peer}/{number}/attachment"),
-    ("DELETE", "history/{peer}/{number}"),
-    ("GET", "rooms/{room}/history"),
-    ("GET", "rooms/{room}/history/{number}/attachment"),
-    ("DELETE", "rooms/{room}/history/{number}"),
-];
-
-pub(crate) fn refusal(detail: &str) -> Error {
-    Error::refused(ErrorCode::PermissionDenied, &NOT_FOR_BOTS, detail)
-}
-
 /// Checks a frame of a bot's session. One that cannot be decoded passes, so that its handler reports the cause.
-pub fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
+pub(super) fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
     let is_allowed = match frame.number {
         COMMAND => frame
             .decode::<TimRequest>()
@@ -111,21 +79,6 @@ fn allows_request(request: &ClientRequest) -> bool {
         ClientRequest::Nodes(nodes) => matches!(nodes.ntype, node_kind::USER_INFO | node_kind::ROOM_INFO),
         _ => false,
     }
-}
-
-/// Returns whether a bot credential opens a route. `path` begins with `/accounts/{account}`, whose account the caller must check.
-pub fn allows_route(bot: &Principal, method: &str, path: &str) -> bool {
-    let given: Vec<&str> = path.split('/').collect();
-    let ["", "accounts", _, rest @ ..] = given.as_slice() else {
-        return false;
-    };
-    let fits = |route: &(&str, &str)| {
-        let mut pairs = route.1.split('/').zip(rest);
-        route.0 == method
-            && route.1.split('/').count() == rest.len()
-            && pairs.all(|(wanted, given)| wanted.starts_with('{') || wanted == *given)
-    };
-    WRITING_ROUTES.iter().any(fits) || (bot.is_bot && BOT_ACCOUNT_ROUTES.iter().any(fits))
 }
 
 #[cfg(test)]
