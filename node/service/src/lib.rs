@@ -57,6 +57,7 @@ mod send_once;
 mod service;
 mod signal_queue;
 mod signing;
+mod stream_registry;
 pub mod streamed;
 mod submit;
 mod sync_points;

@@ -1,7 +1,7 @@
 //! The state that a node's streamed messages share: their count, their names, and the batches in which they are checked.
 
 use crate::error::Error;
-use crate::streamed::Registry;
+use crate::stream_registry::Registry;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -5,20 +5,18 @@
 
 mod audience;
 pub mod input;
-mod registry;
 mod repeat;
 mod shared;
 mod stop;
 mod task;
 
 pub use input::Start;
-pub(crate) use registry::Registry;
 pub(crate) use stop::serve_stops;
 
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
-use registry::Name;
+use crate::stream_registry::{Name, Stoppable};
 use repeat::Repeated;
 use shared::Shared;
 use std::sync::Arc;
@@ -80,8 +78,9 @@ impl Service {
             id: start.id,
         };
         let ((reply, outcome), (notify, stopped)) = (oneshot::channel(), oneshot::channel());
+        let stoppable: Arc<dyn Stoppable> = Arc::<Shared>::clone(&shared);
         let task = task::Task {
-            storing: self.streamed.registry.insert(name.clone(), &shared),
+            storing: self.streamed.registry.insert(name.clone(), &stoppable),
             service: self,
             shared: Arc::clone(&shared),
             from,
@@ -90,7 +89,7 @@ impl Service {
         };
         tokio::spawn(async move {
             let outcome = Box::pin(task.run(audience)).await;
-            task.service.streamed.registry.remove(&name, &task.shared);
+            task.service.streamed.registry.remove(&name, &stoppable);
             drop(slot);
             // The writer may be gone.
             if let Some(event) = task.shared.stop_event() {

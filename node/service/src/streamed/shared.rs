@@ -5,6 +5,7 @@ use super::audience::{Recipient, Recipients};
 use super::repeat::Repeated;
 use crate::chat::Chat;
 use crate::error::Error;
+use crate::stream_registry::Stoppable;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub(super) struct Shared {
     stopper: OnceLock<AccountId>,
     pub(super) repeated: Option<Repeated>,
     /// The member of a room that may stop the stream without being a leader.
-    pub(super) asker: Option<AccountId>,
+    asker: Option<AccountId>,
 }
 
 fn route<'a>(recipients: impl Iterator<Item = &'a Recipient>) -> Route {
@@ -50,6 +51,21 @@ fn route<'a>(recipients: impl Iterator<Item = &'a Recipient>) -> Route {
         route[usize::from(recipient.is_own)].extend([recipient.session.clone()]);
     }
     route
+}
+
+impl Stoppable for Shared {
+    fn stop(&self, reader: &AccountId, is_privileged: bool) -> bool {
+        if !is_privileged && self.asker.as_ref() != Some(reader) {
+            return false;
+        }
+        self.update(|stream, _, _| {
+            if stream.ending().is_none() {
+                self.stopper.get_or_init(|| reader.clone());
+                stream.end(Ending::Stopped);
+            }
+        });
+        true
+    }
 }
 
 impl Shared {
@@ -104,15 +120,6 @@ impl Shared {
     pub(super) fn forbid(&self, refusal: Error) {
         self.refusal.get_or_init(|| refusal);
         self.update(|stream, _, _| stream.end(Ending::Forbidden));
-    }
-
-    pub(super) fn stop(&self, reader: &AccountId) {
-        self.update(|stream, _, _| {
-            if stream.ending().is_none() {
-                self.stopper.get_or_init(|| reader.clone());
-                stream.end(Ending::Stopped);
-            }
-        });
     }
 
     /// Returns the event for the writer, if a reader has stopped the stream.

@@ -1,11 +1,11 @@
 //! A reader stops a stream. Only the writer's node knows where the stream is, so the request and its answer go to every node.
 
 use super::Start;
-use super::registry::{Name, Registry};
 use crate::chat::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::stream_registry::{Name, Registry};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -172,11 +172,8 @@ fn handle(service: &Service, signal: Signal) {
             reader,
             is_privileged,
         } => {
-            for shared in registry.get(&stream) {
-                let is_allowed = is_privileged || shared.asker.as_ref() == Some(&reader);
-                if is_allowed {
-                    shared.stop(&reader);
-                }
+            for attempt in registry.get(&stream) {
+                let is_allowed = attempt.stop(&reader, is_privileged);
                 Signal::Answer { ticket, is_allowed }.broadcast(&service.runtime);
             }
         }

@@ -2,7 +2,6 @@
 
 use super::Start;
 use super::audience::Audience;
-use super::registry::StoreLock;
 use super::repeat::Repeated;
 use super::shared::Shared;
 use crate::accounts::access::Access;
@@ -12,6 +11,7 @@ use crate::error::Error;
 use crate::open_streams::{BATCH_DELAY, CHECK_TIMEOUT};
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::stream_registry::StoreLock;
 use crate::submit::Outcome;
 use crate::tim;
 use std::sync::Arc;
