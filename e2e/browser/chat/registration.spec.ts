@@ -1,7 +1,8 @@
 import { expect, test } from "../support/fixtures.ts";
 import { LOGIN, logIn } from "./steps.ts";
 
-test.use({ clusterOptions: { admin: true, config: '[accounts]\nregistration = "invitation"\n' } });
+const config = '[accounts]\nregistration = "invitation"\n[sessions]\nper_account_max = 2\n';
+test.use({ clusterOptions: { admin: true, config } });
 
 test("a link fills in the invitation code, which admits one account", async ({ cluster, open }) => {
   const headers = { authorization: `Bearer ${cluster.tokens?.admin}` };
@@ -18,6 +19,7 @@ test("a link fills in the invitation code, which admits one account", async ({ c
 
   // A first visit would show the demo, which cannot register its accounts here.
   const bob = await open("chat");
+  bob.expectsWebSocket = false;
   await bob.at("#name").fill("bob");
   await bob.at("#password").fill("secret");
   await bob.click("#login button", "Register");
