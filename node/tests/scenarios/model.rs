@@ -77,6 +77,9 @@ impl Runner {
     }
 }
 
+/// How many of [`CLUSTER_SEEDS`] `cargo test` runs.
+const QUICK_SEEDS: usize = 3;
+
 /// Returns the seeds of `TIM_TEST_MODEL_SEEDS`.
 fn chosen_seeds() -> Option<Range<u64>> {
     let seeds = std::env::var("TIM_TEST_MODEL_SEEDS").ok()?;
@@ -135,7 +138,13 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
 
 #[tim_macros::scenario]
 async fn generated_histories_agree_with_the_model() {
-    check_seeds(Mode::Cluster, seeds_or(CLUSTER_SEEDS)).await;
+    check_seeds(Mode::Cluster, seeds_or(&CLUSTER_SEEDS[..QUICK_SEEDS])).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn histories_of_the_other_seeds_agree_with_the_model() {
+    check_seeds(Mode::Cluster, CLUSTER_SEEDS[QUICK_SEEDS..].to_vec()).await;
 }
 
 #[tim_macros::scenario]

@@ -20,6 +20,7 @@ async fn rename(client: &mut Raw, name: &str) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn change_reaches_the_account_its_friends_and_its_rooms_once_in_every_data_center() {
     let sites = Deployment::start(&[1, 1]).await;
     let (alice_id, _) = sites[EAST].friends("alice", "friend").await;

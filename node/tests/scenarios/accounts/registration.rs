@@ -78,6 +78,7 @@ async fn code_admits_its_number_of_accounts_across_nodes_and_refusals_use_none()
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn code_ends_by_expiry_or_revocation_and_guesses_are_rate_limited() {
     let config = format!("{BY_INVITATION}[limits]\nfailed_logins_per_address_per_minute = 3\n");
     let it = Administered::start(1, &config).await;

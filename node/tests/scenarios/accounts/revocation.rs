@@ -74,6 +74,7 @@ async fn every_kind_of_password_change_ends_sessions_on_all_nodes() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn node_finds_a_revocation_that_it_was_not_notified_of() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();

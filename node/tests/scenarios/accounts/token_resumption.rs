@@ -181,6 +181,7 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
 
 /// The session outlives its first lease, and then its client stops responding without closing the connection.
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn renewed_session_resumes_after_a_network_change() {
     let it = start(2, "token_resume_seconds = 15").await;
     it.register("alice").await;

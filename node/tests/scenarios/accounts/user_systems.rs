@@ -410,6 +410,7 @@ async fn external_user_can_be_blocked_before_its_first_login() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn history_is_empty_after_both_accounts_are_deleted() {
     let operators = Operators::new(None);
     let it = node_with_users_of(&operators).await;

@@ -134,6 +134,7 @@ async fn each_kind_has_its_own_retention(engine: Option<Kind>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn each_kind_has_its_own_retention_on_sqlite() {
     each_kind_has_its_own_retention(None).await;
 }

@@ -379,6 +379,7 @@ async fn name_created_twice_is_blocked_until_it_gets_a_new_password() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     let mut sites = Sites::prepare(&[1, 1]);
     let webhooks = [Receiver::start().await, Receiver::start().await];

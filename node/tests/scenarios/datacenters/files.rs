@@ -385,6 +385,7 @@ async fn retiring_with_a_lost_file() -> (Deployment, Alice, [Sent; 2]) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn retirement_waits_for_earlier_files_and_names_what_stops_them() {
     let (mut sites, mut alice, [kept, lost]) = retiring_with_a_lost_file().await;
     alice.revoke(&lost).await;

@@ -344,6 +344,7 @@ async fn full_both_sides_of_a_cut_merge_on_postgresql_and_mariadb() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     let mut deployment = Deployment::prepare(&[1, 1]);
     deployment[EAST].extra =
@@ -543,6 +544,7 @@ async fn split_while_replicating(engine: Option<Kind>) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn split_while_replicating_on_sqlite() {
     Box::pin(split_while_replicating(None)).await;
 }

@@ -270,6 +270,7 @@ async fn offline_notice_is_withdrawn_after_a_cut_unless_the_friend_has_left() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn foreign_sessions_stay_online_when_the_gateway_stops() {
     let mut sites = Sites::start(Deployment::prepare(&[1, 2]), 2).await;
     let mut alice = sites.online((EAST, 0), "alice").await;

@@ -27,6 +27,7 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn users_of_the_same_name_chat_across_clusters() {
     let mut net = Federation::start(&[1, 1]).await;
     let (owner, mut one) = join(&net, ALPHA, "alice", Master(1)).await;

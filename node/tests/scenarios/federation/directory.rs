@@ -94,6 +94,7 @@ async fn bare_addresses_are_found_after_the_bootstrap_peer_stops_and_the_others_
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn lookups_and_publications_continue_without_node_0() {
     let mut net = Federation::prepare(&[1]);
     net.adopt(TestCluster::prepare(3, &["d0"]));

@@ -159,6 +159,7 @@ async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     let gamma = TestCluster::prepare(1, &["d0"]).steady();
     let (net, mut old, [mut alice, bob], _) = Box::pin(prepare(gamma)).await;

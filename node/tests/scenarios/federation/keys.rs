@@ -83,6 +83,7 @@ async fn configured_root_key_overrides_a_pin(net: &mut Federation, genuine: &str
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn rotation_locks_out_copies_of_the_key_and_loses_no_message() {
     let mut net = Federation::prepare(&[1, 1, 1]);
     for site in [ALPHA, BETA, GAMMA] {

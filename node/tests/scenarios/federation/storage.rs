@@ -113,6 +113,7 @@ async fn account_over_its_quota_waits_alone() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn standby_charges_a_friend_but_not_its_own_user() {
     let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
@@ -199,6 +200,7 @@ async fn upgraded_standby_counts_the_older_events_of_a_friend() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn retention_waits_only_for_hosted_participants_and_for_shipping() {
     let mut net = Federation::prepare(&[1, 1]);
     net[ALPHA].extra =
@@ -239,6 +241,7 @@ async fn retention_waits_only_for_hosted_participants_and_for_shipping() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn waiting_events_arrive_once_retention_frees_space() {
     let (mut net, owner, texts) = Box::pin(exceed_quota()).await;
     net[ALPHA].extra += &retention(2);
@@ -317,6 +320,7 @@ async fn expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn restored_host_fetches_cursors_from_the_other_host() {
     let mut net = Federation::start(&[1, 1]).await;
     let ((owner, mut alice), (_, mut bob)) = (

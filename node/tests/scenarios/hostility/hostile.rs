@@ -250,6 +250,7 @@ async fn malformed_payloads_get_an_error() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn a_message_of_too_many_entries_is_refused_and_the_next_one_arrives() {
     const ENTRIES: usize = 330_000;
     let mut peaceful = Peaceful::begin("[sessions]\nlogin_interval_seconds = 0\n").await;

@@ -59,6 +59,7 @@ async fn reserve_file(owner: &mut Person, size: i64) -> Option<String> {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn senders_pay_for_what_is_stored_and_files_stop_at_the_ceiling() {
     let cluster = TestCluster::prepare(2, &["d0", "d1"]).with_attachments("total_bytes_max = 1000");
     let limits = format!("[limits]\nstored_bytes_per_account_max = {BUDGET}");

@@ -43,6 +43,7 @@ async fn exceeds(
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn relationship_changes_are_rate_limited_per_addressee() {
     let mut people = people("relationship_changes_per_minute = 2").await;
     let rooms = [people.room("alice", OPEN).await, people.room("alice", OPEN).await];

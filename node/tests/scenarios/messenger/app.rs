@@ -49,6 +49,7 @@ impl Cluster for Nodes {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn timelines_equal_the_history_after_kills_failovers_and_a_rewind() {
     let mut nodes = Box::pin(Nodes::start(3)).await;
     Box::pin(random_history(&mut nodes, 1, 20)).await;

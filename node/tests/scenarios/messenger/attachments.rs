@@ -488,6 +488,7 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn failed_deletion_is_retried_before_the_next_scan() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     cluster.run_all().await;

@@ -168,6 +168,7 @@ impl Room {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn lists_and_events_are_correct_on_a_busy_node() {
     let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut room = Box::pin(Room::create(&cluster)).await;

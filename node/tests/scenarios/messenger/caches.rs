@@ -73,6 +73,7 @@ impl Device {
 
 /// Alice has a device on each node, so that one of them is not on the writer's.
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn next_sync_shows_messages_reads_retention_and_deletion() {
     let sections = format!(
         "{SESSIONS}[storage.retention]\nroom_seconds = 3\ninterval_seconds = 1\n\

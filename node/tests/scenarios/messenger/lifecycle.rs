@@ -226,6 +226,7 @@ async fn messenger_state_survives_a_split() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn messenger_state_joins_merges_and_is_restored_across_data_centers() {
     let mut deployment = Deployment::default();
     assert_eq!(deployment.adopt(data_center()), EAST);

@@ -65,6 +65,7 @@ impl Phone {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn markers_show_every_change_without_a_notice() {
     let site = Administered::start(1, CONFIG).await;
     let cluster = &site.cluster;

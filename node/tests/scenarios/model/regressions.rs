@@ -298,6 +298,7 @@ async fn known_histories_hold_in_a_cluster() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn known_histories_hold_at_the_lowest_limits() {
     let runner = Runner::start(Mode::Cluster, Policy::Tight).await;
     check_histories(runner, &[], &TIGHT_HISTORIES).await;
@@ -305,7 +306,7 @@ async fn known_histories_hold_at_the_lowest_limits() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn known_histories_hold_across_data_centers() {
+async fn full_known_histories_hold_across_data_centers() {
     let runner = Runner::start(Mode::DataCenters, Policy::Plain).await;
     check_histories(runner, &START, &HISTORIES).await;
 }

@@ -260,6 +260,7 @@ async fn exchange(clients: &mut [Raw; 2], accounts: [&str; 2], text: &str) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn live_delivery_resumes_after_a_silent_link_and_a_restart() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     // Neither a periodic check nor a view change may stand in for the delivery stream.

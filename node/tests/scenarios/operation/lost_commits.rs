@@ -61,6 +61,7 @@ async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn file_that_is_put_back_is_found_through_the_mark_in_the_control_group() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;

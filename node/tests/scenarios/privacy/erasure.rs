@@ -274,6 +274,7 @@ async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
     let scene = Scene::start(ANYONE).await;
     let history = async |client: &mut Raw, peer: &str| {

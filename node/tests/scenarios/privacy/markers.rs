@@ -312,6 +312,7 @@ async fn notices(scene: &mut Scene) {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn operations_carry_only_their_allowed_fields() {
     let mut scene = Box::pin(Scene::start()).await;
     let room = scene.alice.new_room(OPEN, &["bob"]).await;

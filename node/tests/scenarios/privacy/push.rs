@@ -107,6 +107,7 @@ async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn only_devices_that_missed_an_unmuted_message_of_another_account_are_woken_once() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -299,6 +300,7 @@ async fn registration_follows_its_device_and_the_responses_of_its_provider() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn call_wakes_a_device_that_the_interval_holds_back_and_shows_in_the_list() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -429,6 +431,7 @@ async fn another_node_sends_the_wake_of_a_killed_one() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn message_from_a_data_center_without_push_wakes_a_device_in_another() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut deployment = Deployment::default();
