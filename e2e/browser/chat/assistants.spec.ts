@@ -25,11 +25,14 @@ test("a bot has a name, a picture and a mark, and a reader stops its reply", asy
   await impostor.send(chat, "Bot");
   await alice.shows(".theirs .text", "Bot");
   await expect(alice.at(".bot, .robot")).toHaveCount(0);
+  const callButton = alice.page.getByRole("button", { name: "Call", exact: true });
+  await expect(callButton).toBeVisible();
 
   await requestFriend(alice, bot.account);
   await alice.shows("#peer", "Help desk");
   await bot.addFriend(chat.account);
   await expect(alice.at("#peer-state")).toHaveText("Bot");
+  await expect(callButton).toBeHidden();
   await expect(alice.at("#peer-avatar img")).toHaveJSProperty("naturalWidth", 32);
   await expect(alice.at("#conversations").getByRole("img", { name: "Bot", exact: true })).toHaveCount(1);
 

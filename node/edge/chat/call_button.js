@@ -42,10 +42,10 @@ callRecords.text = (message) => {
 
 /** @param {Chat} chat @param {AbortSignal} signal */
 export function callButton(chat, signal) {
-  /** Returns the open chat's account, if this one may write to it. */
+  /** Returns the open chat's account, if this one may write to it and it is not a bot. */
   function peer() {
     const { account } = selected() ?? {};
-    if (!account || account === chat.me || isLocal(account)) return undefined;
+    if (!account || account === chat.me || isLocal(account) || chat.people.profile(account)?.bot) return undefined;
     const { contact } = chat.summary({ account });
     return contact === "friend" || (about.nonFriendMessages && contact !== "blocked") ? account : undefined;
   }
