@@ -84,11 +84,12 @@ impl Writes {
             let Verdict::Store { entry, .. } = verdict else {
                 continue;
             };
+            // An edit is erased at once if its message is revoked in the same batch, and an unannounced friend request
+            // loses its text.
+            let is_as_submitted = entry.kind != EntryKind::Tombstone
+                && entry.body.len() == one.batch.submissions[place].body.len();
             let sealed = match &message.sealed {
-                // An edit is erased at once if its message is revoked in the same batch.
-                Some(sealed) if state.replica.is_none() && entry.kind != EntryKind::Tombstone => {
-                    sealed.clone()
-                }
+                Some(sealed) if state.replica.is_none() && is_as_submitted => sealed.clone(),
                 // The hash would identify what a deleted account has sent.
                 _ if entry.kind == EntryKind::Tombstone && entry.sender == AccountId::system() => {
                     database.seal_decided(&one.conversation, entry, ContentHash::default())?
