@@ -247,6 +247,7 @@ impl Model {
                     let is_erased = |seq| Some(seq) == *erases || erases_edits.contains(&seq);
                     for erased in entries.iter_mut().filter(|known| is_erased(known.seq)) {
                         erased.kind = EntryKind::Tombstone;
+                        erased.body = Some(Vec::new().into());
                     }
                     entries.push(KnownEntry::of(entry, submission.content_hash));
                 }
