@@ -1,0 +1,18 @@
+//! The records of a bulk import. Every source produces them, and the admin API accepts them as JSON Lines.
+//! `docs/reference/import.md` describes the format.
+
+mod record;
+
+pub use record::{
+    Account, Attachment, Block, Friendship, FriendshipState, Id, Member, MemberRole, Message, Profile,
+    ReadPosition, Record, Room, Time,
+};
+
+/// A record of a source, or why that part of the source cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Item {
+    /// The place in the source, for people: `line 12`, or `table timmessage of database 2, row 7`.
+    pub place: String,
+    /// An error names its cause and remedy.
+    pub record: Result<Record, String>,
+}
