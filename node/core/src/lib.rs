@@ -62,6 +62,7 @@ pub mod session;
 pub mod stream;
 pub mod streamed;
 pub mod submit;
+pub mod tenant;
 pub mod time;
 pub mod view;
 pub mod webhook;

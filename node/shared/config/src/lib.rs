@@ -41,6 +41,7 @@ mod sessions;
 mod storage;
 mod streamed_messages;
 mod telemetry;
+mod tenants;
 pub mod text;
 mod trust;
 mod upgrade;
@@ -81,6 +82,7 @@ pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
 pub use streamed_messages::StreamedMessages;
 pub use telemetry::Telemetry;
+pub use tenants::Tenants;
 pub use trust::Trust;
 pub use upgrade::Upgrade;
 pub use users::{UserDatabase, Users};
@@ -123,6 +125,8 @@ pub struct NodeConfig {
     pub presence: Presence,
     /// Accounts and authentication.
     pub accounts: Accounts,
+    /// Isolation of login domains.
+    pub tenants: Tenants,
     /// Invitations to rooms.
     pub rooms: Rooms,
     /// Message search.
