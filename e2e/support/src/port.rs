@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 use std::fs::File;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use tokio::net::TcpSocket;
 
@@ -15,7 +15,8 @@ const PORTS: Range<u16> = 10_000..20_000;
 /// A user's test processes take ports in turn from one counter file. A port therefore stays reserved while its server
 /// starts or restarts, until the whole range has been handed out.
 pub fn free_port() -> Result<u16> {
-    let user = std::env::var("USER").unwrap_or_default();
+    // A new file's owner, because `USER` may be unset or inherited from another user.
+    let user = tempfile::tempfile()?.metadata()?.uid();
     // Not `TMPDIR`: concurrent test runs each have their own.
     let path = Path::new("/tmp").join(format!("tim-test-ports-{user}"));
     let counter = File::options()
