@@ -15,5 +15,5 @@ pub use progress::{Progress, STALL_LIMIT};
 pub use proxy::Proxy;
 pub use signal::send_signal;
 
-/// A temporary directory for durability tests. `e2e/test-all.sh` puts the default one, `TMPDIR`, in memory.
+/// A temporary directory for durability tests. The default one, `TMPDIR`, is usually in memory.
 pub const DISK_DIRECTORY: &str = "/var/tmp";
