@@ -5,6 +5,7 @@ mod error_codes;
 mod generated_files;
 mod layers;
 mod links;
+mod manifests;
 mod monitoring;
 mod release;
 mod selectors;
