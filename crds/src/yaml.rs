@@ -1,5 +1,7 @@
 //! Generates the CustomResourceDefinitions that are committed under `crds/yaml`.
 
+use std::{collections::BTreeMap, sync::OnceLock};
+
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use serde_json::Value;
@@ -64,8 +66,14 @@ pub fn all() -> Result<Vec<File>, Error> {
 /// # Errors
 /// [`Error`], which a test of this crate rules out.
 pub fn open_api(kind: &str) -> Result<Option<Value>, Error> {
-    Ok(definitions()?
+    // Deriving the schemas takes longer than validating a document.
+    static SCHEMAS: OnceLock<BTreeMap<String, Value>> = OnceLock::new();
+    if let Some(schemas) = SCHEMAS.get() {
+        return Ok(schemas.get(kind).cloned());
+    }
+    let derived: BTreeMap<String, Value> = definitions()?
         .iter()
-        .find(|definition| definition.spec.names.kind == kind)
-        .and_then(schema::open_api))
+        .filter_map(|definition| Some((definition.spec.names.kind.clone(), schema::open_api(definition)?)))
+        .collect();
+    Ok(SCHEMAS.get_or_init(|| derived).get(kind).cloned())
 }
