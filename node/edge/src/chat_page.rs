@@ -15,7 +15,7 @@ use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use tim_node_runtime::server_mark;
 use tim_wire::Command;
 
@@ -128,10 +128,12 @@ pub(crate) fn router(branding: &Branding) -> Router<Arc<Edge>> {
 }
 
 fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> MethodRouter<Arc<Edge>> {
-    let tag = tag(&content);
+    // Computed at the first request, so that a starting node hashes no file.
+    let cached_tag = Arc::new(OnceLock::<String>::new());
     get(
         move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
-            let mut response = answer(content_type, content, &tag, &asked);
+            let etag = cached_tag.get_or_init(|| tag(&content));
+            let mut response = answer(content_type, content, etag, &asked);
             let data_centers = edge.runtime.data_centers.iter();
             let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
             let urls = members.map(|member| member.client_url);
