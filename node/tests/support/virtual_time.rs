@@ -13,7 +13,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::process::Command;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tim_test_support::STALL_LIMIT;
 use tokio::sync::watch;
 
@@ -21,6 +21,8 @@ use tokio::sync::watch;
 const STEP: Duration = Duration::from_millis(10);
 /// Real time between two looks at the threads, which limits virtual time to 20 times real time.
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
+/// While threads stay busy, the interval grows to this, because looking takes CPU time from them.
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(5);
 /// Work that never pauses also advances the clock, by one step per this much CPU time. Timers would starve otherwise.
 const CPU_MICROS_PER_STEP: i64 = 50_000;
 /// Set in the process of one scenario.
@@ -168,8 +170,9 @@ impl tim_environment::clock::Clock for WallClock {
 
 fn drive() {
     let (mut threads, mut cpu_at_step) = (Threads::default(), 0);
+    let mut busy_since = Instant::now();
     loop {
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep((busy_since.elapsed() / 4).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX));
         let now = *CLOCK.elapsed.borrow();
         let may_step = {
             let mut followers = CLOCK.followers.lock();
@@ -184,6 +187,9 @@ fn drive() {
         let (cpu, switches) = usage_of_others();
         // A thread that wakes an earlier one and falls asleep during the scan shows as a context switch.
         let is_idle = threads.are_asleep() && usage_of_others().1 == switches;
+        if is_idle {
+            busy_since = Instant::now();
+        }
         if is_idle && waiting > 0 {
             for waiter in CLOCK.waiting.lock().drain(..waiting) {
                 let _ = waiter.send(());
