@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tim_telemetry::{Kind, Settings, Span, counter, names};
 use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
 
 const EXPORT_ARGUMENT: &str = "--export-once";
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
@@ -125,6 +126,8 @@ async fn tls_failures_are_logged_with_their_cause() {
     let other_name = Identity::authority("other.example", FAR_FUTURE);
     let expired = Identity::authority(HOST, 2001);
     let issued = authority.issue(HOST);
+    // Concurrent, because a failing export mostly waits.
+    let mut cases = JoinSet::new();
     for (protocol, _) in PROTOCOLS {
         for (server, trusted, cause) in [
             (&issued, other_name.certificate_file(), "invalid peer certificate"),
@@ -139,16 +142,20 @@ async fn tls_failures_are_logged_with_their_cause() {
             (&issued, authority.key_file(), "contains no PEM certificate"),
         ] {
             let collector = Collector::start(Some(server.acceptor(None))).await;
-            let log = export(&[
-                ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", &collector.url),
-                (PROTOCOL, protocol),
-                (CERTIFICATE, trusted),
-            ])
-            .await;
-            assert!(collector.paths().is_empty(), "{protocol}: {cause}");
-            assert!(log.contains(cause), "{protocol}: {cause}: {log}");
+            let trusted = trusted.to_owned();
+            cases.spawn(async move {
+                let log = export(&[
+                    ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collector.url.as_str()),
+                    (PROTOCOL, protocol),
+                    (CERTIFICATE, trusted.as_str()),
+                ])
+                .await;
+                assert!(collector.paths().is_empty(), "{protocol}: {cause}");
+                assert!(log.contains(cause), "{protocol}: {cause}: {log}");
+            });
         }
     }
+    cases.join_all().await;
 }
 
 async fn per_signal_variables_override_general_ones() {
