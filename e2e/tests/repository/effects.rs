@@ -3,8 +3,8 @@
 //! These tests search the sources. They find a key or metric that was never wired up, but not one that is wired up wrongly.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::error_codes::{Source, has_word, sources};
-use std::collections::BTreeSet;
+use crate::error_codes::{Source, capitalised_words, has_word, sources};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
 const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
@@ -74,10 +74,13 @@ fn keys<'a>(fields: &'a [Field], owner: &str, prefix: &str, found: &mut Vec<(Str
     }
 }
 
-fn accesses(code: &str, member: &str) -> bool {
-    code.match_indices(&format!(".{member}")).any(|(start, found)| {
-        !code[start + found.len()..].starts_with(|next: char| next.is_alphanumeric() || next == '_')
-    })
+/// Returns the names that follow a dot.
+fn members(code: &str) -> HashSet<&str> {
+    let is_boundary = |next: char| !next.is_alphanumeric() && next != '_';
+    code.split('.')
+        .skip(1)
+        .filter_map(|rest| rest.split(is_boundary).next())
+        .collect()
 }
 
 #[test]
@@ -96,6 +99,7 @@ fn every_configuration_key_is_read_by_the_node() {
         .filter(|source| source.path.starts_with("node/") && !source.path.starts_with("node/shared/config/"))
         .map(|source| code(&source.text))
         .collect();
+    let accessed: Vec<HashSet<&str>> = readers.iter().map(|code| members(code)).collect();
     let is_read = |path: &str, field: &Field| {
         let method = READ_THROUGH_METHODS
             .iter()
@@ -104,8 +108,8 @@ fn every_configuration_key_is_read_by_the_node() {
         // Several sections have a `connections_max`, so the reading file must also name the section or its type.
         let is_unique = fields.iter().filter(|other| other.name == field.name).count() == 1;
         let section = path.rsplit('.').nth(1).unwrap();
-        readers.iter().any(|code| {
-            accesses(code, member) && (is_unique || has_word(code, section) || has_word(code, &field.owner))
+        readers.iter().zip(&accessed).any(|(code, names)| {
+            names.contains(member) && (is_unique || has_word(code, section) || has_word(code, &field.owner))
         })
     };
     let unread = all.iter().filter(|(path, field)| !is_read(path, field));
@@ -129,8 +133,19 @@ fn every_metric_is_emitted() {
         .filter_map(|line| Some(line.trim().split_once(": ")?.0))
         .collect();
     assert_eq!(constants.len(), tim_telemetry::names::METRICS.len());
+    let mut lines_by_word: HashMap<&str, Vec<&str>> = HashMap::new();
+    for line in programs.lines() {
+        for word in capitalised_words(line) {
+            lines_by_word.entry(word).or_default().push(line);
+        }
+    }
+    let recording: HashSet<&str> = compact
+        .match_indices(".add(")
+        .chain(compact.match_indices(".record("))
+        .filter_map(|(start, _)| Some(compact[..start].rsplit_once('.')?.1))
+        .collect();
     let is_emitted = |constant: &str| {
-        let mut uses = programs.lines().filter(|line| has_word(line, constant));
+        let mut uses = lines_by_word.get(constant).into_iter().flatten();
         uses.any(|line| match line.trim().split_once(": ") {
             // An instrument in a struct field does nothing until a value is recorded.
             Some((field, value))
@@ -138,9 +153,7 @@ fn every_metric_is_emitted() {
                     .iter()
                     .any(|call| value.contains(call)) =>
             {
-                ["add", "record"]
-                    .iter()
-                    .any(|call| compact.contains(&format!(".{field}.{call}(")))
+                recording.contains(field)
             }
             _ => true,
         })

@@ -6,6 +6,7 @@
 //! conditions. Each one without a code must be listed with a reason.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use tim_e2e::generate::repository_root;
 
@@ -341,6 +342,10 @@ fn every_cause_is_documented_and_used() {
     let page = std::fs::read_to_string(repository_root().join("docs/reference/errors.md")).unwrap();
     let sources = sources();
     let catalogue = names_in_the_catalogue();
+    let named: HashSet<&str> = sources
+        .iter()
+        .flat_map(|source| capitalised_words(&source.text))
+        .collect();
     let mut wrong = Vec::new();
     for cause in tim_catalogue::all() {
         let head = format!("### {} · {}\n", cause.code, cause.reason);
@@ -353,9 +358,8 @@ fn every_cause_is_documented_and_used() {
             }
         }
         let name = &catalogue[cause.code];
-        let told = sources
-            .iter()
-            .any(|source| has_word(&source.text, name) || source.text.contains(cause.code));
+        let told =
+            named.contains(name.as_str()) || sources.iter().any(|source| source.text.contains(cause.code));
         if !told {
             wrong.push(format!("{} ({name}): nothing tells it", cause.code));
         }
@@ -382,6 +386,12 @@ pub(crate) fn names_in_the_catalogue() -> std::collections::HashMap<String, Stri
         }
     }
     names
+}
+
+/// Returns the whole words that begin with a capital letter, as the names of constants do.
+pub(crate) fn capitalised_words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+        .filter(|word| word.starts_with(char::is_uppercase))
 }
 
 /// Returns whether the text contains `name` as a whole word.

@@ -37,10 +37,15 @@ fn every_test_that_the_architecture_names_exists() {
         .collect();
     assert!(names.len() > 10);
     // The page may omit `full_`, which only says when a test runs.
-    let sources = sources.replace("fn full_", "fn ");
+    let functions: Vec<&str> = sources
+        .split("fn ")
+        .skip(1)
+        .map(|rest| rest.strip_prefix("full_").unwrap_or(rest))
+        .collect();
+    let exists = |name: &str| functions.iter().any(|function| function.starts_with(name));
     let missing: Vec<_> = names
         .iter()
-        .filter(|name| !sources.contains(&format!("fn {}", name.trim_start_matches("full_"))))
+        .filter(|name| !exists(name.trim_start_matches("full_")))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
