@@ -370,7 +370,13 @@ fn check_seeds<S: Debug>(seeds: Range<u64>, generate: fn(u64) -> Vec<S>, check: 
 
 #[test]
 fn messages_stay_readable() {
-    check_seeds(0..16, generate, check);
+    check_seeds(0..8, generate, check);
+}
+
+/// A test of its own, so that a second core can run it.
+#[test]
+fn messages_stay_readable_for_further_seeds() {
+    check_seeds(8..16, generate, check);
 }
 
 /// `TIM_TEST_SEEDS` sets the number of seeds after the first 16.
