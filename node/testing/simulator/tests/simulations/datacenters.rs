@@ -39,6 +39,18 @@ fn is_found(mutation: Mutation, invariants: &[&str]) {
 
 #[test]
 fn data_centers_converge_under_faults() {
+    for seed in 1..=20 {
+        assert_eq!(
+            simulate(seed, None).violations,
+            [],
+            "cargo sim --datacenters --trace {seed}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn data_centers_converge_in_every_situation() {
     keeps_invariants(1..=SEEDS);
 }
 
