@@ -52,7 +52,7 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
     if cfg!(feature = "test-features") {
         // The settings of the alias `tim` in .cargo/config.toml.
         command.args(["--features", "tim-cli/test-features"]);
-        for setting in ["incremental", "debug-assertions", "overflow-checks"] {
+        for setting in ["debug-assertions", "overflow-checks"] {
             command.args(["--config", &format!("profile.dev.{setting}=false")]);
         }
     }
