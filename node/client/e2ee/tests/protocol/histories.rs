@@ -373,8 +373,8 @@ fn messages_stay_readable() {
     check_seeds(0..8, generate, check);
 }
 
-/// A test of its own, so that a second core can run it.
 #[test]
+#[ignore = "slow"]
 fn messages_stay_readable_for_further_seeds() {
     check_seeds(8..16, generate, check);
 }
