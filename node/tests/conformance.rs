@@ -2,8 +2,8 @@
 //! SQLite, PostgreSQL and MariaDB.
 //!
 //! ```text
-//! cargo test --test conformance                                  # SQLite
-//! cargo test --test conformance -- --ignored --skip ::full_      # PostgreSQL and MariaDB
+//! cargo test --test conformance                                  # SQLite and Thrift
+//! cargo test --test conformance -- --ignored --skip ::full_      # PostgreSQL, MariaDB, JSON and federation
 //! cargo test --test conformance -- --include-ignored sqlite-3    # filter by name
 //! ```
 //!
@@ -38,6 +38,7 @@ use std::sync::Arc;
 const TESTS_AT_ONCE: usize = 6;
 
 /// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix `full_`.
+/// Plain `cargo test` runs only the first.
 const DEFAULT_MATRIX: [(&str, &str); 4] = [
     ("sqlite-3", "thrift"),
     ("federated-1", "json"),
@@ -60,7 +61,7 @@ fn main() -> ExitCode {
         for (encoding, encoding_name) in ENCODINGS {
             let is_default = DEFAULT_MATRIX.contains(&(deployment.title, encoding_name));
             let prefix = if is_default { "" } else { "full_" };
-            let is_ignored = !is_default || deployment.needs_server();
+            let is_ignored = (deployment.title, encoding_name) != DEFAULT_MATRIX[0];
             for statement in statements::all() {
                 let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
                 let name = format!(

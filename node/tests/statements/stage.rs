@@ -61,11 +61,6 @@ impl Deployment {
         })
     }
 
-    /// Whether its databases are on a server.
-    pub fn needs_server(&self) -> bool {
-        self.server.is_some()
-    }
-
     /// Returns the cluster, and starts it if necessary.
     pub async fn running(&self) -> Arc<Running> {
         let start = || async {
