@@ -121,6 +121,7 @@ impl Site {
             profile: content(20),
             revoked_ms: 0,
             name: None,
+            domain: None,
         };
         self.database(&store)
             .create_account(EPOCH, &account)

@@ -3,6 +3,7 @@
 mod address;
 mod devices;
 mod digest;
+mod domains;
 mod encryption_keys;
 mod profile;
 mod record;
@@ -29,6 +30,7 @@ use crate::transaction::{Transaction, summary};
 pub use address::ADDRESS_CREDENTIAL;
 pub use devices::{DeviceAccess, DeviceChange};
 pub use digest::AccountDigest;
+pub use domains::{AccountPosition, ScannedAccount};
 pub use encryption_keys::PutKeys;
 pub use profile::ProfileUpdate;
 pub use record::Merged;
@@ -48,6 +50,8 @@ pub struct Account {
     pub revoked_ms: i64,
     /// The login name that it belongs to. `None` if names are IDs, or until the first login of an account created without a name.
     pub name: Option<NameBinding>,
+    /// The login domain, which is its tenant. `None` for the default domain, or if none has been recorded.
+    pub domain: Option<String>,
 }
 
 /// A value that rises whenever an account's access is revoked. A session or login token records the stamp under which it was
@@ -113,7 +117,7 @@ struct Stored {
 }
 
 /// The encrypted credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
-/// The stamps and the name binding come last. A 0.2.0 node drops the binding when it rewrites the row.
+/// The stamps, the name binding and the domain come last. A node that does not know a field drops it when it rewrites the row.
 #[derive(Serialize, Deserialize)]
 struct Credential {
     id: AccountId,
@@ -121,8 +125,14 @@ struct Credential {
     created_ns: i64,
 }
 
-/// The credential, `revoked_ms`, the stamps and the name binding.
-type CredentialFields = (Credential, i64, Option<Stamps>, Option<NameBinding>);
+/// The credential, `revoked_ms`, the stamps, the name binding and the domain.
+type CredentialFields = (
+    Credential,
+    i64,
+    Option<Stamps>,
+    Option<NameBinding>,
+    Option<String>,
+);
 
 impl Credential {
     fn encode(account: &Account, stamps: Option<&Stamps>) -> postcard::Result<Vec<u8>> {
@@ -132,6 +142,9 @@ impl Credential {
             created_ns: account.created_ns,
         };
         match (account.revoked_ms, stamps) {
+            (revoked_ms, stamps) if account.domain.is_some() => {
+                postcard::to_stdvec(&(credential, revoked_ms, stamps, account.name, &account.domain))
+            }
             (revoked_ms, stamps) if account.name.is_some() => {
                 postcard::to_stdvec(&(credential, revoked_ms, stamps, account.name))
             }
@@ -145,6 +158,7 @@ impl Credential {
         let mut fields = Fields(plain);
         Ok((
             fields.required()?,
+            fields.added()?,
             fields.added()?,
             fields.added()?,
             fields.added()?,
@@ -303,7 +317,9 @@ impl Database {
         row: &QueryResult,
         column: usize,
     ) -> Result<Option<Stored>, StoreError> {
-        let Some((credential, revoked_ms, stamps, name)) = self.opened_credential(key, row, column)? else {
+        let Some((credential, revoked_ms, stamps, name, domain)) =
+            self.opened_credential(key, row, column)?
+        else {
             return Ok(None);
         };
         let profile = row.try_get_by_index::<Vec<u8>>(column + 1);
@@ -319,6 +335,7 @@ impl Database {
             profile: self.open_sealed(place, profile.map_err(|error| self.error(error))?)?,
             revoked_ms,
             name,
+            domain,
         };
         let version = row.try_get_by_index(column + 2);
         Ok(Some(Stored {

@@ -61,8 +61,8 @@ use sql::{admit, contents, entry, page, projection, queries, read, schema, state
 pub use sql::{connection, dsn, error, fence, keys, seal, store};
 
 pub use account::{
-    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountRow, Created, DeviceChange, Merged, ProfileUpdate,
-    PutKeys, SecurityStamp,
+    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountPosition, AccountRow, Created, DeviceChange, Merged,
+    ProfileUpdate, PutKeys, ScannedAccount, SecurityStamp,
 };
 pub use admit::Admitted;
 pub use annotation::Annotated;

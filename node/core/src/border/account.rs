@@ -20,7 +20,7 @@ use crate::device::credential::{AccessVersion, Credentials};
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
 use crate::placement;
 
-pub use name::{NameBinding, NameDigest};
+pub use name::{NameBinding, NameDigest, record_domain};
 
 /// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
 /// whole seconds, so the value is unambiguous.
@@ -231,6 +231,9 @@ pub struct LiveAccount {
     /// [`AccountRecord::encode_additions`].
     #[serde(skip)]
     pub name: Option<NameBinding>,
+    /// The login domain, which is sent with the name binding and merges with it.
+    #[serde(skip)]
+    pub domain: Option<String>,
 }
 
 impl std::fmt::Debug for LiveAccount {
@@ -289,6 +292,7 @@ impl LiveAccount {
         let (block, blocked_until_ms) =
             (ours.block, ours.blocked_until_ms).max((theirs.block, theirs.blocked_until_ms));
         let creations = ours.creations.union(&theirs.creations);
+        let (name, domain) = (self.name, &self.domain).max((other.name, &other.domain));
         Self {
             stamps: Stamps {
                 creations: creations.take(MAX_CREATIONS).copied().collect(),
@@ -303,7 +307,8 @@ impl LiveAccount {
             classes: &self.classes | &other.classes,
             devices: self.devices.merge(&other.devices),
             keys: self.keys.as_ref().max(other.keys.as_ref()).cloned(),
-            name: self.name.max(other.name),
+            name,
+            domain: domain.clone(),
         }
     }
 }
@@ -341,6 +346,7 @@ impl AccountRecord {
             devices: DeviceList::default(),
             keys: None,
             name: None,
+            domain: None,
         });
         Self { id, state }
     }
@@ -350,6 +356,15 @@ impl AccountRecord {
     pub fn with_name(mut self, name: Option<NameBinding>) -> Self {
         if let AccountState::Live(account) = &mut self.state {
             account.name = name;
+        }
+        self
+    }
+
+    /// Returns the record with this login domain.
+    #[must_use]
+    pub fn with_domain(mut self, domain: Option<String>) -> Self {
+        if let AccountState::Live(account) = &mut self.state {
+            account.domain = domain;
         }
         self
     }
@@ -391,16 +406,19 @@ impl AccountRecord {
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
-    /// Encodes the fields that 0.2.0 lacks: the name binding and the devices' credentials. The result is empty if there are none.
+    /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which 0.3.0 ignores.
+    /// The result is empty if there are none.
     #[must_use]
     pub fn encode_additions(&self) -> Vec<u8> {
-        let additions = self
-            .live()
-            .map(|account| (account.name, &account.devices.credentials));
-        let additions = additions.filter(|(name, credentials)| name.is_some() || !credentials.is_empty());
-        additions
-            .and_then(|additions| postcard::to_extend(&additions, Vec::new()).ok())
-            .unwrap_or_default()
+        let Some(account) = self.live() else {
+            return Vec::new();
+        };
+        let older = (account.name, &account.devices.credentials);
+        match &account.domain {
+            Some(domain) => postcard::to_extend(&(older, domain), Vec::new()).unwrap_or_default(),
+            None if older.0.is_none() && older.1.is_empty() => Vec::new(),
+            None => postcard::to_extend(&older, Vec::new()).unwrap_or_default(),
+        }
     }
 
     /// Decodes the results of [`Self::encode`] and [`Self::encode_additions`].
@@ -410,13 +428,17 @@ impl AccountRecord {
     pub fn decode_with_additions(bytes: &[u8], additions: &[u8]) -> Result<Self, MalformedRecord> {
         let (mut record, invalid) = (
             Self::decode(bytes)?,
-            MalformedRecord("invalid name binding or credentials"),
+            MalformedRecord("invalid name binding, credentials or domain"),
         );
         if let AccountState::Live(account) = &mut record.state
             && !additions.is_empty()
         {
-            let decoded = postcard::from_bytes::<(Option<NameBinding>, Credentials)>(additions);
-            (account.name, account.devices.credentials) = decoded.map_err(|_| invalid)?;
+            let decoded = postcard::take_from_bytes::<(Option<NameBinding>, Credentials)>(additions);
+            let (older, rest) = decoded.map_err(|_| invalid)?;
+            (account.name, account.devices.credentials) = older;
+            if !rest.is_empty() {
+                account.domain = Some(postcard::from_bytes::<String>(rest).map_err(|_| invalid)?);
+            }
             if !account.devices.is_valid() {
                 return Err(invalid);
             }

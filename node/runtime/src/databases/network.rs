@@ -122,6 +122,7 @@ impl Databases {
                     profile: Vec::new(),
                     revoked_ms: 0,
                     name: None,
+                    domain: None,
                 };
                 self.create_account(&account).await?;
             }

@@ -89,7 +89,7 @@ impl Database {
             .map_err(|error| self.error(error))?;
         let key = read::key(row, 1).map_err(|error| self.error(error))?;
         let (id, summary, stamps) =
-            if let Some((credential, _, stamps, _)) = self.opened_credential(&key, row, 2)? {
+            if let Some((credential, _, stamps, ..)) = self.opened_credential(&key, row, 2)? {
                 let stamps = stamps.unwrap_or_else(|| Stamps::initial(credential.created_ns, 0));
                 let mut summary = stamps.fingerprint();
                 summary.extend(credential.password_hash.bytes());

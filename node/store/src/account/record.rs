@@ -1,7 +1,7 @@
 //! Accounts in a cluster that replicates: stamping local changes, and reading and merging [`AccountRecord`]s.
 //!
 //! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers lock the account's
-//! row first. The row of a deleted account holds an encrypted tombstone in place of the profile.
+//! row first. The row of a deleted account holds an encrypted tombstone in place of the profile, followed by its domain.
 
 use sea_orm::QueryResult;
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, LiveAccount, Stamps, Writer};
@@ -12,6 +12,7 @@ use tim_core::placement;
 use super::{Account, Stored};
 use crate::admit::{Admitted, BY_ACCOUNT};
 use crate::block::Block;
+use crate::contents::Fields;
 use crate::erase::Deletion;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -174,25 +175,49 @@ impl Database {
         Some(Writer { data_center, now_ms })
     }
 
-    /// Decrypts the profile column of a deleted account. It is empty if the deletion is older than replication.
+    /// Decrypts the profile column of a deleted account. It has no tombstone if the deletion is older than replication.
     pub(super) fn tombstone(
         &self,
         key: &RowKey,
         row: &QueryResult,
         column: usize,
     ) -> Result<Option<Tombstone>, StoreError> {
-        let sealed = row.try_get_by_index::<Vec<u8>>(column);
-        match sealed.map_err(|error| self.error(error))? {
-            sealed if sealed.is_empty() => Ok(None),
-            sealed => self.decrypt(tombstone_place(&[key]), sealed).map(Some),
-        }
+        Ok(self.tombstone_and_domain(key, row, column)?.0)
     }
 
-    fn deleted_row(&self, deletion: &Deletion, version: i64) -> Result<Row, StoreError> {
+    pub(super) fn tombstone_and_domain(
+        &self,
+        key: &RowKey,
+        row: &QueryResult,
+        column: usize,
+    ) -> Result<(Option<Tombstone>, Option<String>), StoreError> {
+        let sealed = row.try_get_by_index::<Vec<u8>>(column);
+        let sealed = sealed.map_err(|error| self.error(error))?;
+        if sealed.is_empty() {
+            return Ok((None, None));
+        }
+        let plain = self.open_sealed(tombstone_place(&[key]), sealed)?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ACCOUNT));
+        let tombstone: Tombstone = fields.required().map_err(undecodable)?;
+        let domain: Option<String> = fields.added().map_err(undecodable)?;
+        Ok(((!tombstone.0.is_reserved()).then_some(tombstone), domain))
+    }
+
+    fn deleted_row(
+        &self,
+        deletion: &Deletion,
+        domain: Option<String>,
+        version: i64,
+    ) -> Result<Row, StoreError> {
         let key = self.keys().account(&deletion.account);
-        let tombstone = match self.account_writer() {
-            Some(_) => self.encrypt(tombstone_place(&[&key]), &(&deletion.account, deletion.sent))?,
-            None => Vec::new(),
+        let keys = [&key];
+        let (place, named) = (tombstone_place(&keys), (&deletion.account, deletion.sent));
+        let tombstone = match (self.account_writer(), domain) {
+            (None, None) => Vec::new(),
+            (Some(_), None) => self.encrypt(place, &named)?,
+            (Some(_), domain) => self.encrypt(place, &(named, domain))?,
+            // Only replication needs the ID.
+            (None, domain) => self.encrypt(place, &(AccountId::system(), SentMessages::Kept, domain))?,
         };
         Ok(vec![
             Cell::Number(i64::from(placement::slot(deletion.account.as_bytes()).0)),
@@ -224,7 +249,8 @@ impl Transaction {
         version: i64,
         informed: Option<DataCenterNumber>,
     ) -> Result<(), StoreError> {
-        let row = self.database.deleted_row(deletion, version)?;
+        let domain = self.stored_domain(&deletion.account).await?;
+        let row = self.database.deleted_row(deletion, domain, version)?;
         match version {
             // No lock covers a missing row, so a concurrent creation must restart the transaction.
             1 => self.insert_new(&ACCOUNT, vec![row]).await?,
@@ -351,6 +377,7 @@ impl Transaction {
             devices: self.device_list(&id).await?.0,
             keys: self.account_keys(&id).await?.map(Box::new),
             name: stored.account.name,
+            domain: stored.account.domain.clone(),
         });
         Ok(Some((AccountRecord { id, state }, Some(stored))))
     }
@@ -408,6 +435,7 @@ impl Transaction {
             profile: after.profile.clone(),
             revoked_ms: 0,
             name: after.name,
+            domain: after.domain.clone(),
         };
         let (before, stored) = known.unzip();
         if let (Some(before), Some(stored)) = (before, &stored) {

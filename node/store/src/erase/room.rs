@@ -1,5 +1,7 @@
 //! Removes a deleted account from a room.
 
+use std::collections::HashSet;
+
 use tim_core::conversation::{Rank, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
 use tim_core::placement;
@@ -43,17 +45,38 @@ impl Database {
         now_ns: i64,
         announce: bool,
     ) -> Result<Detached, StoreError> {
+        let suspended = HashSet::new();
+        self.detach_from_shared_room(epoch, room, (account, &suspended), now_ns, announce)
+            .await
+    }
+
+    /// Like [`Self::detach_from_room`], in a room that has members of another tenant. Those are `suspended`, and cannot succeed
+    /// the founder.
+    pub async fn detach_from_shared_room(
+        &self,
+        epoch: Epoch,
+        room: &RoomId,
+        (account, suspended): (&AccountId, &HashSet<AccountId>),
+        now_ns: i64,
+        announce: bool,
+    ) -> Result<Detached, StoreError> {
         let conversation = placement::room_conversation(room);
         let successor = self
-            .successor(epoch, &conversation, account, now_ns / 1_000_000)
+            .successor(epoch, &conversation, (account, suspended), now_ns / 1_000_000)
             .await?;
         let (conversation, successor) = (&conversation, successor.as_ref());
+        let passed_over = successor.map_or(suspended.len(), |_| 0);
         self.transact(Access::Write, async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Write)
                 .await?;
             transaction
-                .detach_from_room(conversation, (account, successor), announce.then_some(now_ns))
+                .detach_from_room(
+                    conversation,
+                    (account, successor),
+                    passed_over,
+                    announce.then_some(now_ns),
+                )
                 .await
         })
         .await
@@ -65,7 +88,7 @@ impl Database {
         &self,
         epoch: Epoch,
         conversation: &ConversationId,
-        account: &AccountId,
+        (account, suspended): (&AccountId, &HashSet<AccountId>),
         now_ms: i64,
     ) -> Result<Option<AccountId>, StoreError> {
         let states = self.open_conversations(&[(*conversation, epoch)]).await?;
@@ -83,7 +106,10 @@ impl Database {
                     transaction.members_behind(conversation, epoch, behind).await
                 })
                 .await?;
-            for (_, member) in page.iter().filter(|(_, member)| member.account != *account) {
+            for (_, member) in &page {
+                if member.account == *account || suspended.contains(&member.account) {
+                    continue;
+                }
                 let is_plain = room.rank(&member.account) < Rank::Manager;
                 let is_muted = member.muted_until_ms > now_ms;
                 let found = (is_muted, is_plain, present_since(member), member.account.clone());
@@ -137,6 +163,7 @@ impl Transaction {
         &mut self,
         id: &ConversationId,
         (account, successor): (&AccountId, Option<&AccountId>),
+        passed_over: usize,
         announce_ns: Option<i64>,
     ) -> Result<Detached, StoreError> {
         let Some((state, true)) = self.lock_conversation(id).await? else {
@@ -161,7 +188,7 @@ impl Transaction {
             let of = members.iter().find(|member| member.account == *successor);
             of.is_some_and(|member| member.standing.is_member())
         };
-        let others = room.members > u32::from(was_member);
+        let others = room.members as usize > usize::from(was_member) + passed_over;
         if hands_over && others && !successor.is_some_and(fits) {
             return Ok(Detached::Again);
         }

@@ -27,6 +27,7 @@ fn alice() -> Account {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     }
 }
 

@@ -76,6 +76,7 @@ impl Site {
             profile: Vec::new(),
             revoked_ms: 0,
             name: None,
+            domain: None,
         };
         self.database.create_account(EPOCH, &account).await.unwrap()
     }

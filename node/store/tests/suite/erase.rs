@@ -3,12 +3,13 @@
 use tim_core::conversation::{
     EntryKind, Operation, Relations, RoomBody, RoomMute, RoomOperation, SentMessages, Standing,
 };
-use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq, Slot};
 use tim_core::placement;
+use tim_core::tenant::Tenant;
 use tim_store::{
-    Account, AccountRow, Block, Created, CursorAdvance, Database, DeletedId, Deletion, Detached,
-    EntriesAfter, EventBody, HistoryQuery, ListEntry, Listed, ListedConversation, Listing, Recipient,
-    Removal, RoomEvent,
+    Account, AccountPosition, AccountRow, Admitted, Block, Created, CursorAdvance, Database, DeletedId,
+    Deletion, Detached, EntriesAfter, EventBody, HistoryQuery, ListEntry, Listed, ListedConversation,
+    Listing, Recipient, Removal, RoomEvent, ScannedAccount,
 };
 
 use crate::outbox::announcing;
@@ -26,6 +27,7 @@ on_every_engine!(
     successor_of_a_deleted_founder_can_send,
     erased_entries_and_cancelled_rooms_are_not_live,
     only_active_blocks_are_found,
+    domain_is_read_scanned_and_outlives_its_account,
     deletion_task_is_shared_between_nodes_and_begins_once,
     rows_are_not_deleted_during_a_copy,
     older_database_gets_the_deletion_tables,
@@ -39,6 +41,7 @@ fn made(id: &AccountId) -> Account {
         profile: b"what alice says of herself".to_vec(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     }
 }
 
@@ -335,6 +338,41 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         None,
         "it is done"
     );
+}
+
+async fn domain_is_read_scanned_and_outlives_its_account(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let [alice, bob, nobody] = ["alice", "bob", "nobody"].map(account);
+    let in_shop = Account {
+        domain: Some("shop".to_owned()),
+        ..made(&alice)
+    };
+    database.create_account(EPOCH, &in_shop).await.unwrap();
+    database.create_account(EPOCH, &made(&bob)).await.unwrap();
+    assert_eq!(database.find_account(EPOCH, &alice).await.unwrap(), Some(in_shop));
+
+    let end = Slot(placement::SLOT_COUNT);
+    let scan = async |after: AccountPosition, limit: usize| {
+        database.scan_accounts(EPOCH, after, end, limit).await.unwrap()
+    };
+    let all = scan(AccountPosition::default(), 3).await;
+    let is_alice = |one: &ScannedAccount| one.id.as_ref() == Some(&alice);
+    assert!(all.len() == 2 && all.iter().all(|one| is_alice(one) == one.domain.is_some()));
+    assert_eq!(scan(AccountPosition::default(), 1).await, all[..1]);
+    assert_eq!(scan(all[0].position, 3).await, all[1..]);
+
+    let wanted_ids = [alice.clone(), bob, nobody].map(|id| (id, EPOCH));
+    let expected: [Admitted<Option<Tenant>>; 3] = [
+        Ok(Some(Tenant::new("shop"))),
+        Ok(Some(Tenant::default())),
+        Ok(None),
+    ];
+    assert_eq!(database.account_tenants(&wanted_ids).await.unwrap(), expected);
+    let deletion = wanted(&alice, SentMessages::Erased);
+    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    delete(&database, &deletion).await;
+    assert_eq!(database.account_tenants(&wanted_ids).await.unwrap(), expected);
 }
 
 async fn sent_messages_are_kept_on_request(engine: Engine) {

@@ -66,6 +66,7 @@ async fn create(database: &Database, id: &AccountId, password_hash: &str) {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     database.create_account(EPOCH, &account).await.unwrap();
 }

@@ -211,6 +211,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         profile: b"profile".to_vec(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     database.create_account(EPOCH, &alice).await.unwrap();
     let set_version = async |version| {

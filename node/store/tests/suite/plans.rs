@@ -168,6 +168,7 @@ async fn fill(database: &Database) -> Vec<Pair> {
                 profile: Vec::new(),
                 revoked_ms: 0,
                 name: None,
+                domain: None,
             };
             database.create_account(EPOCH, &made).await.unwrap();
             let token = [id.as_bytes(), b"-token"].concat();

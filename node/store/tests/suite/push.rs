@@ -151,6 +151,7 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     database.create_account(EPOCH, &made).await.unwrap();
     let identity = Identity::explicit("phone", DeviceClass(1), None).unwrap();

@@ -63,6 +63,7 @@ fn person(id: AccountId, password_hash: &str) -> Account {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     }
 }
 

@@ -146,6 +146,7 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     let (fresh, alice, forged) = (Fresh::new(engine).await, row("alice"), row("forged"));
     fresh.node().await.create_account(EPOCH, &alice).await.unwrap();

@@ -87,6 +87,7 @@ async fn database_dump_contains_no_plaintext(engine: Engine) {
         profile: CANARIES[4].as_bytes().to_vec(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     database.create_account(EPOCH, &one).await.unwrap();
     database

@@ -220,6 +220,7 @@ fn person(name: &str) -> Account {
         profile: name.as_bytes().to_vec(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     }
 }
 

@@ -53,6 +53,7 @@ async fn user(service: &Service, name: &str) -> Principal {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     service.runtime.databases.create_account(&account).await.unwrap();
     Principal::user(id, &Sender::new(Tid::of(name)), DeviceClass(0))

@@ -39,3 +39,20 @@ impl NameBinding {
         }
     }
 }
+
+/// Sets an account's domain, and returns whether that changes it. The default domain is recorded only in place of another.
+///
+/// Of two domains, the one with the greater binding wins a merge, so a correction renews the binding.
+pub fn record_domain(
+    (name, recorded): (&mut Option<NameBinding>, &mut Option<String>),
+    domain: &str,
+    now_ms: i64,
+) -> bool {
+    if recorded.as_deref().unwrap_or_default() == domain {
+        return false;
+    }
+    if recorded.replace(domain.to_owned()).is_some() {
+        *name = name.map(|bound| NameBinding::assigned(Some(bound), bound.digest, now_ms));
+    }
+    true
+}

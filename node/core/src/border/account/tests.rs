@@ -24,6 +24,8 @@ enum Change {
     Block(i64),
     Class(i8),
     FirstLogin(u8),
+    /// A login proves a domain.
+    Domain(&'static str),
     AssignName(u8),
     Delete(SentMessages),
 }
@@ -49,6 +51,11 @@ fn changed(record: &AccountRecord, change: &Change, writer: Writer) -> AccountRe
             let first = NameBinding::first([name; 32], writer.now_ms.cast_signed());
             account.name.get_or_insert(first);
         }
+        Change::Domain(domain) => {
+            let now_ms = writer.now_ms.cast_signed();
+            account.name.get_or_insert(NameBinding::first([0; 32], now_ms));
+            record_domain((&mut account.name, &mut account.domain), domain, now_ms);
+        }
         Change::AssignName(name) => {
             let now_ms = writer.now_ms.cast_signed();
             account.name = Some(NameBinding::assigned(account.name, [name; 32], now_ms));
@@ -68,6 +75,7 @@ fn change() -> impl Strategy<Value = Change> {
         10 => (0..4_i64).prop_map(Change::Block),
         5 => (0..4_i8).prop_map(Change::Class),
         5 => (0..4_u8).prop_map(Change::FirstLogin),
+        5 => prop::sample::select(vec!["", "bank", "shop"]).prop_map(Change::Domain),
         3 => (0..4_u8).prop_map(Change::AssignName),
         1 => sent.prop_map(Change::Delete),
     ]
@@ -208,4 +216,21 @@ fn other_host_of_an_address_changes_only_profile_and_devices() {
         changed(&record, change, at(2, 100))
     });
     assert_eq!(ours.merge(&theirs), expected);
+}
+
+#[test]
+fn domain_follows_the_additions_that_older_versions_read() {
+    let name = Some(NameBinding::first([1; 32], 5));
+    let older = created(1, "hash").with_name(name);
+    let newer = older
+        .clone()
+        .with_domain(Some("shop".to_owned()))
+        .encode_additions();
+    assert!(newer.starts_with(&older.encode_additions()));
+    let (read, _) = postcard::from_bytes::<(Option<NameBinding>, Credentials)>(&newer).unwrap();
+    assert_eq!(read, name);
+    assert!(
+        !record_domain((&mut None, &mut None), "", 5),
+        "the default domain needs no write"
+    );
 }

@@ -252,6 +252,7 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             profile: vec![7],
             revoked_ms: 0,
             name: None,
+            domain: None,
         };
         database.create_account(EPOCH, &made).await.unwrap();
         let device = DeviceId {

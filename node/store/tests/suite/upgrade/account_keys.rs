@@ -23,6 +23,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     };
     database.create_account(EPOCH, &owner).await.unwrap();
     database
