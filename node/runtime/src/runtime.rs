@@ -3,6 +3,7 @@
 mod changes;
 mod lookups;
 mod relay;
+mod tenants;
 
 pub use lookups::Sessions;
 

@@ -261,7 +261,7 @@ fn databases(
     health: &Arc<HealthRegistry>,
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
-    Ok(Arc::new(databases))
+    Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }
 
 fn store(config: &NodeConfig, keys: StorageKeys) -> Store {

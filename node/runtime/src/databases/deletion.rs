@@ -2,7 +2,9 @@
 
 use super::Databases;
 use super::forward::forward;
+use std::collections::HashSet;
 use tim_catalogue::Report;
+use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
 use tim_store::{
@@ -37,13 +39,31 @@ impl Databases {
         announce: bool,
     ) -> Result<Detached, Report> {
         let conversation = placement::room_conversation(room);
+        let suspended = &self.suspended_heirs(room, account).await?;
         self.at(&conversation.0, true, |database, epoch| async move {
             let now_ns = crate::clock::wall_ns();
             database
-                .detach_from_room(epoch, room, account, now_ns, announce)
+                .detach_from_shared_room(epoch, room, (account, suspended), now_ns, announce)
                 .await
         })
         .await
+    }
+
+    /// Returns the suspended members of a room that `account` has founded. As its successor, one would take it to another tenant.
+    #[crate::boxed]
+    async fn suspended_heirs(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<HashSet<AccountId>, Report> {
+        if !self.has_tenants() || self.room(room).await?.is_none_or(|room| room.founder != *account) {
+            return Ok(HashSet::new());
+        }
+        let members = self.stored_room_accounts(room, &[Standing::MEMBER]).await?;
+        let conversation = placement::room_conversation(room);
+        let active = self.active_in_room(&conversation, members.clone()).await?;
+        let is_suspended = |member: &AccountId| member != account && active.binary_search(member).is_err();
+        Ok(members.into_iter().filter(is_suspended).collect())
     }
 
     /// Applies retention to one page of a database's conversations.

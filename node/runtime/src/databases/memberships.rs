@@ -106,14 +106,24 @@ impl Databases {
         Ok(row)
     }
 
-    /// Returns the members of a small room, sorted by ID.
+    /// Returns the members of a small room, sorted by ID. Suspended ones are omitted.
     #[crate::boxed]
     pub async fn members(&self, changes: Changes<'_>, room: &RoomId) -> Result<Arc<[AccountId]>, Report> {
+        let stored = self.stored_members(changes, room).await?;
+        if !self.has_tenants() {
+            return Ok(stored);
+        }
+        let conversation = placement::room_conversation(room);
+        Ok(self.active_in_room(&conversation, stored.to_vec()).await?.into())
+    }
+
+    #[crate::boxed]
+    async fn stored_members(&self, changes: Changes<'_>, room: &RoomId) -> Result<Arc<[AccountId]>, Report> {
         let (cache, key) = (&self.memberships.lists, placement::room_conversation(room));
         if let Some(members) = cache.get(changes, &key, Mark::membership_of(&key.0)) {
             return Ok(members);
         }
-        let members: Arc<[AccountId]> = self.room_accounts(room, &[Standing::MEMBER]).await?.into();
+        let members: Arc<[AccountId]> = self.stored_room_accounts(room, &[Standing::MEMBER]).await?.into();
         cache.insert(changes, key, &members, members.len() * ACCOUNT_BYTES);
         Ok(members)
     }

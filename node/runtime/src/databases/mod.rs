@@ -49,6 +49,7 @@ mod sent;
 mod shared_read;
 mod shown;
 mod stats;
+mod tenants;
 pub mod token_record;
 mod tokens;
 mod undelivered;
@@ -130,6 +131,7 @@ pub struct Databases {
     long_lists: Semaphore,
     lists: inbox::ListCache,
     memberships: memberships::Caches,
+    tenants: tenants::Tenants,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
 }
 
@@ -196,6 +198,7 @@ impl Databases {
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
             memberships: memberships::Caches::default(),
+            tenants: tenants::Tenants::new(false),
             queues: parking_lot::RwLock::default(),
         }
     }

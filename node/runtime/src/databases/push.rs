@@ -12,10 +12,26 @@ use tim_store::{Position, PositionQuery};
 forward! {
     pub fn register_push(device: &DeviceId, registration: &Registration) -> bool
         => write(device.account.as_bytes());
-    pub fn members_of_rooms(rooms: &[ConversationId]) -> Vec<Vec<AccountId>> => each(|room| &room.0[..]);
 }
 
 impl Databases {
+    /// Returns the members of each room that are not suspended.
+    #[crate::boxed]
+    pub async fn members_of_rooms(&self, rooms: &[ConversationId]) -> Result<Vec<Vec<AccountId>>, Report> {
+        let stored = self
+            .of_each(
+                rooms,
+                |room| &room.0[..],
+                |database, rooms| async move { database.members_of_rooms(&rooms).await },
+            )
+            .await?;
+        let mut active = Vec::with_capacity(rooms.len());
+        for (room, members) in rooms.iter().zip(stored) {
+            active.push(self.active_in_room(room, members).await?);
+        }
+        Ok(active)
+    }
+
     /// Applies changes to registrations. The changes of one device keep their order.
     #[crate::boxed]
     pub async fn change_push(&self, changes: &[(DeviceId, Change)]) -> Result<(), Report> {

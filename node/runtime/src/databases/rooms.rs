@@ -65,9 +65,21 @@ impl Databases {
         Ok(found.into_iter().flatten().find(|room| !room.cancelled))
     }
 
-    /// Returns the accounts that have one of `standings` in a room, sorted by ID.
+    /// Returns the accounts that have one of `standings` in a room, sorted by ID. Suspended ones are omitted.
     #[crate::boxed]
     pub async fn room_accounts(
+        &self,
+        room: &RoomId,
+        standings: &[Standing],
+    ) -> Result<Vec<AccountId>, Report> {
+        let stored = self.stored_room_accounts(room, standings).await?;
+        self.active_in_room(&placement::room_conversation(room), stored)
+            .await
+    }
+
+    /// [`Self::room_accounts`] with the suspended ones, for administrators.
+    #[crate::boxed]
+    pub async fn stored_room_accounts(
         &self,
         room: &RoomId,
         standings: &[Standing],
@@ -146,10 +158,12 @@ impl Databases {
         Ok(found.iter().all(|standing| standing.is_member()))
     }
 
-    /// Returns the rooms in an account's list with its standing in each, sorted by ID.
+    /// Returns the rooms in an account's list with its standing in each, sorted by ID. Suspended ones are omitted.
     #[crate::boxed]
     pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
-        let listed = self.listed(account).await?;
+        let mut listed = self.listed(account).await?;
+        listed.retain(|listed| matches!(listed.what, Listed::Room(_)));
+        let listed = self.active_in_list(account, listed).await?;
         let rooms: Vec<RoomId> = listed
             .into_iter()
             .filter_map(|listed| match listed.what {
@@ -166,7 +180,12 @@ impl Databases {
         Ok(known)
     }
 
-    async fn standings_of(&self, asked: Vec<(ConversationId, AccountId)>) -> Result<Vec<Standing>, Report> {
+    /// Returns the standing of each account in its room, even if it is suspended.
+    #[crate::boxed]
+    pub async fn standings_of(
+        &self,
+        asked: Vec<(ConversationId, AccountId)>,
+    ) -> Result<Vec<Standing>, Report> {
         let rows = self.member_rows(asked).await?.into_iter();
         Ok(rows
             .map(|row| row.map(|row| row.standing).unwrap_or_default())

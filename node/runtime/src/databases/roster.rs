@@ -34,10 +34,12 @@ impl Acquaintance {
 
 impl Databases {
     /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is a
-    /// superset of the contacts: the relations in the conversations are authoritative.
+    /// superset of the contacts: the relations in the conversations are authoritative. Suspended ones are omitted.
     #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
-        let listed = self.listed(account).await?;
+        let mut listed = self.listed(account).await?;
+        listed.retain(|listed| matches!(listed.what, Listed::Direct(_)));
+        let listed = self.active_in_list(account, listed).await?;
         let (peers, conversations): (Vec<AccountId>, Vec<ConversationId>) = listed
             .into_iter()
             .filter_map(|listed| match listed.what {
@@ -95,8 +97,13 @@ impl Databases {
         Ok(blocked.map(|(account, _)| account.clone()).collect())
     }
 
+    /// Returns the relations between one account and each of the others, even if they are suspended.
     #[crate::boxed]
-    async fn relations_with(&self, one: &AccountId, others: &[AccountId]) -> Result<Vec<Relations>, Report> {
+    pub async fn relations_with(
+        &self,
+        one: &AccountId,
+        others: &[AccountId],
+    ) -> Result<Vec<Relations>, Report> {
         let conversations: Vec<ConversationId> = others
             .iter()
             .map(|other| placement::direct_conversation(one, other))

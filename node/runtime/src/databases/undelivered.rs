@@ -8,7 +8,7 @@ use super::Databases;
 use super::reads::notify;
 use crate::session::Mailbox;
 use futures::future::join_all;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
@@ -153,12 +153,13 @@ impl Databases {
         &self,
         name: &DatabaseName,
         jobs: Vec<UndeliveredJob>,
-        lists: Vec<Admitted<AccountList>>,
+        mut lists: Vec<Admitted<AccountList>>,
     ) {
         let mut searches = Vec::with_capacity(jobs.len());
         // One query per database, shared by all searches.
         let mut queries: HashMap<DatabaseName, Vec<(usize, PositionQuery)>> = HashMap::new();
-        for (job, list) in jobs.into_iter().zip(lists) {
+        let undecided = self.drop_suspended(&jobs, &mut lists).await;
+        for (index, (job, list)) in jobs.into_iter().zip(lists).enumerate() {
             let Ok(list) = list else {
                 self.need_map.notify_one();
                 notify(&job.mailbox, Event::UndeliveredFailed);
@@ -179,7 +180,7 @@ impl Databases {
                 is_new: !list.classes.contains(&job.class),
                 job,
                 positions: Vec::new(),
-                complete: true,
+                complete: !undecided.contains(&index),
             });
         }
         let stands = queries
@@ -197,6 +198,38 @@ impl Databases {
         }
         self.list_new_classes(name, &mut searches).await;
         searches.into_iter().for_each(Search::report);
+    }
+
+    /// Removes the suspended conversations from the lists, and those whose tenant cannot be read now. Returns the indexes of the
+    /// lists that had such a one.
+    async fn drop_suspended(
+        &self,
+        jobs: &[UndeliveredJob],
+        lists: &mut [Admitted<AccountList>],
+    ) -> HashSet<usize> {
+        let mut undecided = HashSet::new();
+        if !self.has_tenants() {
+            return undecided;
+        }
+        let mut entries = Vec::new();
+        for (job, list) in jobs.iter().zip(&*lists) {
+            for listed in list.as_ref().map_or(&[][..], |list| &list.conversations[..]) {
+                entries.push((&job.account, listed));
+            }
+        }
+        let active = tokio::time::timeout(POSITIONS_LIMIT, self.are_active(&entries)).await;
+        let mut active = active.unwrap_or_default().into_iter();
+        for (index, list) in lists.iter_mut().enumerate() {
+            let Ok(list) = list else { continue };
+            list.conversations.retain(|_| match active.next() {
+                Some(Ok(is_active)) => is_active,
+                Some(Err(_)) | None => {
+                    undecided.insert(index);
+                    false
+                }
+            });
+        }
+        undecided
     }
 
     /// Removes the conversations that repeated searches know to be unchanged. Returns `false` if the database does not respond.

@@ -30,7 +30,10 @@ impl Databases {
     pub async fn waiting(&self, account: &AccountId, class: DeviceClass) -> Result<Vec<Waiting>, Report> {
         let list = self.list_of(account).await?;
         let is_new = !list.classes.contains(&class);
-        let listed = list.conversations.into_iter();
+        let listed = self
+            .active_in_list(account, list.conversations)
+            .await?
+            .into_iter();
         let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();
         // Every account has a system conversation, so it is not listed.
         conversations.push(placement::system_conversation(account));

@@ -1,5 +1,6 @@
 //! The task that drives the state machine of virtual rooms.
 
+use super::key::room_id;
 use super::{Input, Inputs, StreamStats, Streams};
 use crate::metrics::Metrics;
 use crate::session::{Input as SessionInput, SessionTable, StreamFrame};
@@ -144,7 +145,7 @@ impl Task {
                 frame,
                 to,
             } => {
-                let frame = Arc::new(StreamFrame::new(room, owner, frame));
+                let frame = Arc::new(StreamFrame::new(room_id(room), owner, frame));
                 for (session, form) in to {
                     let frame = Arc::clone(&frame);
                     // The session may have ended.
@@ -152,7 +153,9 @@ impl Task {
                 }
             }
             Effect::Refused { session, room } => {
-                let _ = self.sessions.post(session, SessionInput::PushRefused(room));
+                let _ = self
+                    .sessions
+                    .post(session, SessionInput::PushRefused(room_id(room)));
             }
             Effect::Dropped(count) => self.metrics.frames_dropped.add(count, &[]),
         }

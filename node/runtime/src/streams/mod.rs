@@ -4,10 +4,12 @@
 //! the task or for another node is limited in bytes, and the excess is dropped and counted. All other inputs are small,
 //! bounded by the number of sessions and rooms, and never dropped.
 
+mod key;
 mod machine;
 mod send_queues;
 mod service;
 
+pub use key::room_key;
 pub use machine::{Parts, config, run};
 pub use service::service;
 
