@@ -50,6 +50,9 @@ pub struct AdminToken {
     pub role: Role,
     /// SHA-256 of the token, hexadecimal; `tim-node admin-token` prints it.
     pub sha256: String,
+    /// Confines the token to the accounts and rooms of this domain; `""` is the default tenant. Needs `tenants.enabled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 /// A console user of the HTTP admin API of tim 2.0. May do everything that API offers.
@@ -101,7 +104,7 @@ pub struct Admin {
     /// Request timeout, in milliseconds.
     pub request_timeout_millis: u64,
     /// Tokens for `/api/v1`, in addition to those in `tokens_file`. Each `[[admin.tokens]]` has a `name`, a `role`
-    /// (`read`, `operate`, `admin`) and a `sha256`. Generate entries with `tim-node admin-token`.
+    /// (`read`, `operate`, `admin`), a `sha256` and optionally a `tenant`. Generate entries with `tim-node admin-token`.
     pub tokens: Vec<AdminToken>,
     /// Console users for the tim 2.0 API, in addition to those in `tokens_file`. Each `[[admin.users]]` has a `name`
     /// and a `password_hash`. Generate entries with `tim-node admin-password`.

@@ -41,6 +41,7 @@ mod sessions;
 mod storage;
 mod streamed_messages;
 mod telemetry;
+mod tenant_conflicts;
 mod tenants;
 pub mod text;
 mod trust;
@@ -184,6 +185,7 @@ impl NodeConfig {
         self.streamed_messages.validate()?;
         self.mailboxes.validate()?;
         self.admin.validate()?;
+        tenant_conflicts::validate(self)?;
         self.webhooks.validate()?;
         self.send_hook.validate()?;
         self.push.validate()?;

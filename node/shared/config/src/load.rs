@@ -44,7 +44,7 @@ impl LoadError {
         }
     }
 
-    fn with_remedy(self, remedy: &str) -> Self {
+    pub(crate) fn with_remedy(self, remedy: &str) -> Self {
         Self {
             report: self.report.with_remedy(remedy),
         }
