@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
 use tim_node_runtime::clock;
+use tim_node_service::tenants::CrossingCount;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
 /// Values with their attributes.
@@ -14,6 +15,15 @@ type Readings = Vec<(u64, Vec<KeyValue>)>;
 
 fn plain(value: u64) -> Readings {
     vec![(value, Vec::new())]
+}
+
+/// Registers the gauge of suspended relations. It reports for as long as their count is kept.
+pub(crate) fn register_crossings(count: &CrossingCount) {
+    let count = Arc::downgrade(count);
+    observe_u64(&names::TENANT_CROSSINGS, move || {
+        let counted = count.upgrade().and_then(|count| *count.lock());
+        counted.map_or_else(Vec::new, plain)
+    });
 }
 
 /// Registers the gauges. They report for as long as the node exists.

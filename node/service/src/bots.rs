@@ -17,12 +17,19 @@ impl Service {
             .accounts
             .verify_bot_credential(token, Requester::client(from))
             .await?;
+        let tenant = self
+            .runtime
+            .tenant_of(&holder.account)
+            .await?
+            .ok_or(Error::WrongToken)?;
+        let recorded = self.has_tenants().then(|| tenant.as_str().to_owned());
         let sender = Sender::new(Tid {
-            domain: holder.domain,
+            domain: recorded.or(holder.domain),
             ..Tid::of(holder.account.as_str())
         });
         let is_bot = self.accounts.is_bot(&holder.account).await?;
-        Ok(Principal::user(holder.account, &sender, holder.class).with_bot(is_bot))
+        let bot = Principal::user(holder.account, &sender, holder.class);
+        Ok(bot.with_bot(is_bot).in_tenant(tenant))
     }
 
     /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that account's sessions on this node.

@@ -21,9 +21,14 @@ impl Service {
             )));
         }
         let account = login::authenticate(&self.accounts, &fetch.auth, from).await?;
+        let tenant = self
+            .runtime
+            .tenant_of(&account)
+            .await?
+            .ok_or(Error::WrongPassword)?;
         let sender = Sender::new(Tid::of(account.as_str()));
         // No such operation depends on the device, so an account's fetches share one meter.
-        let principal = Principal::user(account, &sender, DeviceClass(0));
+        let principal = Principal::user(account, &sender, DeviceClass(0)).in_tenant(tenant);
         self.count_bot_request(&principal)?;
         Ok(principal)
     }

@@ -7,7 +7,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use std::collections::HashSet;
 use std::sync::Arc;
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Entry, Refusal};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
@@ -68,6 +68,26 @@ fn is_listed(entry: &Entry, account: &AccountId) -> bool {
 }
 
 impl Service {
+    /// [`Self::history`] for a user, for whom another tenant's accounts and rooms do not exist.
+    #[crate::boxed]
+    pub async fn own_history(
+        &self,
+        viewer: &Principal,
+        scope: &HistoryScope,
+        wanted: PageRange,
+    ) -> Result<Vec<TimHistoryItem>, Error> {
+        let named = match scope {
+            HistoryScope::Peer(peer) => Chat::Peer(peer.clone()),
+            HistoryScope::Room(room) | HistoryScope::AnyRoom(room) => Chat::Room(room.clone()),
+        };
+        let exists = self.is_within(viewer.tenant(), &named).await?;
+        match named {
+            _ if exists => self.history(&viewer.account, scope, wanted, false).await,
+            Chat::Peer(_) => Ok(Vec::new()),
+            Chat::Room(_) => Err(Refusal::NotAMember.into()),
+        }
+    }
+
     /// Returns a page of messages with their latest content.
     #[crate::boxed]
     pub async fn history(

@@ -61,6 +61,7 @@ mod stream_registry;
 pub mod streamed;
 mod submit;
 mod sync_points;
+pub mod tenants;
 mod throttle;
 pub mod tim;
 mod transient;

@@ -2,6 +2,7 @@
 
 use crate::accounts::named_devices;
 use crate::allow_list;
+use crate::chat::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
@@ -38,6 +39,7 @@ impl Service {
         for account in &accounts {
             self.check_pair(&from.account, account)?;
         }
+        let are_all_known = !self.has_tenants() || self.keep_known(from, &mut accounts).await?;
         // Like a blocked sender's, an address's presence skips non-friends without an error.
         // So does a large one.
         if self.address_of(&from.account).is_some()
@@ -52,11 +54,35 @@ impl Service {
         let offline = found.iter().filter(|(_, sessions)| sessions.is_empty());
         let offline = offline.map(|(account, _)| account.clone()).collect();
         self.fan_out(found, Some(&from.account), &presence).await?;
-        self.accounts
-            .all_exist(offline)
-            .await?
-            .then_some(())
-            .ok_or(Error::NoSuchAccount)
+        let all_exist = are_all_known && self.accounts.all_exist(offline).await?;
+        all_exist.then_some(()).ok_or(Error::NoSuchAccount)
+    }
+
+    /// Removes the accounts that do not exist for the sender's tenant, and returns whether all do.
+    #[crate::boxed]
+    async fn keep_known(&self, from: &Principal, accounts: &mut Vec<AccountId>) -> Result<bool, Error> {
+        let known = self
+            .runtime
+            .databases
+            .accounts_in(from.tenant(), accounts.clone())
+            .await?;
+        let named = std::mem::replace(accounts, known);
+        if named.len() == accounts.len() {
+            return Ok(true);
+        }
+        // Another data centre may have created the others a moment ago.
+        for account in named {
+            if !accounts.contains(&account) {
+                if !self
+                    .is_within(from.tenant(), &Chat::Peer(account.clone()))
+                    .await?
+                {
+                    return Ok(false);
+                }
+                accounts.push(account);
+            }
+        }
+        Ok(true)
     }
 
     /// Sends a presence that an administrator wrote.

@@ -3,6 +3,7 @@
 use crate::local_store::LocalStore;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass, SessionId};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::session::Sender;
 use tim_wire::Tid;
 
@@ -19,10 +20,13 @@ pub struct Principal {
     /// The account is a bot account. A bot credential of an ordinary account does not set it.
     pub(crate) is_bot: bool,
     pub(crate) local_store: Option<LocalStore>,
+    tenant: Tenant,
+    /// False for the system, and for an administrator without a tenant.
+    pub(crate) is_confined: bool,
 }
 
 impl Principal {
-    /// A logged-in user.
+    /// A logged-in user of the default tenant.
     pub fn user(account: AccountId, sender: &Sender, class: DeviceClass) -> Self {
         Self {
             account,
@@ -32,6 +36,8 @@ impl Principal {
             is_administered: false,
             is_bot: false,
             local_store: None,
+            tenant: Tenant::default(),
+            is_confined: true,
         }
     }
 
@@ -46,6 +52,21 @@ impl Principal {
     #[must_use]
     pub fn with_local_store(self, local_store: Option<LocalStore>) -> Self {
         Self { local_store, ..self }
+    }
+
+    /// Confines the principal to its account's tenant.
+    #[must_use]
+    pub fn in_tenant(self, tenant: Tenant) -> Self {
+        Self {
+            tenant,
+            is_confined: true,
+            ..self
+        }
+    }
+
+    /// Returns the tenant of a user. It is the default one with tenants off, and for an administrator without a tenant.
+    pub fn tenant(&self) -> &Tenant {
+        &self.tenant
     }
 
     /// Sets whether the account is a bot account.
@@ -67,12 +88,16 @@ impl Principal {
         });
         Self {
             is_administered: true,
+            is_confined: false,
             ..Self::user(account, &sender, DeviceClass(0))
         }
     }
 
     /// The sender of system messages.
     pub fn system() -> Self {
-        Self::user(AccountId::system(), &Sender::new(Tid::default()), DeviceClass(0))
+        Self {
+            is_confined: false,
+            ..Self::user(AccountId::system(), &Sender::new(Tid::default()), DeviceClass(0))
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
 //! room: that accounts exist, and blocks between them.
 
+use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -232,6 +233,7 @@ impl Service {
         viewer: &AccountId,
         rooms: Vec<RoomId>,
     ) -> Result<Vec<(RoomId, Option<Arc<Room>>)>, Error> {
+        let rooms = self.rooms_for(viewer, rooms).await?;
         let aligned = rooms.into_iter().map(|room| async move {
             Ok::<_, Error>(self.accounts.align_room(&room).await?.then_some(room))
         });
@@ -240,7 +242,16 @@ impl Service {
             .try_collect()
             .await?;
         let existing: Vec<RoomId> = existing.into_iter().flatten().collect();
-        let found = self.runtime.databases.rooms(&existing).await?;
+        let mut found = self.runtime.databases.rooms(&existing).await?;
+        for room in &mut found {
+            if let Some(room) = room
+                && self.has_tenants()
+                && !room.managers.is_empty()
+            {
+                let managers = self.accounts_for(viewer, room.managers.clone()).await?;
+                Arc::make_mut(room).managers = managers;
+            }
+        }
         let found = found.into_iter().flatten().filter(|room| !room.cancelled);
         let (private, open): (Vec<_>, Vec<_>) = found.partition(|room| room.private);
         let standings = self.runtime.databases.standings_in(&private, viewer).await?;
@@ -276,6 +287,9 @@ impl Service {
     /// Returns a room's members to one of them.
     #[crate::boxed]
     pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
+        if !self.exists_for(viewer, &Chat::Room(room.clone())).await? {
+            return Err(Error::NoSuchRoom(None));
+        }
         let count = self.room_of_member(room, viewer).await?.members;
         let _turn = self.runtime.databases.member_list_permit(count).await;
         Ok(self
@@ -290,10 +304,11 @@ impl Service {
     pub async fn banned(&self, room: &RoomId, viewer: Option<&AccountId>) -> Result<Vec<AccountId>, Error> {
         let databases = &self.runtime.databases;
         if let Some(viewer) = viewer
-            && databases
-                .room(room)
-                .await?
-                .is_none_or(|room| room.rank(viewer) < Rank::Manager)
+            && (!self.exists_for(viewer, &Chat::Room(room.clone())).await?
+                || databases
+                    .room(room)
+                    .await?
+                    .is_none_or(|room| room.rank(viewer) < Rank::Manager))
         {
             return Ok(Vec::new());
         }
@@ -301,7 +316,10 @@ impl Service {
             room: Relation::Blocked,
             account,
         });
-        Ok(databases.room_accounts(room, &banned).await?)
+        Ok(match viewer {
+            Some(_) => databases.room_accounts(room, &banned).await?,
+            None => databases.stored_room_accounts(room, &banned).await?,
+        })
     }
 
     /// Returns the rooms that an account is in.

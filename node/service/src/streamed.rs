@@ -51,6 +51,7 @@ impl Service {
         self.require_feature(Feature::StreamedMessages)?;
         self.refuse_address(&from.account, "a streamed message")?;
         self.check_chat(&from.account, &start.chat)?;
+        self.admit_chat(&from, &start.chat).await?;
         let config = self.stream_config(&start)?;
         task::command(&self, &start, String::new(), false)?;
         let slot = self.streamed.admit(&self.runtime, &from.account)?;

@@ -56,6 +56,9 @@ impl Service {
     #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
         self.check_command(principal, &command)?;
+        if self.has_tenants() {
+            self.admit_command(principal, &command).await?;
+        }
         let mut bot = None;
         if principal.is_administered {
             Box::pin(self.accounts.require(&principal.account)).await?;

@@ -20,7 +20,9 @@ use tim_node_runtime::{databases, engine, engine_task, streams};
 use tim_node_service::accounts::{
     blocks, deletion, device_limits, password_cache, revocation, token_sessions,
 };
-use tim_node_service::{attachments, outbox, presence_feed, presence_notifier, push, retention, webhooks};
+use tim_node_service::{
+    attachments, outbox, presence_feed, presence_notifier, push, retention, tenants, webhooks,
+};
 use tokio::net::TcpListener;
 
 /// Grace period for peers' calls at shutdown.
@@ -234,6 +236,11 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("client events", events);
     let profile_events = tim_node_service::profiles::events::run(Arc::clone(&node.service));
     supervisor.run("profile events", profile_events);
+    if node.config.tenants.enabled {
+        let crossings = tenants::CrossingCount::default();
+        gauges::register_crossings(&crossings);
+        supervisor.run("tenants", tenants::watch(Arc::clone(&node.service), crossings));
+    }
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));
     supervisor.run("bot webhooks", webhooks::bots::run(Arc::clone(&node.runtime)));

@@ -13,6 +13,7 @@ use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, SessionId};
 use tim_core::rate::Meter;
 use tim_core::session::{Effect, Event, Session};
+use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{
@@ -31,6 +32,8 @@ const SEARCHES_PER_MS: u64 = 10;
 pub(crate) struct Live {
     pub(crate) id: SessionId,
     pub(crate) account: AccountId,
+    /// From the account's row at login.
+    pub(crate) tenant: Tenant,
     pub(crate) class: DeviceClass,
     /// The device class under which its delivery cursors are stored.
     cursor_class: DeviceClass,
@@ -89,6 +92,7 @@ impl Live {
             encoding,
             extensions: false,
             is_bot: false,
+            tenant: Tenant::default(),
             local_store: None,
             frame_bytes_max,
             field_bytes_max: usize::MAX,
@@ -122,6 +126,7 @@ impl Live {
             .in_session(self.id)
             .with_local_store(self.local_store)
             .with_bot(self.is_bot)
+            .in_tenant(self.tenant.clone())
     }
 
     /// Returns the next deadline of the delivery state machine or of the ping timeout.
@@ -224,7 +229,12 @@ impl Live {
             entries,
             cursor,
         };
-        self.handle(edge, mailbox, event, out);
+        if let Some(event) = edge
+            .runtime
+            .admit_push((&self.account, &self.tenant), mailbox, event)
+        {
+            self.handle(edge, mailbox, event, out);
+        }
     }
 
     /// The handshake has identified atim: keeps frames and fields small for the whole session.

@@ -54,6 +54,7 @@ impl Accounts {
             profile,
             revoked_ms: 0,
             name: login.binding(),
+            domain: login.domain().map(str::to_owned),
         };
         if Box::pin(self.create_account(&account)).await? == Created::Exists {
             return Err(Error::AccountExists);

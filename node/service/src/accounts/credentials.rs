@@ -195,6 +195,8 @@ impl Accounts {
             self.count_failed_login(requester);
             return Err(Error::WrongToken);
         }
+        self.record_credential_domain(&holder.account, holder.domain.as_deref())
+            .await?;
         Ok(Authenticated {
             domain: holder.domain,
             stamp: Some(stamp),

@@ -80,7 +80,10 @@ impl Accounts {
                 .await?
                 .is_some_and(|account| name.matches(&account)),
         };
-        Ok(exists.then_some(name.id))
+        // Also for a missing account, so that it takes as long as a foreign one.
+        let is_own =
+            !self.runtime.config.tenants.enabled || self.belongs_to(caller.tenant(), &name.id).await?;
+        Ok((exists && is_own).then_some(name.id))
     }
 
     fn count_lookup(&self, caller: &AccountId) -> Result<(), Error> {

@@ -91,6 +91,13 @@ impl Accounts {
                 "account: not a valid account ID for this cluster",
             ));
         }
+        if name
+            .domain()
+            .is_some_and(|domain| domain.len() > super::CREDENTIAL_BYTES_MAX)
+        {
+            let detail = format!("domain: longer than {} bytes", super::CREDENTIAL_BYTES_MAX);
+            return Err(super::parameters(&detail));
+        }
         let stored = stored(password_hash).await;
         let password_hash = stored.map_err(|error| super::parameters(&format!("passwordHash: {error}")))?;
         let made = Account {
@@ -100,6 +107,7 @@ impl Accounts {
             profile,
             revoked_ms: 0,
             name: name.binding(),
+            domain: name.domain().map(str::to_owned),
         };
         let created = self.create_account(&made).await?;
         if created == Created::Exists && self.is_taken(name).await? {

@@ -11,6 +11,7 @@ use crate::local_store::LocalStore;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_store::SecurityStamp;
 use tim_wire::extension::login;
@@ -63,7 +64,9 @@ impl Authenticated {
 #[derive(Debug)]
 pub struct LoggedIn {
     pub account: AccountId,
+    /// With tenants, it is that of the account's row.
     pub domain: Option<String>,
+    pub tenant: Tenant,
     pub extend: Option<BTreeMap<String, String>>,
     /// The `termtyp`, or the class of a named device.
     pub class: DeviceClass,
@@ -211,6 +214,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
     check_access(accounts, &account).await?;
+    let tenant = accounts.tenant_at_login(&account).await?;
     let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
     let stamp = match stamp {
         Some(stamp) => stamp,
@@ -241,7 +245,8 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     }
     Ok(LoggedIn {
         account,
-        domain,
+        domain: tenant.as_ref().map(|own| own.as_str().to_owned()).or(domain),
+        tenant: tenant.unwrap_or_default(),
         extend: extend.and_then(without_login_options),
         class,
         local_store: device.local_store(&accounts.runtime, class).filter(|_| has_store),

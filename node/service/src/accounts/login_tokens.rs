@@ -162,7 +162,7 @@ impl Accounts {
         }
         let domain = auth.domain.as_deref().filter(given);
         match LoginName::new(&self.runtime.ids, name, domain.or(owner.domain.as_deref())) {
-            Some(name) if name.id.as_str() == owner.node => Ok(!self.is_taken(&name).await?),
+            Some(name) if name.id.as_str() == owner.node => self.confirm_name(&name).await,
             _ => Ok(false),
         }
     }

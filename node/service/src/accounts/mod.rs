@@ -8,6 +8,7 @@ mod callback;
 pub mod credentials;
 pub mod deletion;
 mod devices;
+mod domains;
 mod existing;
 mod finding;
 pub mod grants;

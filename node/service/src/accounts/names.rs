@@ -6,7 +6,7 @@
 use super::{Accounts, online};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
-use tim_core::border::account::{NameBinding, NameDigest};
+use tim_core::border::account::{NameBinding, NameDigest, record_domain};
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -18,6 +18,8 @@ pub struct LoginName {
     pub id: AccountId,
     /// `None` if no other name can have the ID.
     digest: Option<NameDigest>,
+    /// `None` for the default domain, and if domains identify nothing.
+    domain: Option<String>,
 }
 
 impl LoginName {
@@ -31,13 +33,38 @@ impl LoginName {
         Some(Self {
             id: AccountId::new(ids.account_id(name, domain)).ok()?,
             digest: ids.derives_ids().then(digest),
+            domain: (ids.derives_ids() && !domain.is_empty()).then(|| domain.to_owned()),
         })
+    }
+
+    /// Returns the domain that an account gets if this name creates it. `None` is the default domain.
+    pub fn domain(&self) -> Option<&str> {
+        self.domain.as_deref()
+    }
+
+    /// States the domain of an ID that was given without a name. A name keeps its own.
+    #[must_use]
+    pub fn in_domain(mut self, domain: Option<&str>) -> Self {
+        if self.digest.is_none() {
+            self.domain = domain.filter(|domain| !domain.is_empty()).map(str::to_owned);
+        }
+        self
     }
 
     /// Returns false if the account is bound to another name.
     pub fn matches(&self, account: &Account) -> bool {
         let both = self.digest.zip(account.name);
         both.is_none_or(|(digest, bound)| digest == bound.digest)
+    }
+
+    /// Sets the domain of an account that belongs to this name. Returns whether that changes it.
+    fn record_domain(&self, account: &mut Account) -> bool {
+        let fields = (&mut account.name, &mut account.domain);
+        record_domain(fields, self.domain().unwrap_or_default(), clock::wall_ms())
+    }
+
+    pub(super) fn has_domain_of(&self, account: &Account) -> bool {
+        self.domain().unwrap_or_default() == account.domain.as_deref().unwrap_or_default()
     }
 
     /// Returns the binding of an account that this name creates, or is the first to use.
@@ -49,7 +76,11 @@ impl LoginName {
 /// An ID that is given without a name matches its account, and binds nothing.
 impl From<AccountId> for LoginName {
     fn from(id: AccountId) -> Self {
-        Self { id, digest: None }
+        Self {
+            id,
+            digest: None,
+            domain: None,
+        }
     }
 }
 
@@ -63,20 +94,50 @@ impl Accounts {
         Ok(found.is_some_and(|account| !name.matches(&account)))
     }
 
-    /// Binds an account that has no name yet, and returns whether it belongs to this one. The caller has authenticated the name.
+    /// Binds an account that has no name yet, records its domain, and returns whether it belongs to this name. The caller has
+    /// authenticated the name.
     pub(super) async fn claim(&self, name: &LoginName, account: &Account) -> Result<bool, Error> {
-        let Some(binding) = name.binding().filter(|_| account.name.is_none()) else {
-            return Ok(name.matches(account));
+        let Some(binding) = name.binding() else {
+            return Ok(true);
         };
-        // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the later merge.
-        _ = Box::pin(self.refresh(&name.id)).await;
+        let has_tenants = self.runtime.config.tenants.enabled;
+        if account.name.is_some() && (!name.matches(account) || name.has_domain_of(account)) {
+            return Ok(name.matches(account));
+        }
+        if account.name.is_none() {
+            // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the later merge.
+            _ = Box::pin(self.refresh(&name.id)).await;
+        }
         let bind = |account: &mut Account| {
             let is_unbound = account.name.is_none();
+            // Every domain has names with this ID, so such a name must not take the account out of its tenant.
+            if is_unbound && has_tenants && account.domain.is_some() && !name.has_domain_of(account) {
+                return false;
+            }
             account.name.get_or_insert(binding);
-            is_unbound
+            name.matches(account) && (name.record_domain(account) || is_unbound)
         };
-        let bound = self.runtime.databases.change_account(&name.id, &bind).await?;
-        Ok(bound.is_some_and(|account| name.matches(&account)))
+        let bound = match self.runtime.databases.change_account(&name.id, &bind).await {
+            // Nothing depends on the domain yet, so a later login may record it.
+            Err(_) if account.name.is_some() && !has_tenants => return Ok(true),
+            bound => bound?,
+        };
+        let is_owner = bound.is_some_and(|bound| bound.name.is_some() && name.matches(&bound));
+        if is_owner && !name.has_domain_of(account) {
+            self.runtime.tenant_changed(&name.id);
+        }
+        Ok(is_owner)
+    }
+
+    /// Returns false if the name's ID belongs to another name. If the account is bound to this one, that proves its domain.
+    pub(super) async fn confirm_name(&self, name: &LoginName) -> Result<bool, Error> {
+        if name.digest.is_none() {
+            return Ok(true);
+        }
+        match self.runtime.databases.find_account(&name.id).await? {
+            Some(account) if account.name.is_some() => Box::pin(self.claim(name, &account)).await,
+            _ => Ok(true),
+        }
     }
 
     /// Returns the ID for a name that an administrator has supplied, and binds the name to its account if that exists.
@@ -92,7 +153,7 @@ impl Accounts {
         }
     }
 
-    /// Binds an account to a name. If it was bound to another, its sessions and login tokens are revoked.
+    /// Binds an account to a name and its domain. If it was bound to another, its sessions and login tokens are revoked.
     #[crate::boxed]
     pub async fn assign_name(&self, name: &LoginName) -> Result<(), Error> {
         let before = self.find(&name.id).await?.ok_or(Error::NoSuchAccount)?;
@@ -104,11 +165,15 @@ impl Accounts {
                 account.revoke_access(clock::wall_ms());
             }
             account.name = Some(NameBinding::assigned(account.name, digest, clock::wall_ms()));
+            name.record_domain(account);
             true
         };
         let after = self.runtime.databases.change_account(&name.id, &assign).await?;
         if after.ok_or(Error::NoSuchAccount)?.security_stamp() != before.security_stamp() {
             online::log_out(self, &name.id, None).await;
+        }
+        if !name.has_domain_of(&before) {
+            self.runtime.tenant_changed(&name.id);
         }
         Ok(())
     }

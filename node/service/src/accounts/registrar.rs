@@ -64,8 +64,9 @@ impl Accounts {
             return Err(unavailable("this data centre is not active"));
         }
         let (hash, profile) = (account.password_hash.clone(), account.profile.clone());
-        let wanted =
-            AccountRecord::new(account.id.clone(), account.created_ns, hash, profile).with_name(account.name);
+        let wanted = AccountRecord::new(account.id.clone(), account.created_ns, hash, profile)
+            .with_name(account.name)
+            .with_domain(account.domain.clone());
         let response = request_creation(data_centers, registrar, &wanted).await;
         let response = response.map_err(|reason| unavailable(&reason))?;
         let record = replication::decode(&response.record, &response.additions)
@@ -95,6 +96,7 @@ impl Accounts {
             profile: new.profile.clone(),
             revoked_ms: 0,
             name: new.name,
+            domain: new.domain.clone(),
         };
         let created = self.runtime.databases.create_account(&account).await?;
         let record = self.runtime.databases.account_record(&account.id).await?;

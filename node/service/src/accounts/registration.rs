@@ -98,6 +98,7 @@ impl Accounts {
             profile: Vec::new(),
             revoked_ms: 0,
             name: name.binding(),
+            domain: name.domain().map(str::to_owned),
         };
         let created = match &code {
             Some(code) => self.create_invited(&account, code).await?,

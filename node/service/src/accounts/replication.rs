@@ -51,6 +51,9 @@ impl Accounts {
                 }
                 // An account that was unknown here has no sessions.
                 if let Some(before) = before {
+                    if account.domain != before.domain {
+                        self.runtime.tenant_changed(&after.id);
+                    }
                     if profile::differ(&account.profile, &before.profile) {
                         self.profile_changed(&after.id);
                     }

@@ -119,8 +119,12 @@ impl Accounts {
         let Some(account) = found.filter(|_| is_right) else {
             return Ok(None);
         };
-        // The password is proof enough, so a database that takes no writes leaves the binding to a later login.
-        let is_owner = Box::pin(self.claim(name, &account)).await.unwrap_or(true);
+        let is_owner = match Box::pin(self.claim(name, &account)).await {
+            // The password is proof enough, so a database that takes no writes leaves the binding to a later login, unless
+            // the session would be in the wrong tenant.
+            Err(_) if !self.runtime.config.tenants.enabled || name.has_domain_of(&account) => true,
+            is_owner => is_owner?,
+        };
         Ok(is_owner.then(|| Verified {
             stamp: Some(account.security_stamp()),
             ..account.id.into()

@@ -227,6 +227,7 @@ impl Service {
         if self.address_of(&principal.account).is_some() {
             description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
         }
+        self.admit_chat(principal, chat).await?;
         Box::pin(self.require_writable(principal, chat)).await?;
         let access = Box::pin(self.accounts.access_of(principal)).await?;
         let owner = &principal.account;
@@ -378,6 +379,17 @@ impl Service {
         let Grant::Download(scope, mid) = &ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
+        // The path may be older than `tenants.enabled`.
+        let chat = match scope {
+            Scope::Peer(peer) => Some(Chat::Peer(peer.clone())),
+            Scope::Room(room) => Some(Chat::Room(room.clone())),
+            Scope::Any(_) => None,
+        };
+        if let Some(chat) = chat
+            && !self.exists_for(&ticket.account, &chat).await?
+        {
+            return Err(AttachmentError::NotFound.into());
+        }
         let download = Box::pin(self.locate(&ticket.account, scope, *mid)).await?;
         Ok((permit, download))
     }

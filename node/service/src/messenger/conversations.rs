@@ -254,6 +254,13 @@ impl Service {
         conversations: &[&'a (InboxKey, ListedConversation)],
         External { friends, rooms }: &External,
     ) -> Result<Vec<Candidate<'a>>, Error> {
+        let mut conversations = conversations.to_vec();
+        if self.has_tenants() {
+            let listed = conversations.iter().map(|(_, listed)| listed.clone()).collect();
+            let active = self.runtime.databases.active_in_list(account, listed).await?;
+            let active: HashSet<ConversationId> = active.iter().map(|listed| listed.conversation).collect();
+            conversations.retain(|(_, listed)| active.contains(&listed.conversation));
+        }
         let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
         let summaries = self.runtime.databases.inbox_summaries(account, &keys).await?;
         let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
@@ -283,7 +290,7 @@ impl Service {
                 contact,
             })
         };
-        let listed = conversations.iter().map(|(_, listed)| listed);
+        let listed = conversations.into_iter().map(|(_, listed)| listed);
         Ok(listed.zip(summaries).filter_map(candidate).collect())
     }
 

@@ -74,7 +74,11 @@ impl Service {
         else {
             return Err(invalid("op", &format!("unknown; valid: {}", op::ALL.join(", "))));
         };
-        let mut response = running?.await?;
+        let running = running?;
+        if self.has_tenants() {
+            self.admit_request(principal, &request).await?;
+        }
+        let mut response = running.await?;
         response.id = Some(request.id);
         Ok(response)
     }

@@ -73,7 +73,10 @@ impl Handler for Request {
         match self {
             Self::Keys => response = own_keys(&service.runtime.databases, account).await?,
             Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
-            Self::Records(accounts) => response = service.key_records(&accounts, bytes_max).await?,
+            Self::Records(accounts) => {
+                let accounts = service.accounts_for(account, accounts).await?;
+                response = service.key_records(&accounts, bytes_max).await?;
+            }
             Self::Encrypt(chat) => service.encrypt(principal, &chat).await?,
             Self::ConversationKeys(chat) => response = service.conversation_keys(account, &chat).await?,
             Self::PutMemberList { room, list, epoch } => {
@@ -86,7 +89,10 @@ impl Handler for Request {
                 let draft = service.key_draft(principal, &chat, operations, grants.to_body());
                 service.commit_keys(draft.await?, epoch).await?;
             }
-            Self::Grants(chat, sessions) => {
+            Self::Grants(chat, mut sessions) => {
+                let senders = sessions.iter().map(|(sender, _)| sender.clone()).collect();
+                let senders = service.accounts_for(account, senders).await?;
+                sessions.retain(|(sender, _)| senders.contains(sender));
                 response = service.grants(account, &chat, &sessions, bytes_max).await?
             }
         }

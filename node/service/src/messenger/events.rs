@@ -110,6 +110,10 @@ async fn send_change(
 ) -> Result<(), Error> {
     let (event, mut recipients) = (event_of(kind, None), change.affected);
     if let Some([one, other]) = &change.parties {
+        if runtime.config.tenants.enabled && runtime.tenant_of(one).await? != runtime.tenant_of(other).await?
+        {
+            return Ok(());
+        }
         for account in recipients {
             let peer = if account == *one { other } else { one };
             send_event(runtime, vec![account], &with_peer(&event, peer)).await;
@@ -127,12 +131,12 @@ async fn send_change(
     if change.scope == Scope::Members {
         recipients.extend(members_up_to(runtime, &room, ROOM_MEMBERS_MAX).await?);
     }
-    send_event(
-        runtime,
-        recipients.into_iter().collect(),
-        &in_room(event, &room.id),
-    )
-    .await;
+    let recipients = recipients.into_iter().collect();
+    let recipients = runtime
+        .databases
+        .active_in_room(&conversation, recipients)
+        .await?;
+    send_event(runtime, recipients, &in_room(event, &room.id)).await;
     Ok(())
 }
 

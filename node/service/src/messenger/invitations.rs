@@ -5,6 +5,7 @@
 //! With data centres it is encrypted under their link key, and otherwise under the storage key.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::chat::Chat;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -163,9 +164,15 @@ impl Service {
             .await?;
         let more = page.len() > limit;
         page.truncate(limit);
+        let token = page.last().filter(|_| more).map(|last| last.invitee.to_string());
+        if self.has_tenants() {
+            let invitees = page.iter().map(|invitation| invitation.invitee.clone()).collect();
+            let active = databases.active_in_room(&conversation, invitees).await?;
+            page.retain(|invitation| active.contains(&invitation.invitee));
+        }
         Ok(TimResponse {
             more: Some(more),
-            token: page.last().filter(|_| more).map(|last| last.invitee.to_string()),
+            token,
             conversations: Some(page.into_iter().map(listed).collect()),
             ..TimResponse::default()
         })
@@ -175,6 +182,7 @@ impl Service {
     #[crate::boxed]
     pub async fn accept_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
         self.require_invitations(principal, "an invitation that needs consent")?;
+        self.admit_chat(principal, &Chat::Room(room.clone())).await?;
         if let Some(found) = self.room(room).await? {
             withdrawal::withdraw_if_ended(&self.runtime, &found, &principal.account).await?;
         }
@@ -210,6 +218,7 @@ impl Service {
     ) -> Result<(String, i64), Error> {
         self.require_invitations(principal, "an invitation link")?;
         self.check_room(&principal.account, room)?;
+        self.admit_chat(principal, &Chat::Room(room.clone())).await?;
         self.accounts.refuse_room_changes(&principal.account)?;
         if !(1..=LINK_SECONDS_MAX).contains(&seconds) {
             let detail = format!("request.seconds: {seconds}; valid: 1 to {LINK_SECONDS_MAX}");
@@ -314,8 +323,13 @@ impl Service {
             None => self.open_link::<Link>(&ticket).map(|link| (link, None)),
         };
         let opened = opened.filter(|(link, _)| link.purpose == PURPOSE);
-        let (link, origin) =
-            opened.ok_or_else(|| invalid("the link is damaged, or its key has been rotated"))?;
+        let damaged = || invalid("the link is damaged, or its key has been rotated");
+        let (link, origin) = opened.ok_or_else(damaged)?;
+        if self.has_tenants() {
+            for named in [Chat::Room(link.room.clone()), Chat::Peer(link.creator.clone())] {
+                self.admit_id(principal, &named, damaged()).await?;
+            }
+        }
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }
@@ -349,14 +363,14 @@ impl Service {
         })
     }
 
-    /// Returns the accounts with an open invitation to a room.
+    /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended ones.
     #[crate::boxed]
     pub async fn invitees(&self, room: &RoomId) -> Result<Vec<AccountId>, Error> {
         self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
         Ok(self
             .runtime
             .databases
-            .room_accounts(room, &[Standing::INVITED])
+            .stored_room_accounts(room, &[Standing::INVITED])
             .await?)
     }
 

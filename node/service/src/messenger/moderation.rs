@@ -252,7 +252,7 @@ impl Service {
             self.submit(founder, command)
         };
         let databases = &self.runtime.databases;
-        let mut members = databases.room_accounts(room, &[Standing::MEMBER]).await?;
+        let mut members = databases.stored_room_accounts(room, &[Standing::MEMBER]).await?;
         members.retain(|member| *member != founder.account);
         futures::stream::iter(members)
             .map(Ok)

@@ -51,6 +51,7 @@ impl Service {
         let (account, databases) = (&principal.account, &self.runtime.databases);
         self.require_invitations(principal, "a pinned message")?;
         self.check_chat(account, chat)?;
+        self.admit_chat(principal, chat).await?;
         let vouched = self.may_pin(principal, chat, change).await?;
         let conversation = chat.conversation(account);
         if change.pinned {

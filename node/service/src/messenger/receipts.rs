@@ -174,7 +174,7 @@ impl Service {
         self.require_readable(&principal.account, chat).await?;
         let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
         let databases = &self.runtime.databases;
-        let page = match chat {
+        let mut page = match chat {
             Chat::Peer(_)
                 if !shares_receipts(databases.conversation_state(&conversation).await?.relations) =>
             {
@@ -185,13 +185,19 @@ impl Service {
             _ => databases.receipts(&conversation, after.as_ref(), limit).await?,
         };
         let last = page.receipts.last().filter(|_| page.more);
+        let token = last.map(|(account, _)| BASE64.encode(account.as_bytes()));
+        if self.has_tenants() {
+            let readers = page.receipts.iter().map(|(account, _)| account.clone()).collect();
+            let readers = self.accounts_for(&principal.account, readers).await?;
+            page.receipts.retain(|(account, _)| readers.contains(account));
+        }
         let receipt = |(account, mid): &(AccountId, Mid)| TimReceipt {
             account: account.to_string(),
             mid: mid.0.cast_signed(),
         };
         Ok(TimResponse {
             more: Some(page.more),
-            token: last.map(|(account, _)| BASE64.encode(account.as_bytes())),
+            token,
             receipts: Some(page.receipts.iter().map(receipt).collect()),
             ..TimResponse::default()
         })
@@ -218,6 +224,7 @@ impl Service {
         change: MemberStateChange,
     ) -> Result<(bool, Option<Mid>), Error> {
         self.require_administered(principal).await?;
+        self.admit_chat(principal, chat).await?;
         self.require_readable(&principal.account, chat).await?;
         let id = MemberStateId {
             conversation: chat.conversation(&principal.account),

@@ -142,4 +142,14 @@ causes! {
         remedy: "list the valid codes with tim invitations list",
         severity: Stays,
     }
+
+    OUTSIDE_TENANT = "TIM-A124" {
+        name: "outside_tenant",
+        reason: "OutsideTenant",
+        what: "The request exceeds the token's tenant.",
+        why: "The token belongs to one tenant, and the route concerns the whole cluster or the request names another domain.",
+        meaning: "Nothing was changed.",
+        remedy: "omit the domain, or use a token without a tenant",
+        severity: Stays,
+    }
 }

@@ -682,4 +682,14 @@ causes! {
         remedy: "provide the file, or the Secret and key in spec.calls.turn.secretRef; nodes need no restart",
         severity: Stays,
     }
+
+    RELATIONS_SUSPENDED = "TIM-N202" {
+        name: "relations_suspended",
+        reason: "RelationsSuspended",
+        what: "Some relations cross tenants.",
+        why: "They are older than tenants.enabled, or an account has no recorded domain and counts as one of the default tenant.",
+        meaning: "With tenants.enabled they are suspended: no request or message passes over them. Nothing was deleted.",
+        remedy: "list them with tim tenants check, and record missing domains with tim tenants infer",
+        severity: Stays,
+    }
 }

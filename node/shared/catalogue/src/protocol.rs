@@ -542,4 +542,14 @@ causes! {
         remedy: "mention accounts by their IDs, or ask a leader to send the message",
         severity: Stays,
     }
+
+    CROSSES_TENANTS = "TIM-P182" {
+        name: "crosses_tenants",
+        reason: "CrossesTenants",
+        what: "The request would relate two tenants.",
+        why: "With tenants.enabled, an administrator can read and remove a relation between tenants, but not create or use one.",
+        meaning: "Nothing was changed.",
+        remedy: "name accounts and rooms of one tenant; if an account has the wrong domain, bind its name again",
+        severity: Stays,
+    }
 }

@@ -104,6 +104,7 @@ fn accepted(
     let live = Live::new(&edge, id, account.clone(), (sender, logged_in.class), encoding);
     let mut live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
     live.is_bot = logged_in.is_bot;
+    live.tenant = logged_in.tenant;
     let registration = Registration {
         account: account.clone(),
         entry: SessionEntry {

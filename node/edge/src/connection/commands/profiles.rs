@@ -43,7 +43,7 @@ pub(super) fn begin(connection: &mut Connection, nodes: TimNodes) {
     }
 }
 
-/// Account profiles, which any client may query.
+/// Account profiles, which any client of their tenant may query.
 struct Profiles;
 
 impl Subject for Profiles {
@@ -67,10 +67,11 @@ impl Subject for Profiles {
 
     fn read(
         service: Arc<Service>,
-        _viewer: AccountId,
+        viewer: AccountId,
         ids: Vec<AccountId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
         Box::pin(async move {
+            let ids = service.accounts_for(&viewer, ids).await?;
             service.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
             let (mut told, mut missing) = (Vec::new(), Vec::new());

@@ -5,6 +5,7 @@ use crate::refusal::Refusal;
 use tim_core::id::{AccountId, VirtualRoomId};
 use tim_core::stream::{Form, Operation, Outcome};
 use tim_node_runtime::random;
+use tim_node_runtime::streams::room_key;
 use tim_node_service::tim;
 use tim_wire::structs::virtual_room as rtype;
 use tim_wire::{Command, ErrorCode, TimAck, TimReq};
@@ -58,7 +59,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     }
     let room = room(connection, request.node.as_deref(), "request.node")?;
-    let mut names = room.as_str().to_owned();
+    let mut names = request.node.clone().unwrap_or_default();
     let operation = match number {
         rtype::GRANT | rtype::WITHDRAW => {
             let account = account(connection, request)?;
@@ -84,7 +85,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
     })
 }
 
-/// Parses a virtual room ID.
+/// Parses a virtual room ID, and returns the room's key in the session's tenant.
 pub(super) fn room(
     connection: &Connection,
     node: Option<&str>,
@@ -92,9 +93,9 @@ pub(super) fn room(
 ) -> Result<VirtualRoomId, Refusal> {
     let node = node.unwrap_or_default();
     let well_formed = connection.edge.runtime.ids.is_valid(node);
-    VirtualRoomId::new(node)
-        .ok()
-        .filter(|_| well_formed)
+    let room = VirtualRoomId::new(node).ok().filter(|_| well_formed);
+    room.zip(connection.live.as_ref())
+        .map(|(room, live)| room_key(&live.tenant, room))
         .ok_or_else(|| {
             let problem = if node.is_empty() {
                 "missing"

@@ -197,6 +197,7 @@ pub(super) fn without_password(id: &AccountId) -> Account {
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
+        domain: None,
     }
 }
 
@@ -301,6 +302,7 @@ impl Accounts {
         }
         let row = Account {
             name: name.binding(),
+            domain: name.domain().map(str::to_owned),
             ..without_password(account)
         };
         match self.create_account(&row).await? {

@@ -130,6 +130,11 @@ metrics! {
         attributes: [STORAGE_CEILING],
     }
 
+    TENANT_CROSSINGS: Gauge = "tim.tenant.crossings" {
+        unit: "{relation}",
+        description: "suspended relations between tenants, at the last count; only the node that counts reports it",
+    }
+
     STRANGER_YIELDED: Counter = "tim.stranger.yielded" {
         unit: "{connection}",
         description: "unauthenticated connections evicted to admit new connections",
