@@ -69,6 +69,9 @@ enum Command {
         /// Role to grant.
         #[arg(long, value_enum)]
         role: RoleArgument,
+        /// Confine the token to the tenant with this domain; an empty one is the default tenant. Needs tenants.enabled.
+        #[arg(long, value_name = "DOMAIN")]
+        tenant: Option<String>,
     },
     /// Create a console user for the tim 2.0 HTTP admin API. Reads the password from the first line of
     /// standard input and prints the entry for admin.tokens_file.
@@ -112,7 +115,9 @@ pub fn main() -> ExitCode {
     let command_line = CommandLine::parse();
     // These need no configuration, because they run where the secrets are kept and not on a node.
     match &command_line.command {
-        Some(Command::AdminToken { name, role }) => return admin_token(name, (*role).into()),
+        Some(Command::AdminToken { name, role, tenant }) => {
+            return admin_token(name, (*role).into(), tenant.as_deref());
+        }
         Some(Command::AdminPassword { name }) => return admin_password(name),
         _ => {}
     }
@@ -181,8 +186,8 @@ fn dump(config: &NodeConfig) -> ExitCode {
     clippy::print_stderr,
     reason = "the result of the command"
 )]
-fn admin_token(name: &str, role: Role) -> ExitCode {
-    let made = tim_node_admin::new_token(name, role);
+fn admin_token(name: &str, role: Role, tenant: Option<&str>) -> ExitCode {
+    let made = tim_node_admin::new_token(name, role).of_tenant(tenant);
     // The secret goes to stderr, so that stdout can be appended to the tokens file.
     eprintln!(
         "Token for {name} (shown only once and not stored):\n{}\n",

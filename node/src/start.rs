@@ -198,7 +198,7 @@ fn administrators(
     health: &Arc<HealthRegistry>,
     supervisor: &mut Supervisor,
 ) -> Arc<Access> {
-    let access = Arc::new(Access::new(&config.admin));
+    let access = Arc::new(Access::new(&config.admin, config.tenants.enabled));
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
     let following = Arc::clone(&access).follow(reload_interval, Arc::clone(health));
     supervisor.run("administrators", following);

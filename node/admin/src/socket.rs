@@ -5,6 +5,7 @@
 //! falls further behind is closed, so that it delays no other.
 
 use crate::access::{AdminState, Concerned, Credential, Interface, Observed, address};
+use crate::operations;
 use crate::problem::Problem;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{FromRequestParts as _, Request, State};
@@ -239,7 +240,7 @@ impl AdminSocket {
                 let ack = refusal(ErrorCode::Parameters);
                 send(socket, socket_answer(&ack)).await
             }
-            SocketFrame::Push { room, from, data } => match self.push(&room, &from, data) {
+            SocketFrame::Push { room, from, data } => match self.push(&room, &from, data).await {
                 Ok(()) => Ok(()),
                 Err(code) => send(socket, self.push_refused(&room, code)).await,
             },
@@ -306,11 +307,13 @@ impl AdminSocket {
         }
     }
 
-    fn push(&mut self, room: &str, from: &str, data: Bytes) -> Result<(), ErrorCode> {
+    async fn push(&mut self, room: &str, from: &str, data: Bytes) -> Result<(), ErrorCode> {
         let room = VirtualRoomId::new(room).map_err(|_| ErrorCode::Parameters)?;
         let account = AccountId::new(from).map_err(|_| ErrorCode::Parameters)?;
         let guest = self.guest(&account)?;
         self.audit(&account, &room);
+        let key = operations::virtual_room_of(&self.service, &account, room).await;
+        let room = key.map_err(|_| ErrorCode::Database)?;
         let frame = Frame {
             id: i64::try_from(random::number() >> 1).unwrap_or(1),
             dtype: None,

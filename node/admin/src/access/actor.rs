@@ -1,6 +1,7 @@
 //! The extractor for routes that act as the account in their path.
 
-use super::{Admin, AdminState, Caller, Interface, Needs, Observed, address, started};
+use super::caller::path_params;
+use super::{Admin, AdminState, Caller, Confinement, Interface, Needs, Observed, address, started};
 use crate::problem::Problem;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::StatusCode;
@@ -36,7 +37,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
             let caller = Caller::<N>::from_request_parts(parts, state).await?;
             let account = account?.and_then(|account| AccountId::new(account).ok());
             let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
-            let principal = Principal::administered(account, None);
+            let principal = caller.confine(Principal::administered(account, None));
             return Ok(Self { caller, principal });
         };
         let (service, from) = (started(state)?, address(parts)?);
@@ -49,7 +50,15 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
         })?;
-        let caller = Caller::bot(service);
+        let tenant = service.has_tenants().then(|| principal.tenant().clone());
+        if let Some(tenant) = &tenant {
+            let (confinement, mut named) = (Confinement::new(&service, tenant), path_params(parts).await);
+            // It is the bot's own, and may be `me`.
+            named.retain(|(name, _)| name != "account");
+            confinement.check_all(&named).await?;
+            parts.extensions.insert(confinement);
+        }
+        let caller = Caller::bot(service, tenant);
         Ok(Self { caller, principal })
     }
 }

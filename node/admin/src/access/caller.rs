@@ -1,9 +1,9 @@
 //! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its calls.
 
-use super::{Concerned, Interface, Observed};
+use super::{Concerned, Confinement, Interface, Observed, Token, tenant_routes};
 use crate::access::AdminState;
 use crate::problem::Problem;
-use axum::extract::FromRequestParts;
+use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use futures::future::BoxFuture;
@@ -12,8 +12,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tim_catalogue::{administration as causes, node as node_causes};
 use tim_config::Role;
+use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::listener::Arrival;
-use tim_node_service::Service;
+use tim_node_service::{Principal, Service};
 use tokio::sync::oneshot;
 
 /// The role that an endpoint needs, as a type, so that its signature names it.
@@ -47,6 +49,8 @@ pub(crate) struct Caller<N> {
     /// The name of its token or console user.
     name: String,
     role: Role,
+    /// Set for the token of a tenant, and with tenants for a bot.
+    tenant: Option<Tenant>,
     pub(crate) service: Arc<Service>,
     interface: Interface,
     needs: PhantomData<fn() -> N>,
@@ -63,16 +67,42 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
             Observed::refused(Interface::Api, &service, (who, from), problem.name());
         };
         let known = state.access.by_token(&service, presented, from);
-        let (name, role) = known.inspect_err(|problem| refused(None, problem))?;
+        let Token {
+            name, role, tenant, ..
+        } = known.inspect_err(|problem| refused(None, problem))?;
         is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
+        if let Some(tenant) = &tenant {
+            let params = path_params(parts).await;
+            let route = tenant_routes::find(parts.method.as_str(), parts.uri.path(), &params);
+            let route = route.inspect_err(|problem| refused(Some(&name), problem))?;
+            let confinement = Confinement::new(&service, tenant);
+            // The ID of a virtual room counts only within its owner's tenant.
+            let named = if route == tenant_routes::VIRTUAL_ROOM {
+                Vec::new()
+            } else {
+                params
+            };
+            confinement.check_all(&named).await?;
+            parts.extensions.insert(confinement);
+        }
         Ok(Self {
             name,
             role,
+            tenant,
             service,
             interface: Interface::Api,
             needs: PhantomData,
         })
     }
+}
+
+/// Returns the names and decoded values of the path parameters. There are none if one is not UTF-8.
+pub(super) async fn path_params(parts: &mut Parts) -> Vec<(String, String)> {
+    let params = RawPathParams::from_request_parts(parts, &()).await.ok();
+    let params = params.iter().flatten();
+    params
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 /// Returns the token of a request.
@@ -130,6 +160,7 @@ impl Caller<Admin> {
         Self {
             name: name.to_owned(),
             role: Role::Admin,
+            tenant: None,
             service,
             interface,
             needs: PhantomData,
@@ -139,14 +170,37 @@ impl Caller<Admin> {
 
 impl<N> Caller<N> {
     /// A bot whose credential has been verified. The audit log identifies it by its account.
-    pub(super) fn bot(service: Arc<Service>) -> Self {
+    pub(super) fn bot(service: Arc<Service>, tenant: Option<Tenant>) -> Self {
         Self {
             name: "(bot)".to_owned(),
             role: Role::Read,
+            tenant,
             service,
             interface: Interface::Api,
             needs: PhantomData,
         }
+    }
+
+    /// Returns the tenant that it is confined to. The IDs that its request names have been checked by the extractors.
+    pub(crate) fn tenant(&self) -> Option<&Tenant> {
+        self.tenant.as_ref()
+    }
+
+    /// Returns the principal, confined to the caller's tenant if it has one.
+    pub(crate) fn confine(&self, principal: Principal) -> Principal {
+        match self.tenant() {
+            Some(tenant) => principal.in_tenant(tenant.clone()),
+            None => principal,
+        }
+    }
+
+    /// Keeps the accounts that exist for the caller, in order. A list that is not read as an account must pass it.
+    pub(crate) async fn visible(&self, accounts: Vec<AccountId>) -> Result<Vec<AccountId>, Problem> {
+        let Some(tenant) = self.tenant() else {
+            return Ok(accounts);
+        };
+        let visible = self.service.runtime.databases.accounts_in(tenant, accounts).await;
+        visible.map_err(Problem::database)
     }
 
     /// Requires the `admin` role if a request would let an account read messages, or would write as an account.

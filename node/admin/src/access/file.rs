@@ -70,6 +70,7 @@ fn first_token(path: &Path) -> Result<Option<Token>, Report> {
         name: FIRST_ADMINISTRATOR.to_owned(),
         role: Role::Admin,
         sha256: Sha256::digest(token.as_bytes()).into(),
+        tenant: None,
     }))
 }
 
@@ -101,6 +102,7 @@ impl Access {
             let Ok(known) = tokio::task::spawn_blocking(move || known(&config)).await else {
                 continue;
             };
+            let known = known.usable(self.has_tenants);
             if known != **self.known.load() {
                 let (tokens, users) = (known.tokens.len(), known.users.len());
                 tracing::info!(tokens, users, "admin credentials reloaded");

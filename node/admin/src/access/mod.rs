@@ -8,12 +8,15 @@ mod console;
 mod file;
 mod observed;
 mod state;
+mod tenant;
+mod tenant_routes;
 
 pub(super) use actor::Actor;
 pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
 pub use state::AdminState;
+pub(super) use tenant::Confinement;
 
 use crate::problem::Problem;
 use arc_swap::ArcSwap;
@@ -25,8 +28,9 @@ use console::User;
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 use std::sync::Arc;
-use tim_catalogue::{Report, administration as causes};
+use tim_catalogue::{Report, administration as causes, configuration};
 use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::random;
 use tim_node_service::accounts::{Requester, credentials};
 use tim_node_service::address_rate::AddressRate;
@@ -46,6 +50,7 @@ struct Token {
     name: String,
     role: Role,
     sha256: [u8; 32],
+    tenant: Option<Tenant>,
 }
 
 /// All configured credentials.
@@ -60,7 +65,7 @@ struct Credentials {
 /// The configured credential that a connection authenticated with. Long-lived connections check it with [`Access::is_current`].
 #[derive(Debug)]
 pub(super) enum Credential {
-    /// The SHA-256 of a token with the `admin` role.
+    /// The SHA-256 of a token with the `admin` role and without a tenant.
     Token([u8; 32]),
     User(tim_config::ConsoleUser),
 }
@@ -69,6 +74,7 @@ pub(super) enum Credential {
 #[derive(Debug)]
 pub struct Access {
     config: tim_config::Admin,
+    has_tenants: bool,
     known: ArcSwap<Credentials>,
     /// The HMAC key for verified console passwords. It is local to this process.
     password_tags: hmac::Key,
@@ -90,6 +96,25 @@ pub struct NewToken {
     pub token: String,
     /// The entry for the tokens file.
     pub lines: String,
+}
+
+impl NewToken {
+    /// Confines the token to a tenant, if one is given.
+    #[must_use]
+    pub fn of_tenant(mut self, tenant: Option<&str>) -> Self {
+        if let Some(tenant) = tenant {
+            // JSON's escapes are valid in TOML.
+            self.lines = format!("{}tenant = {}\n", self.lines, serde_json::Value::from(tenant));
+        }
+        self
+    }
+}
+
+impl Token {
+    /// Returns whether it includes everything that a console user may do.
+    fn is_unrestricted(&self) -> bool {
+        self.role == Role::Admin && self.tenant.is_none()
+    }
 }
 
 /// Generates a token.
@@ -133,6 +158,7 @@ impl Credentials {
                 name: token.name.clone(),
                 role: token.role,
                 sha256: digest(&token.sha256)?,
+                tenant: token.tenant.as_deref().map(Tenant::new),
             })
         });
         Self {
@@ -146,8 +172,24 @@ impl Credentials {
         }
     }
 
-    /// Returns a token's name and role. Compares it with every token, in constant time.
-    fn by_token(&self, presented: &str) -> Option<(String, Role)> {
+    /// Removes the tokens of tenants unless the setting is on, because nothing would confine them.
+    fn usable(mut self, has_tenants: bool) -> Self {
+        let confined = self.tokens.iter().find(|token| token.tenant.is_some());
+        if let Some(token) = confined.filter(|_| !has_tenants) {
+            let observed = format!(
+                "admin.tokens_file: the token {} has a tenant, and tenants.enabled is off",
+                token.name
+            );
+            let report = Report::new(&configuration::INVALID_VALUE, observed);
+            self.trouble
+                .get_or_insert(report.with_remedy("set tenants.enabled = true, or remove the token"));
+            self.tokens.retain(|token| token.tenant.is_none());
+        }
+        self
+    }
+
+    /// Finds a token. Compares it with every token, in constant time.
+    fn by_token(&self, presented: &str) -> Option<&Token> {
         let presented = Sha256::digest(presented.as_bytes());
         let mut found = None;
         for token in &self.tokens {
@@ -156,7 +198,7 @@ impl Credentials {
                 found = Some(token);
             }
         }
-        found.map(|token| (token.name.clone(), token.role))
+        found
     }
 
     fn unconfigured(&self) -> Problem {
@@ -174,11 +216,12 @@ fn wrong(observed: &str) -> Problem {
 
 impl Access {
     /// Loads the credentials for the first time.
-    pub fn new(config: &tim_config::Admin) -> Self {
+    pub fn new(config: &tim_config::Admin, has_tenants: bool) -> Self {
         let per_minute = config.failed_authentications_per_address_per_minute;
         let key = "admin.failed_authentications_per_address_per_minute";
         Self {
-            known: ArcSwap::from_pointee(file::known(config)),
+            known: ArcSwap::from_pointee(file::known(config).usable(has_tenants)),
+            has_tenants,
             password_tags: hmac::Key::new(hmac::HMAC_SHA256, &random::bytes::<TAG_KEY_BYTES>()),
             failures: AddressRate::per_minute(key, per_minute),
             places: Semaphore::new(config.requests_max as usize),
@@ -200,7 +243,7 @@ impl Access {
             Credential::Token(sha256) => known
                 .tokens
                 .iter()
-                .any(|token| token.sha256 == *sha256 && token.role == Role::Admin),
+                .any(|token| token.sha256 == *sha256 && token.is_unrestricted()),
             Credential::User(configured) => known.users.iter().any(|user| user.configured == *configured),
         }
     }
@@ -212,12 +255,7 @@ impl Access {
     }
 
     /// Authenticates a token.
-    fn by_token(
-        &self,
-        service: &Service,
-        presented: Option<&str>,
-        from: IpAddr,
-    ) -> Result<(String, Role), Problem> {
+    fn by_token(&self, service: &Service, presented: Option<&str>, from: IpAddr) -> Result<Token, Problem> {
         let known = self.known.load();
         if known.tokens.is_empty() {
             return Err(known.unconfigured());
@@ -227,7 +265,7 @@ impl Access {
         };
         if let Some(caller) = known.by_token(presented) {
             self.may_be_right(service, presented, from)?;
-            return Ok(caller);
+            return Ok(caller.clone());
         }
         self.failures.take(from, &service.runtime.metrics)?;
         if presented.starts_with(credentials::BOT_PREFIX) {
@@ -246,7 +284,7 @@ impl Access {
     }
 
     /// Authenticates a console user. An unknown user costs the same hashing time. The name and value of a token with
-    /// the role `admin` are also accepted, because that role includes everything a console user may do.
+    /// the role `admin` and no tenant are also accepted, because it includes everything a console user may do.
     pub(super) async fn by_password(
         &self,
         service: &Service,
@@ -256,9 +294,7 @@ impl Access {
         let known = self.known.load_full();
         if known
             .by_token(password)
-            .as_ref()
-            .map(|(name, role)| (name.as_str(), *role))
-            == Some((name, Role::Admin))
+            .is_some_and(|token| token.name == name && token.is_unrestricted())
         {
             self.may_be_right(service, password, from)?;
             return Ok(Credential::Token(Sha256::digest(password.as_bytes()).into()));
@@ -309,13 +345,33 @@ mod tests {
     #[test]
     fn new_token_entry_authenticates_only_that_token() {
         let (known, tokens) = known(&[("ci", Role::Read), ("root", Role::Admin)]);
-        assert_eq!(known.by_token(&tokens[0]), Some(("ci".to_owned(), Role::Read)));
-        assert_eq!(known.by_token(&tokens[1]), Some(("root".to_owned(), Role::Admin)));
+        let caller = |index: usize| {
+            known
+                .by_token(&tokens[index])
+                .map(|token| (token.name.as_str(), token.role))
+        };
+        assert_eq!(caller(0), Some(("ci", Role::Read)));
+        assert_eq!(caller(1), Some(("root", Role::Admin)));
         for other in ["", "tim-admin-", &tokens[0][1..], &format!("{} ", tokens[1])] {
             assert_eq!(known.by_token(other), None, "{other}");
         }
         assert_ne!(tokens[0], tokens[1]);
         assert!(tokens[0].len() > 50 && !format!("{known:?}").contains(&tokens[0]));
+    }
+
+    #[test]
+    fn token_of_a_tenant_is_never_unrestricted_and_needs_the_setting() {
+        for tenant in ["", "shop", "a\"b\\c\n"] {
+            let made = new_token("backend", Role::Admin).of_tenant(Some(tenant));
+            let read = Administrators::parse(&made.lines, "tokens.toml").unwrap();
+            let load =
+                |has_tenants| Credentials::of([&read, &Administrators::default()], None).usable(has_tenants);
+            let (on, off) = (load(true), load(false));
+            let token = on.by_token(&made.token).unwrap();
+            assert_eq!(token.tenant, Some(Tenant::new(tenant)));
+            assert!(!token.is_unrestricted() && on.trouble.is_none());
+            assert!(off.tokens.is_empty() && off.trouble.is_some());
+        }
     }
 
     #[test]

@@ -154,7 +154,9 @@ pub(super) async fn find(
     let found = caller
         .read("find_account", operations::find(&caller.service, &name))
         .await?;
-    let account = found.id.as_str().to_owned();
+    // An account without a bound name matches a name of any domain.
+    let found = caller.visible(vec![found.id]).await?.pop();
+    let account = found.ok_or_else(Problem::no_such_account)?.as_str().to_owned();
     Ok(Json(Account { account }))
 }
 

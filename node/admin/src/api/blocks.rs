@@ -7,6 +7,7 @@ use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_core::id::NodeName;
 use tim_node_runtime::clock;
@@ -133,9 +134,12 @@ pub(super) async fn unblock(
     operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {
     let (limit, after) = page.bounds()?;
-    let all = caller
+    let mut all = caller
         .read("list_blocks", operations::blocks(&caller.service))
         .await?;
+    let accounts = all.iter().map(|(account, _)| account.clone()).collect();
+    let visible = BTreeSet::from_iter(caller.visible(accounts).await?);
+    all.retain(|(account, _)| visible.contains(account));
     let rest = all
         .into_iter()
         .filter(|(account, _)| after.as_deref().is_none_or(|after| account.as_str() > after));

@@ -1,7 +1,7 @@
 //! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the most similar
-//! name as a hint.
+//! name as a hint. The values of a caller that has a tenant pass its [`Confinement`].
 
-use crate::access::AdminState;
+use crate::access::{AdminState, Confinement};
 use crate::limits;
 use crate::problem::{self, Problem};
 use axum::extract::path::ErrorKind;
@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::str::FromStr;
 use tim_catalogue::{administration as causes, configuration};
 use utoipa::PartialSchema;
@@ -48,8 +48,14 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
+        let confinement = request.extensions().get::<Confinement>().cloned();
         let bytes = limits::body(request.into_body(), state).await?;
-        read(&bytes).map(Self)
+        let Some(confinement) = confinement else {
+            return read(&bytes).map(Self);
+        };
+        let (mut body, has_domain) = (members::<T>(&bytes)?, has_domain(T::schema()));
+        confinement.apply_to_body(&mut body, has_domain).await?;
+        from_members(body).map(Self)
     }
 }
 
@@ -57,7 +63,13 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
-        params(parts.uri.query().unwrap_or_default()).map(Self)
+        let query = parts.uri.query().unwrap_or_default();
+        let Some(confinement) = parts.extensions.get::<Confinement>().cloned() else {
+            return params(query).map(Self);
+        };
+        let (mut given, has_domain) = (pairs::<T>(query)?, has_domain(T::schema()));
+        confinement.apply_to_params(&mut given, has_domain).await?;
+        from_pairs(given).map(Self)
     }
 }
 
@@ -106,23 +118,44 @@ fn check_names(schema: RefOr<Schema>, given: &[&str]) -> Result<(), Problem> {
     })
 }
 
+fn has_domain(schema: RefOr<Schema>) -> bool {
+    matches!(schema, RefOr::T(Schema::Object(object)) if object.properties.contains_key("domain"))
+}
+
 fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Problem> {
+    from_members(members::<T>(bytes)?)
+}
+
+fn members<T: PartialSchema>(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     let value: Value =
         tim_wire::read_json(bytes).map_err(|error| invalid(&format!("the body is not JSON: {error}")))?;
-    let Value::Object(members) = &value else {
+    let Value::Object(members) = value else {
         return Err(invalid("the body is not a JSON object"));
     };
     check_names(T::schema(), &Vec::from_iter(members.keys().map(String::as_str)))?;
-    serde_path_to_error::deserialize(value).map_err(|error| at(&error.path().to_string(), error.inner()))
+    Ok(members)
+}
+
+fn from_members<T: DeserializeOwned>(members: Map<String, Value>) -> Result<T, Problem> {
+    serde_path_to_error::deserialize(Value::Object(members))
+        .map_err(|error| at(&error.path().to_string(), error.inner()))
 }
 
 fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
+    from_pairs(pairs::<T>(query)?)
+}
+
+fn pairs<T: PartialSchema>(query: &str) -> Result<Vec<(String, String)>, Problem> {
     let pairs: Vec<(String, String)> = serde_urlencoded::from_str(query)
         .map_err(|error| invalid(&format!("invalid query parameters: {error}")))?;
     check_names(
         T::schema(),
         &Vec::from_iter(pairs.iter().map(|(name, _)| name.as_str())),
     )?;
+    Ok(pairs)
+}
+
+fn from_pairs<T: DeserializeOwned>(pairs: Vec<(String, String)>) -> Result<T, Problem> {
     let pairs =
         serde::de::value::MapDeserializer::new(pairs.into_iter().map(|(name, value)| (name, Param(value))));
     serde_path_to_error::deserialize(pairs).map_err(

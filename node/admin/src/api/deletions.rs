@@ -138,7 +138,10 @@ pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Proble
             .await
             .map_err(Problem::database)
     };
-    let listed = caller.read("list_deletions", work).await?;
+    let mut listed = caller.read("list_deletions", work).await?;
+    let accounts = listed.iter().map(|task| task.account.clone()).collect();
+    let visible = caller.visible(accounts).await?;
+    listed.retain(|task| visible.contains(&task.account));
     let deletions = listed.into_iter().map(Deletion::from).collect();
     Ok(Json(Deletions { deletions }))
 }

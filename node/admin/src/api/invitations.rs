@@ -70,7 +70,8 @@ pub(super) async fn list(
 ) -> Result<Json<Accounts>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = async { Ok(caller.service.invitees(&room).await?) };
-    accounts(&caller.read("list_room_invitations", work).await?, page)
+    let invitees = caller.read("list_room_invitations", work).await?;
+    accounts(&caller.visible(invitees).await?, page)
 }
 
 /// Accepts an account's invitation to a room.
@@ -166,7 +167,7 @@ pub(super) async fn join_by_link(
 ) -> Result<Json<JoinedRoom>, Problem> {
     let (service, actor) = (
         Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
+        caller.confine(rooms::actor("account", &account, None)?),
     );
     let concerned = Concerned::from(&actor.account);
     let work = async move { Ok(service.join_by_link(&actor, &given.token).await?.to_string()) };

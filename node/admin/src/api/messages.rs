@@ -114,8 +114,16 @@ pub(super) async fn tell(
     let accounts = operations::targets("accounts", &given.accounts)?;
     let (count, message) = (accounts.len(), given.message()?);
     let concerned = Concerned::from(&accounts[..]);
+    let mut missing = accounts.clone();
+    let accounts = caller.visible(accounts).await?;
+    missing.retain(|account| accounts.binary_search(account).is_err());
     let work = operations::tell(Arc::clone(&caller.service), accounts, message);
-    let left = caller.change("send_system_message", concerned, work).await?;
+    let mut left = caller.change("send_system_message", concerned, work).await?;
+    left.extend(
+        missing
+            .into_iter()
+            .map(|account| (account, Problem::no_such_account())),
+    );
     Ok(Json(ToldAccounts {
         told: count - left.len(),
         untold: left.into_iter().map(untold).collect(),

@@ -51,6 +51,8 @@ mod storage;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod tenants;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
 use crate::access::AdminState;
@@ -75,7 +77,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
          rooms. Any node serves requests for the whole cluster. Each operation requires a token \
          with at least the role in its security requirement. From lowest to highest, the roles are \
          read, operate and admin. The role bot is any bot credential of the account in the path, and \
-         botAccount that of a bot account. Both may write me for their account.",
+         botAccount that of a bot account. Both may write me for their account. A token with a \
+                       tenant reaches only the accounts and rooms of that tenant.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
@@ -174,6 +177,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         streamed_messages::write,
         attachments::copy,
         federation::storage,
+        tenants::crossings,
+        tenants::infer,
         cluster::overview,
     ),
     components(schemas(problem::Document)),
@@ -261,6 +266,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .merge(content())
         .merge(invitations::routes())
         .merge(pins::routes())
+        .merge(tenants::routes())
         .fallback(nothing)
         .method_not_allowed_fallback(no_such_method)
         .layer(middleware::from_fn_with_state(state, limits::within))

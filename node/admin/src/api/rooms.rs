@@ -197,7 +197,8 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
     let room = rooms::room_id(service, "room", &room)?;
     let found = caller.read("find_room", rooms::find(service, &room)).await?;
     let profile = found.profile.clone();
-    let managers = found.managers.iter().map(|manager| manager.as_str().to_owned());
+    let managers = caller.visible(found.managers.clone()).await?;
+    let managers = managers.iter().map(|manager| manager.as_str().to_owned());
     Ok(Json(Room {
         room: found.id.as_str().to_owned(),
         founder: found.founder().map(|founder| founder.as_str().to_owned()),
@@ -268,7 +269,8 @@ pub(super) async fn members(
 ) -> Result<Json<Accounts>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = rooms::members(&caller.service, &room);
-    accounts(&caller.read("list_room_members", work).await?, page)
+    let members = caller.read("list_room_members", work).await?;
+    accounts(&caller.visible(members).await?, page)
 }
 
 /// Lists the accounts banned from a room.
@@ -282,7 +284,8 @@ pub(super) async fn banned(
 ) -> Result<Json<Accounts>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = rooms::banned(&caller.service, &room);
-    accounts(&caller.read("list_room_bans", work).await?, page)
+    let banned = caller.read("list_room_bans", work).await?;
+    accounts(&caller.visible(banned).await?, page)
 }
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.

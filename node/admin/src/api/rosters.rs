@@ -51,7 +51,17 @@ async fn listed(
     (which, page): (List, Page),
 ) -> Result<(Vec<String>, Option<String>), Problem> {
     let account = operations::account("account", account)?;
-    let work = rooms::list(&caller.service, &account, which);
+    let work = async {
+        let mut listed = rooms::list(&caller.service, &account, which.clone()).await?;
+        if caller.tenant().is_none() {
+            let suspended = rooms::suspended(&caller.service, &account, &which).await?;
+            if !suspended.is_empty() {
+                listed.extend(suspended);
+                listed.sort_unstable();
+            }
+        }
+        Ok(listed)
+    };
     page_of(caller.read(operation, work).await?, page)
 }
 

@@ -12,6 +12,7 @@ use tim_catalogue::{administration as causes, node as node_causes};
 use tim_core::id::{AccountId, Mid, NodeName, SessionId, VirtualRoomId};
 use tim_core::presence::SessionEntry;
 use tim_core::stream::{Form, Operation, Outcome};
+use tim_node_runtime::streams::room_key;
 use tim_node_runtime::{clock, random};
 use tim_node_service::accounts::blocks::BlockError;
 use tim_node_service::accounts::online::{LoggedOut, SentAs};
@@ -250,7 +251,8 @@ pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId)
     service.accounts.require(&owner).await?;
     service.refuse_address(&owner, "a virtual room")?;
     let id = service.runtime.ids.virtual_room_id(random::bytes());
-    connection_free_stream(&service, virtual_room("room", &id)?, Operation::Create { owner }).await?;
+    let room = virtual_room_of(&service, &owner, virtual_room("room", &id)?).await?;
+    connection_free_stream(&service, room, Operation::Create { owner }).await?;
     Ok(id)
 }
 
@@ -260,7 +262,22 @@ pub(super) async fn remove_virtual_room(
     room: VirtualRoomId,
     owner: AccountId,
 ) -> Result<(), Problem> {
+    let room = virtual_room_of(&service, &owner, room).await?;
     connection_free_stream(&service, room, Operation::Remove { by: owner }).await
+}
+
+/// Returns the key of a virtual room in an account's tenant.
+pub(super) async fn virtual_room_of(
+    service: &Service,
+    account: &AccountId,
+    room: VirtualRoomId,
+) -> Result<VirtualRoomId, Problem> {
+    let tenant = service
+        .runtime
+        .tenant_of(account)
+        .await
+        .map_err(Problem::database)?;
+    Ok(room_key(&tenant.unwrap_or_default(), room))
 }
 
 pub(super) fn virtual_room(field: &str, text: &str) -> Result<VirtualRoomId, Problem> {

@@ -1,6 +1,6 @@
 //! Roster, room and history operations on behalf of an account.
 
-use super::{account, connection_free_stream};
+use super::{account, connection_free_stream, virtual_room_of};
 use crate::access::Concerned;
 use crate::problem::Problem;
 use std::collections::HashSet;
@@ -9,6 +9,8 @@ use tim_core::conversation::{Operation, Room, RoomOperation, Standing};
 use tim_core::id::{AccountId, RoomId, VirtualRoomId};
 use tim_core::stream::Operation as StreamOperation;
 use tim_node_service::history::{HistoryScope, PageRange};
+use tim_node_service::messenger::Chat;
+use tim_node_service::tenants::CrossingKind;
 use tim_node_service::{Command, Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::{TimMessage, TimRoomBean};
@@ -180,12 +182,30 @@ pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Resu
     })
 }
 
+/// Returns the suspended relations that [`list`] omits, for an administrator without a tenant.
+pub(crate) async fn suspended(
+    service: &Service,
+    of: &AccountId,
+    which: &List,
+) -> Result<Vec<String>, Problem> {
+    let crossings = service.suspended_relations(of).await?.into_iter();
+    let listed = crossings.filter_map(|crossing| match (which, crossing.kind, crossing.other) {
+        (List::Friends, CrossingKind::Friendship, Chat::Peer(peer))
+        | (List::BlockedAccounts, CrossingKind::Block, Chat::Peer(peer)) => Some(peer.to_string()),
+        (List::Rooms, CrossingKind::Member, Chat::Room(room))
+        | (List::BlockedRooms, CrossingKind::Block, Chat::Room(room)) => Some(room.to_string()),
+        _ => None,
+    });
+    Ok(listed.collect())
+}
+
+/// Returns a room's members, including the suspended ones.
 pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
     find(service, room).await?;
     let members = service
         .runtime
         .databases
-        .room_accounts(room, &[Standing::MEMBER])
+        .stored_room_accounts(room, &[Standing::MEMBER])
         .await;
     members.map_err(Problem::database)
 }
@@ -248,6 +268,7 @@ pub(crate) async fn let_push(
     (owner, other): (AccountId, AccountId),
     may: bool,
 ) -> Result<(), Problem> {
+    let room = virtual_room_of(&service, &owner, room).await?;
     let operation = match may {
         true => StreamOperation::Grant { by: owner, to: other },
         false => StreamOperation::Withdraw {

@@ -310,7 +310,7 @@ async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<
 /// Runs a subscription request on behalf of a connection, which also gets the response. `wsid` 0 means every connection
 /// of `fromnode`.
 async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -> Result<Ack, Problem> {
-    let (sessions, concerned) = match given.wsid.unwrap_or_default() {
+    let (sessions, concerned, subscriber) = match given.wsid.unwrap_or_default() {
         0 => {
             let account = account("fromnode", given.node)?;
             let mut online = Box::pin(operations::sessions(&caller.service, &account)).await?;
@@ -320,11 +320,11 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
                 return Err(Problem::field("fromnode", "the account has no open connection"));
             }
             let sessions = online.into_iter().map(|entry| entry.session).collect();
-            (sessions, Concerned::from(&account))
+            (sessions, Concerned::from(&account), Some(account))
         }
         _ => {
             let session = connection(given.wsid, "wsid")?;
-            (vec![session], Concerned::default().connection(session))
+            (vec![session], Concerned::default().connection(session), None)
         }
     };
     let room = text("vNode", given.room)?;
@@ -339,9 +339,14 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
     let frame = client_frame(Command::VirtualRoom, Encoding::Thrift, &payload);
     let service = Arc::clone(&caller.service);
     let work = async move {
+        let key = match subscriber {
+            Some(account) => Some(operations::virtual_room_of(&service, &account, id).await?),
+            // Only the connection's node knows its tenant.
+            None => (!service.has_tenants()).then_some(id),
+        };
         // Otherwise only the connection would get the error, and not the caller.
-        if number == virtual_room::SUBSCRIBE {
-            operations::find_virtual_room(&service, id).await?;
+        if let Some(key) = key.filter(|_| number == virtual_room::SUBSCRIBE) {
+            operations::find_virtual_room(&service, key).await?;
         }
         for session in sessions {
             operations::send_as(Arc::clone(&service), session, frame.clone()).await?;
