@@ -7,6 +7,7 @@ mod bench;
 mod chat;
 mod network;
 mod repartition;
+mod tenants;
 mod verbs;
 
 pub use admin::{
@@ -24,6 +25,7 @@ pub use repartition::{
     MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
     Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
+pub use tenants::{InferArguments, TenantsAction, TenantsArguments};
 pub use verbs::{
     AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,
     HelpArguments, LogsArguments, ManArguments, RecoverArguments, ReplaceArguments, ReportArguments,

@@ -9,6 +9,7 @@ use crate::verbs::bots::BotDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
 use crate::verbs::repartition::RepartitionDocument;
+use crate::verbs::tenants::{CrossingsDocument, InferenceDocument};
 use crate::verbs::url::UrlDocument;
 use crate::verbs::version::VersionDocument;
 use schemars::Schema;
@@ -20,6 +21,8 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("backups.schema.json", schemars::schema_for!(BackupListDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
         ("bot.schema.json", schemars::schema_for!(BotDocument)),
+        ("crossings.schema.json", schemars::schema_for!(CrossingsDocument)),
+        ("inference.schema.json", schemars::schema_for!(InferenceDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),
         (
             "invitations.schema.json",

@@ -20,6 +20,7 @@ pub mod rotate;
 pub mod scale;
 pub mod secret;
 pub mod status;
+pub mod tenants;
 pub mod up;
 pub mod url;
 pub mod version;

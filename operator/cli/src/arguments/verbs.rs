@@ -8,6 +8,7 @@ use super::network::NetworkArguments;
 use super::repartition::{
     DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
+use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
@@ -216,6 +217,13 @@ Examples
   tim invitations revoke ID            revoke a code; its accounts stay
 Clients need a code if accounts.registration is invitation, as with security.profile = public.")]
     Invitations(InvitationsArguments),
+    /// Find the relations that tenants.enabled suspends
+    #[command(before_help = "\
+Examples
+  tim tenants check                    list the relations between domains
+  tim tenants infer --dry-run          list the domains that older accounts would get
+  tim tenants infer                    record those domains")]
+    Tenants(TenantsArguments),
     /// Show the logs of nodes
     #[command(before_help = "\
 Examples

@@ -93,6 +93,7 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
         Verb::Accounts(accounts) if !accounts.dry_run => without_admin_url("tim accounts", &accounts.admin),
         Verb::Bots(bots) => without_admin_url("tim bots", bots.action.admin()),
         Verb::Invitations(invitations) => without_admin_url("tim invitations", invitations.action.admin()),
+        Verb::Tenants(tenants) => without_admin_url("tim tenants", tenants.action.admin()),
         _ => None,
     }
 }

@@ -87,6 +87,7 @@ const CALLS: [&[&str]; 54] = [
     &["import", "--as", "alice", "missing.jsonl"],
     &["bots", "create", "helper"],
     &["invitations", "list"],
+    &["tenants", "check"],
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],
