@@ -60,6 +60,7 @@ mod accounts {
     mod remembered_passwords;
     mod revocation;
     mod sessions;
+    mod tenants;
     mod token_resumption;
     mod user_systems;
 }
