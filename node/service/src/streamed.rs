@@ -50,8 +50,8 @@ impl Service {
     pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
         self.require_feature(Feature::StreamedMessages)?;
         self.refuse_address(&from.account, "a streamed message")?;
-        self.check_chat(&from.account, &start.chat)?;
         self.admit_chat(&from, &start.chat).await?;
+        self.check_chat(&from.account, &start.chat)?;
         let config = self.stream_config(&start)?;
         task::command(&self, &start, String::new(), false)?;
         let slot = self.streamed.admit(&self.runtime, &from.account)?;

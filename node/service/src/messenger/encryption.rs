@@ -214,9 +214,15 @@ impl Service {
         bytes_max: usize,
     ) -> Reply {
         let databases = &self.runtime.databases;
-        let found = databases
-            .grants(&chat.conversation(account), account, sessions)
-            .await?;
+        let found = match sessions {
+            // The senders may all belong to another tenant.
+            [] => Vec::new(),
+            _ => {
+                databases
+                    .grants(&chat.conversation(account), account, sessions)
+                    .await?
+            }
+        };
         let senders: BTreeSet<AccountId> = found.iter().map(|grant| grant.sender.clone()).collect();
         let senders = Vec::from_iter(senders);
         self.refresh(&senders, Part::KeyRecord).await?;

@@ -103,8 +103,8 @@ fn accepted(
     });
     let live = Live::new(&edge, id, account.clone(), (sender, logged_in.class), encoding);
     let mut live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
-    live.is_bot = logged_in.is_bot;
     live.tenant = logged_in.tenant;
+    live.is_bot = logged_in.is_bot;
     let registration = Registration {
         account: account.clone(),
         entry: SessionEntry {
