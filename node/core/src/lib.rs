@@ -41,6 +41,7 @@ pub mod delivery;
 pub mod device;
 pub mod drain;
 pub mod engine;
+pub mod fairness;
 pub mod feature;
 #[cfg(test)]
 mod fixture;
