@@ -173,11 +173,11 @@ impl Accounts {
     }
 
     /// Without a callback, `users = "anyone"` creates an account at any login, which no mode could restrict.
-    fn validate_registration(&self) -> Result<(), LoadError> {
-        if self.admits_any_login() && self.registration != Registration::Open {
+    pub(crate) fn validate_registration(&self, registration: Registration) -> Result<(), LoadError> {
+        if self.admits_any_login() && registration != Registration::Open {
             return Err(LoadError::invalid(
                 "accounts.registration",
-                self.registration.as_str(),
+                registration.as_str(),
                 "\"open\" while accounts.users is \"anyone\" without accounts.callback, because any login creates an account",
             ));
         }
@@ -189,7 +189,7 @@ impl Accounts {
     }
 
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
-        self.validate_registration()?;
+        self.validate_registration(self.registration)?;
         if self.seed != 0 && !self.mask_seed.is_empty() {
             return Err(LoadError::invalid(
                 "accounts.seed",

@@ -83,7 +83,7 @@ pub use sessions::{Cursors, Sessions};
 pub use storage::Storage;
 pub use streamed_messages::StreamedMessages;
 pub use telemetry::Telemetry;
-pub use tenants::Tenants;
+pub use tenants::{TenantPush, TenantQuotas, TenantSettings, Tenants};
 pub use trust::Trust;
 pub use upgrade::Upgrade;
 pub use users::{UserDatabase, Users};
@@ -126,7 +126,7 @@ pub struct NodeConfig {
     pub presence: Presence,
     /// Accounts and authentication.
     pub accounts: Accounts,
-    /// Isolation of login domains.
+    /// Isolation of login domains, and the settings of single tenants.
     pub tenants: Tenants,
     /// Invitations to rooms.
     pub rooms: Rooms,
@@ -189,6 +189,7 @@ impl NodeConfig {
         self.webhooks.validate()?;
         self.send_hook.validate()?;
         self.push.validate()?;
+        self.tenants.validate(&self.accounts)?;
         self.calls.validate()?;
         self.drain.validate()?;
         self.upgrade.validate()?;
@@ -205,6 +206,7 @@ impl NodeConfig {
         shown.accounts.hide_secrets();
         shown.admin.hide_secrets();
         shown.send_hook.hide_secrets();
+        shown.tenants.hide_secrets();
         // Scripts read this output, so renamed keys keep their released names.
         let mut table = toml::Value::try_from(&shown)?;
         for (path, released, name) in load::ALIASES {

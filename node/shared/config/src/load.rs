@@ -50,6 +50,14 @@ impl LoadError {
         }
     }
 
+    /// Moves an error of a cluster-wide section into a tenant's entry.
+    pub(crate) fn in_tenant(self, domain: &str) -> Self {
+        let observed = self.report.observed().replace("accounts.jwt", "jwt");
+        let observed = observed.replace("accounts.registration", "registration");
+        let observed = format!("tenants.list, domain {domain:?}: {observed}");
+        Self::new(self.report.cause(), observed)
+    }
+
     /// A TOML error, with its line in `content`.
     pub(crate) fn toml(place: &str, content: &str, error: &toml::de::Error) -> Self {
         let line = text::line_at(content.as_bytes(), error.span().map_or(0, |span| span.start));
