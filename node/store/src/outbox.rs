@@ -3,6 +3,7 @@
 //!
 //! An event is stored in the partition of its subject, and moves with it. Its content is encrypted.
 
+mod copies;
 mod departure;
 mod presence;
 
@@ -76,6 +77,13 @@ impl MessageChange {
 }
 
 impl Announce {
+    fn recipient(self) -> Recipient {
+        match self.is_routed {
+            true => Recipient::Router,
+            false => Recipient::Webhook,
+        }
+    }
+
     fn of(self, conversation: &ConversationId, stored: &Stored<'_>) -> Option<EventBody> {
         let entry = || Entry {
             body: if self.content {
@@ -124,6 +132,10 @@ pub enum Recipient {
     Webhook,
     /// The endpoint that receives logins and logouts in the format of tim 2.0.
     LoginStates,
+    /// The task that copies events to the queues of the cluster's and the tenants' webhooks.
+    Router,
+    /// A tenant's webhook, by its queue number, which is at least 100.
+    Tenant(u16),
 }
 
 impl Recipient {
@@ -131,6 +143,9 @@ impl Recipient {
         match self {
             Self::Webhook => 1,
             Self::LoginStates => 2,
+            // 3 is the online marker, and 4 a push notice.
+            Self::Router => 5,
+            Self::Tenant(queue) => queue.into(),
         }
     }
 }
@@ -299,7 +314,7 @@ impl Database {
         };
         let (id, at_ns) = (stored.entry.key.0, stored.entry.timestamp_ns);
         let slot = placement::slot(&conversation.0);
-        self.event_row(slot, id, Recipient::Webhook.code(), at_ns, &happened)
+        self.event_row(slot, id, announce.recipient().code(), at_ns, &happened)
             .map(Some)
     }
 
@@ -369,11 +384,22 @@ impl Database {
     /// Removes events that were delivered or abandoned. Those whose range has moved since they were read stay, and are
     /// delivered again from its new database.
     pub async fn remove_events(&self, events: &[Event]) -> Result<(), StoreError> {
+        self.move_events(events, &[]).await
+    }
+
+    /// Like [`Self::remove_events`], and queues `copies` of them for other recipients in the same transaction. Safe to repeat.
+    pub async fn move_events(
+        &self,
+        events: &[Event],
+        copies: &[(Event, Recipient)],
+    ) -> Result<(), StoreError> {
+        let rows = &self.copy_rows(copies)?;
         self.transact(Access::Write, async |transaction| {
             let mut slots: Vec<Slot> = events.iter().map(|event| event.slot).collect();
             slots.sort_unstable();
             slots.dedup();
             transaction.take(&slots).await?;
+            transaction.insert_copies(rows).await?;
             transaction.remove_events(events).await
         })
         .await

@@ -210,13 +210,13 @@ impl Database {
                 .collect();
             let lapsed_ms = now_ms.saturating_sub(push::LIFETIME_MS);
             let abandoned_ns = now_ms.saturating_sub(push::GIVE_UP_MS).saturating_mul(1_000_000);
+            let sent_events = transaction.sent_events_condition().await?;
             let mut swept = 0;
             for (from, to) in quiet {
                 let over = [
                     (&TOKEN, "expires_ms <= ?", now_ms),
                     (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
-                    // The condition matches the index, because many events may be queued.
-                    (&OUTBOX, "target IN (1, 2, 3, 4) AND sent = ?", 1),
+                    (&OUTBOX, sent_events.as_str(), 1),
                     (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
                     // Left over after push, or one of its providers, was turned off.
                     (&PUSH, "queue IN (1, 2, 3) AND due_ms <= ?", lapsed_ms),

@@ -7,7 +7,7 @@ use tim_core::conversation::Room;
 use tim_core::id::AccountId;
 use tim_core::placement;
 
-use super::{EventBody, Recipient, RoomEvent};
+use super::{EventBody, RoomEvent};
 use crate::error::StoreError;
 use crate::statement::Row;
 use crate::store::Database;
@@ -38,7 +38,8 @@ impl Departure<'_> {
 impl Database {
     /// Returns the outbox rows of a departure, if room events are announced.
     pub(crate) fn events_of_departure(&self, departure: &Departure<'_>) -> Result<Vec<Row>, StoreError> {
-        if !self.inner.shared.announce.rooms {
+        let announce = self.inner.shared.announce;
+        if !announce.rooms {
             return Ok(Vec::new());
         }
         let room = &departure.after.id;
@@ -56,7 +57,7 @@ impl Database {
             };
             // Events are delivered in the order of their timestamps.
             let at_ns = departure.at_ns.saturating_add(place);
-            self.event_row(slot, id, Recipient::Webhook.code(), at_ns, &happened)
+            self.event_row(slot, id, announce.recipient().code(), at_ns, &happened)
         })
         .collect()
     }

@@ -9,6 +9,8 @@ pub struct Announce {
     /// Whether the event holds the message's body, below the feature level at which consumers read it from the log.
     pub content: bool,
     pub changes: MessageChanges,
+    /// Whether events go to the router's queue instead of the cluster's webhook.
+    pub is_routed: bool,
     /// Set if messages wake devices: the most members of a room whose messages do.
     pub push_room_members_max: Option<u32>,
 }

@@ -273,6 +273,11 @@ impl StorageKeys {
         self.keyed(b"presence event", &parts)
     }
 
+    /// The ID of an event's copy in another queue.
+    pub(crate) fn event_copy(&self, event: &[u8], to: i64) -> RowKey {
+        self.keyed(b"event copy", &[event, &to.to_be_bytes()])
+    }
+
     /// The ID of one of the events about a deleted account's removal from a room.
     pub(crate) fn departure_event(&self, room: &ConversationId, version: i64, place: i64) -> RowKey {
         let parts = [&room.0[..], &version.to_be_bytes(), &place.to_be_bytes()];

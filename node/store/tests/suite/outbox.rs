@@ -92,6 +92,35 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     );
 }
 
+async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let accounts = [(account("alice"), EPOCH)];
+    let put = database.put_presence_events(&accounts, true, &[Recipient::Router], NOW_NS);
+    put.await.unwrap();
+    let events = database.waiting_events(Recipient::Router, 10).await.unwrap();
+    let recipients = [
+        Recipient::Webhook,
+        Recipient::Tenant(100),
+        Recipient::Tenant(32_767),
+    ];
+    let copies = recipients.map(|to| (events[0].clone(), to));
+    for _ in 0..2 {
+        database.move_events(&events, &copies).await.unwrap();
+    }
+    assert_eq!(database.waiting_events(Recipient::Router, 10).await.unwrap(), []);
+    // A repartition leaves such a row.
+    let mut raw = Raw::open(&fresh).await;
+    raw.run("UPDATE tim_outbox SET sent = 1 WHERE target = 32767")
+        .await;
+    assert_eq!(database.sweep_expired(0).await.unwrap(), 1);
+    for to in &recipients[..2] {
+        let queued = database.waiting_events(*to, 10).await.unwrap();
+        assert_eq!((queued.len(), queued[0].at_ns), (1, NOW_NS));
+        assert_eq!(queued[0].happened, events[0].happened);
+    }
+}
+
 async fn events_and_their_content_are_off_by_default(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh, false).await;
@@ -255,6 +284,7 @@ async fn older_database_gets_the_outbox(engine: Engine) {
 on_every_engine!(
     every_message_leaves_one_event_until_it_is_removed,
     events_and_their_content_are_off_by_default,
+    moved_event_has_one_copy_per_recipient,
     room_messages_and_changes_add_events,
     presence_events_are_queued_per_recipient,
     presence_change_is_reported_once_and_online_accounts_are_listed,
