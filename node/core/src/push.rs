@@ -175,6 +175,8 @@ pub enum Change {
     Remove,
     /// Schedules a wake.
     Missed(Missed),
+    /// Delays the pending wake until this time, without counting an attempt.
+    Postponed(i64),
     /// Records an attempt.
     Attempted {
         /// The registration as it was read for the attempt.
@@ -192,6 +194,11 @@ impl Change {
         match self {
             Self::Remove => return None,
             Self::Missed(missed) => registration.schedule(missed, now_ms),
+            Self::Postponed(until_ms) => {
+                if let Some(pending) = &mut registration.pending {
+                    pending.due_ms = pending.due_ms.max(*until_ms);
+                }
+            }
             Self::Attempted { sent, .. } if !registration.has_address_of(sent) => {}
             Self::Attempted { sent, outcome, .. }
                 if *outcome == Outcome::Gone && registration.registered_ms == sent.registered_ms =>
@@ -313,6 +320,13 @@ impl Registration {
 }
 
 impl Pending {
+    /// Returns when to look again at a wake whose provider has no capacity. The delay grows with the wake's age, so that a
+    /// long outage causes few writes.
+    #[must_use]
+    pub fn postponed_until_ms(&self, now_ms: i64) -> i64 {
+        now_ms + (now_ms.saturating_sub(self.since_ms) / 4).clamp(1_000, 300_000)
+    }
+
     /// Returns whether the wake is too old to be sent at `at_ms`.
     #[must_use]
     pub fn is_abandoned(&self, at_ms: i64) -> bool {

@@ -88,7 +88,7 @@ struct NamedNode {
 
 async fn about(State(edge): State<Arc<Edge>>) -> Response {
     let is_off = edge.throttle.is_off(Command::Register.number());
-    let needs_code = edge.service.accounts.needs_invitation_code().ok();
+    let needs_code = edge.service.accounts.needs_invitation_code("").ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),

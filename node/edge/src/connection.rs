@@ -36,6 +36,7 @@ use tim_core::time::{Moment, earliest};
 use tim_node_runtime::clock;
 use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Permit, UnauthenticatedPermit};
 use tim_node_runtime::session::{CloseReason, Input, Mailbox};
+use tim_node_service::TenantSession;
 use tim_node_service::accounts::grants::Grant;
 use tim_wire::Encoding;
 use tokio_tungstenite::WebSocketStream;
@@ -58,6 +59,8 @@ pub(crate) struct Connection {
     pub(crate) live: Option<Box<Live>>,
     /// Set by the login; keeps the session revocable and its login token resumable.
     pub(crate) grant: Option<Grant>,
+    /// Set by the login if tenants are on.
+    pub(crate) tenant_session: Option<Box<TenantSession>>,
     /// Run in order. A message's outcome may queue one while another is running.
     operations: VecDeque<Queued>,
     background: Background,
@@ -146,6 +149,7 @@ impl Connection {
             mailbox: Arc::new(Mailbox::default()),
             live: None,
             grant: None,
+            tenant_session: None,
             operations: VecDeque::new(),
             background: Background::default(),
             frame_number: 0,

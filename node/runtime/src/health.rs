@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tim_catalogue::{Report, Severity, node as causes};
+use tim_core::tenant::Tenant;
 use tracing::Level;
 
 /// The component that a problem concerns.
@@ -48,6 +49,8 @@ pub enum Component {
     SendHook,
     /// A push provider, or one Web Push service.
     Push(String),
+    /// A tenant's own issuer, endpoint or push provider.
+    OfTenant(Tenant, Box<Self>),
     /// The external presence store.
     Presence,
     /// The directory or bucket for attachments.
@@ -68,6 +71,17 @@ pub enum Component {
     StorageKey,
     /// The node is being drained.
     Drain,
+}
+
+impl Component {
+    /// Returns a tenant's own instance of this component, or with `None` the cluster's.
+    #[must_use]
+    pub fn of(self, tenant: Option<&Tenant>) -> Self {
+        match tenant {
+            Some(tenant) => Self::OfTenant(tenant.clone(), Box::new(self)),
+            None => self,
+        }
+    }
 }
 
 /// How a problem affects readiness.
@@ -117,6 +131,9 @@ impl fmt::Display for Component {
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
             Self::SendHook => formatter.write_str("send hook"),
             Self::Push(service) => write!(formatter, "push service {service}"),
+            Self::OfTenant(tenant, component) => {
+                write!(formatter, "{component} of tenant {:?}", tenant.as_str())
+            }
             Self::Attachments => formatter.write_str("attachment store"),
             Self::Ceiling(pool) => write!(formatter, "ceiling for {pool}"),
             Self::Presence => formatter.write_str("presence store"),

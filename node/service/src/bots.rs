@@ -4,6 +4,7 @@ use crate::accounts::Requester;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::tenant_limits::require_listed;
 use std::net::IpAddr;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Sender;
@@ -34,6 +35,7 @@ impl Service {
 
     /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that account's sessions on this node.
     pub fn count_bot_request(&self, bot: &Principal) -> Result<(), Error> {
+        require_listed(&self.runtime.config, bot.tenant().as_str())?;
         let throttle = &self.throttle;
         let device = throttle.bot_meter(&bot.account, Some(bot.class));
         let account = self.runtime.local_accounts.meter_of(&bot.account);

@@ -4,6 +4,7 @@ mod count;
 
 use crate::command::{Body, Command};
 use crate::error::Error;
+use crate::tenant_settings::settings_of;
 use count::Counter;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use tim_node_runtime::{Runtime, clock};
 use tim_wire::ErrorCode;
 
 const KEY: &str = "limits.stored_bytes_per_account_max";
+const TENANT_KEY: &str = "tenants.list.quotas.stored_bytes_per_account_max";
 /// The most accounts whose credit a node keeps.
 const ACCOUNTS_MAX: u64 = 200_000;
 const CREDIT_LIFETIME: Duration = Duration::from_hours(1);
@@ -30,6 +32,8 @@ const NOTICE_BYTES: usize = 256;
 pub struct StorageUsage {
     /// The result of the last count.
     pub bytes: u64,
+    /// The account's limit, or 0 if it has none.
+    pub limit: u64,
     /// False if a newer count is still running, or has failed.
     pub is_current: bool,
 }
@@ -45,7 +49,8 @@ pub(crate) struct Prepaid {
 #[derive(Debug)]
 pub struct Budgets {
     runtime: Arc<Runtime>,
-    limit: u64,
+    /// Whether the cluster or any tenant has a limit.
+    is_limited: bool,
     accounts: ExpiringCache<AccountId, Arc<Mutex<Local>>>,
     counter: Arc<Counter>,
 }
@@ -56,8 +61,11 @@ fn is_empty(Body(message): &Body) -> bool {
 
 impl Budgets {
     pub(crate) fn new(runtime: Arc<Runtime>) -> Self {
+        let mut tenants = runtime.config.tenants.list.iter();
+        let is_limited = runtime.config.limits.stored_bytes_per_account_max != 0
+            || tenants.any(|entry| entry.quotas.stored_bytes_per_account_max.is_some());
         Self {
-            limit: runtime.config.limits.stored_bytes_per_account_max,
+            is_limited,
             accounts: ExpiringCache::new(ACCOUNTS_MAX, CREDIT_LIFETIME),
             counter: Arc::new(Counter::new(Arc::clone(&runtime))),
             runtime,
@@ -71,7 +79,12 @@ impl Budgets {
         let is_fresh = local.lock().is_fresh(clock::now());
         let is_current = is_fresh || self.counter.run(account, &local).await;
         let bytes = self.runtime.databases.storage_usage(account).await?.counted();
-        Ok(StorageUsage { bytes, is_current })
+        let (_, limit) = self.limit_of(account).await?;
+        Ok(StorageUsage {
+            bytes,
+            limit,
+            is_current,
+        })
     }
 
     /// Charges a command that writes to conversation lists before it has a draft, so that a refused one stores nothing.
@@ -133,7 +146,15 @@ impl Budgets {
     }
 
     fn applies_to(&self, account: &AccountId) -> bool {
-        self.limit != 0 && !account.is_reserved()
+        self.is_limited && !account.is_reserved()
+    }
+
+    /// Returns an account's limit with its key.
+    async fn limit_of(&self, account: &AccountId) -> Result<(&'static str, u64), Error> {
+        let settings = settings_of(&self.runtime, account).await?;
+        let own = settings.and_then(|settings| settings.quotas.stored_bytes_per_account_max);
+        let cluster = self.runtime.config.limits.stored_bytes_per_account_max;
+        Ok(own.map_or((KEY, cluster), |own| (TENANT_KEY, own)))
     }
 
     fn local(&self, account: &AccountId) -> Arc<Mutex<Local>> {
@@ -146,6 +167,10 @@ impl Budgets {
         charge: Charge,
         submission: Option<&Submission>,
     ) -> Result<(), Error> {
+        let limit = self.limit_of(account).await?;
+        if limit.1 == 0 {
+            return Ok(());
+        }
         let local = self.local(account);
         if charge.purpose == Purpose::Removal {
             local.lock().note_erasure();
@@ -154,7 +179,7 @@ impl Budgets {
         let is_paid = local.lock().spend(charge.bytes);
         match is_paid {
             true => Ok(()),
-            false => Box::pin(self.lease(account, &local, charge, submission)).await,
+            false => Box::pin(self.lease(account, &local, (charge, limit), submission)).await,
         }
     }
 
@@ -162,13 +187,13 @@ impl Budgets {
         &self,
         account: &AccountId,
         local: &Arc<Mutex<Local>>,
-        charge: Charge,
+        (charge, (key, limit)): (Charge, (&'static str, u64)),
         submission: Option<&Submission>,
     ) -> Result<(), Error> {
         let (databases, mut counts) = (&self.runtime.databases, 0);
         loop {
             let is_fresh = local.lock().is_fresh(clock::now());
-            let used = match databases.lease_storage(account, charge, self.limit).await? {
+            let used = match databases.lease_storage(account, charge, limit).await? {
                 Lease::Granted { credit, needs_count } => {
                     local.lock().keep(credit);
                     if needs_count {
@@ -186,22 +211,22 @@ impl Budgets {
             }
             let is_certain = used.is_some() && is_fresh;
             if is_certain || counts == COUNTS_MAX || !self.counter.run(account, local).await {
-                return Err(self.refusal(used, charge));
+                return Err(self.refusal(used, charge, (key, limit)));
             }
             counts += 1;
         }
     }
 
-    fn refusal(&self, used: Option<u64>, charge: Charge) -> Error {
+    fn refusal(&self, used: Option<u64>, charge: Charge, (key, limit): (&'static str, u64)) -> Error {
         let Some(used) = used else {
-            let detail = format!("the account's data is being counted for {KEY}: try again in a few seconds");
+            let detail = format!("the account's data is being counted for {key}: try again in a few seconds");
             return Error::Unavailable(&protocol::USAGE_BEING_COUNTED, detail);
         };
-        self.runtime.metrics.limit_reached(KEY);
+        self.runtime.metrics.limit_reached(key);
         let detail = format!(
-            "this needs {} bytes and the account uses {used} of {} ({KEY}): delete some of your messages for everyone, \
+            "this needs {} bytes and the account uses {used} of {limit} ({key}): delete some of your messages for everyone, \
              or ask an administrator to raise the limit",
-            charge.bytes, self.limit
+            charge.bytes
         );
         Error::refused(ErrorCode::OverEntry, &protocol::STORAGE_BUDGET_USED, detail)
     }

@@ -10,9 +10,11 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::send_hook::{Item, Kind, Verdict};
 use crate::service::Service;
+use crate::tenant_settings::tenant_for;
 use bytes::Bytes;
 use tim_catalogue::protocol::REFUSED_BY_HOOK;
 use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::session::Envelope;
 use tim_telemetry::TraceContext;
 use tim_wire::structs::operation::BUSINESS;
@@ -37,13 +39,15 @@ impl Unmoderated {
 pub(crate) struct Subject {
     kind: Kind,
     by_administrator: bool,
+    /// Selects the hook.
+    tenant: Option<Tenant>,
     /// The text of a notice, whose body need not be a message.
     notice: Option<String>,
 }
 
 impl Subject {
     /// Returns `None` for a command that the hook does not see.
-    pub(crate) fn of(principal: &Principal, command: &Command) -> Option<Self> {
+    pub(crate) fn of(principal: &Principal, tenant: Option<Tenant>, command: &Command) -> Option<Self> {
         let (kind, notice) = match command {
             Command::SendDirect { operation, body, .. } => (kind(*operation, body)?, None),
             Command::SendToRoom { operation, body, .. } => (kind(Operation::Room(*operation), body)?, None),
@@ -67,6 +71,7 @@ impl Subject {
         Some(Self {
             kind,
             by_administrator: principal.is_administered,
+            tenant,
             notice,
         })
     }
@@ -130,9 +135,11 @@ fn refusal(reason: &str) -> Error {
 }
 
 impl Service {
-    /// Returns whether `[send_hook]` is configured. It does no I/O.
-    pub fn has_send_hook(&self) -> bool {
-        self.send_hook.is_some()
+    /// Returns whether a send hook sees a principal's messages.
+    #[crate::boxed]
+    pub(crate) async fn has_send_hook(&self, principal: &Principal) -> Result<bool, Error> {
+        let tenant = tenant_for(&self.runtime, principal).await?;
+        Ok(self.send_hooks.of(tenant.as_ref()).is_some())
     }
 
     /// Calls the send hook and returns the draft to submit. Calls may overlap, so the caller must restore their order.
@@ -143,7 +150,7 @@ impl Service {
         trace: Option<TraceContext>,
     ) -> Result<Draft, Error> {
         let Unmoderated { mut draft, subject } = *unmoderated;
-        let Some(hook) = &self.send_hook else {
+        let Some(hook) = self.send_hooks.of(subject.tenant.as_ref()) else {
             return Ok(draft);
         };
         draft.check_size()?;
@@ -179,7 +186,8 @@ impl Service {
         message: TimMessage,
     ) -> Result<String, Error> {
         let text = message.data_string.clone().unwrap_or_default();
-        let Some(hook) = &self.send_hook else {
+        let tenant = tenant_for(&self.runtime, from).await?;
+        let Some(hook) = self.send_hooks.of(tenant.as_ref()) else {
             return Ok(text);
         };
         let (to, room) = match chat {

@@ -51,6 +51,8 @@ pub struct Limits {
 #[derive(Debug)]
 pub struct Delivery {
     pub accepted: Vec<Event>,
+    /// Accepted events to queue for other recipients.
+    pub copies: Vec<(Event, Recipient)>,
     /// The size of the request, or how and why it failed.
     pub result: Result<usize, (Failure, String)>,
 }
@@ -186,9 +188,13 @@ impl Outbox {
         };
         let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
         let delivery = self.consumer.deliver(events, step.kind).await;
-        let Delivery { accepted, result } = delivery.map_err(|reason| waiting.refusal = Some(reason)).ok()?;
+        let Delivery {
+            accepted,
+            copies,
+            result,
+        } = delivery.map_err(|reason| waiting.refusal = Some(reason)).ok()?;
         if !accepted.is_empty() {
-            database.remove_events(&accepted).await.ok()?;
+            database.move_events(&accepted, &copies).await.ok()?;
         }
         let reason = result.as_ref().err().map(|(_, reason)| reason.clone());
         match (step.kind, reason) {

@@ -11,17 +11,19 @@ mod ringing;
 mod sender;
 mod silence;
 
+use crate::tenant_settings::{PerTenant, tenant_of};
 use health::Health;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, node as causes};
+use tim_catalogue::{Report, configuration, node as causes};
 use tim_core::feature::Feature;
-use tim_core::id::DatabaseName;
+use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::Provider;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
-use tim_push::{Providers, Refusal, SetupError};
+use tim_push::{Providers, Refusal};
 use tim_store::Database;
 use tim_telemetry::{attribute, names, observe_u64};
 use tim_wire::extension::TimPush;
@@ -34,8 +36,18 @@ const POLL: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub struct Push {
     runtime: Arc<Runtime>,
+    apps: PerTenant<Arc<App>>,
+    /// The providers that any app has.
+    providers: BTreeSet<Provider>,
+}
+
+/// The credentials of the cluster or of one tenant, with their own connections and limits.
+#[derive(Debug)]
+struct App {
+    tenant: Option<Tenant>,
     providers: Providers,
     limits: BTreeMap<Provider, ProviderLimits>,
+    requests_max: usize,
 }
 
 /// Kept per provider, so that the outage of one neither delays nor hides the others.
@@ -47,46 +59,99 @@ struct ProviderLimits {
     health: Arc<Health>,
 }
 
-impl Push {
-    /// Reads the providers' credentials.
-    pub fn new(runtime: Arc<Runtime>) -> Result<Self, SetupError> {
-        let providers = Providers::new(&runtime.config.push)?;
-        if runtime.config.push.web.has_reserved_subject() {
-            let report = Report::new(
-                &causes::PUSH_SUBJECT_RESERVED,
-                "push.web.subject has a reserved domain",
-            );
+impl App {
+    fn new(
+        runtime: &Runtime,
+        config: &tim_config::Push,
+        tenant: Option<Tenant>,
+    ) -> Result<Arc<Self>, Report> {
+        let place = match &tenant {
+            Some(tenant) => format!("tenants.list, domain {:?}: ", tenant.as_str()),
+            None => String::new(),
+        };
+        let providers = Providers::new(config)
+            .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, format!("{place}{error}")))?;
+        if config.web.has_reserved_subject() {
+            let observed = format!("{place}push.web.subject has a reserved domain");
+            let report = Report::new(&causes::PUSH_SUBJECT_RESERVED, observed);
             tracing::warn!(code = report.cause().code, "{report}");
         }
+        let requests_max = config.requests_max as usize;
         let limits = || ProviderLimits {
-            requests: Semaphore::new(runtime.config.push.requests_max as usize),
+            requests: Semaphore::new(requests_max),
             failures: LogLimit::default(),
             rejections: LogLimit::default(),
-            health: Arc::new(Health::new(Arc::clone(&runtime.health))),
+            health: Arc::new(Health::new(Arc::clone(&runtime.health), tenant.clone())),
         };
         let configured = providers.names().into_iter().filter_map(Provider::named);
-        Ok(Self {
-            limits: configured.map(|provider| (provider, limits())).collect(),
+        let limits = configured.map(|provider| (provider, limits())).collect();
+        Ok(Arc::new(Self {
+            tenant,
             providers,
+            limits,
+            requests_max,
+        }))
+    }
+}
+
+/// Returns whether the cluster or any tenant has a provider, so that commits must queue notices.
+pub fn is_configured(config: &tim_config::NodeConfig) -> bool {
+    let mut own = config.tenants.list.iter().filter_map(|entry| entry.push.as_ref());
+    config.push.is_enabled() || own.any(tim_config::TenantPush::is_enabled)
+}
+
+impl Push {
+    /// Reads the providers' credentials.
+    pub fn new(runtime: Arc<Runtime>) -> Result<Self, Report> {
+        let mut apps = PerTenant {
+            cluster: App::new(&runtime, &runtime.config.push, None)?,
+            own: BTreeMap::new(),
+        };
+        for entry in &runtime.config.tenants.list {
+            if let Some(own) = &entry.push {
+                let (tenant, config) = (Tenant::new(&entry.domain), own.within(&runtime.config.push));
+                let app = App::new(&runtime, &config, Some(tenant.clone()))?;
+                apps.own.insert(tenant, app);
+            }
+        }
+        let providers = apps.all().flat_map(|app| app.limits.keys().copied()).collect();
+        Ok(Self {
             runtime,
+            apps,
+            providers,
         })
     }
 
-    /// Returns what a client needs to register, or `None` if push is off.
-    pub fn info(&self) -> Option<TimPush> {
-        self.is_enabled().then(|| TimPush {
-            providers: self.providers.names().into_iter().map(str::to_owned).collect(),
-            vapid_key: self.providers.vapid_key().map(str::to_owned),
-        })
+    /// Returns what an account's client needs to register, or `None` if push is off for it.
+    #[crate::boxed]
+    pub async fn info(&self, account: &AccountId) -> Result<Option<TimPush>, Report> {
+        let app = self.app_of(account).await?;
+        Ok((self.is_enabled() && !app.limits.is_empty()).then(|| TimPush {
+            providers: app.providers.names().into_iter().map(str::to_owned).collect(),
+            vapid_key: app.providers.vapid_key().map(str::to_owned),
+        }))
     }
 
-    /// Checks that a provider is configured and accepts an address.
-    pub(crate) fn validate(&self, provider: &str, address: &str) -> Result<(), Refusal> {
-        self.providers.validate(provider, address)
+    /// Checks that a provider is configured for a tenant and accepts an address.
+    pub(crate) fn validate(
+        &self,
+        tenant: Option<&Tenant>,
+        provider: &str,
+        address: &str,
+    ) -> Result<(), Refusal> {
+        self.apps.of(tenant).providers.validate(provider, address)
+    }
+
+    async fn app_of(&self, account: &AccountId) -> Result<Arc<App>, Report> {
+        let tenant = match self.apps.own.is_empty() {
+            true => None,
+            false => tenant_of(&self.runtime, account).await?,
+        };
+        Ok(Arc::clone(self.apps.of(tenant.as_ref())))
     }
 
     fn is_enabled(&self) -> bool {
-        !self.limits.is_empty()
+        !self.providers.is_empty()
             && self
                 .runtime
                 .databases
@@ -95,16 +160,28 @@ impl Push {
                 .enables(Feature::Privacy)
     }
 
-    fn export_metrics(&self) {
-        let mut providers = Vec::new();
-        for (provider, limits) in &self.limits {
-            self.runtime.metrics.push_provider(provider.name());
-            providers.push((provider.name(), Arc::clone(&limits.health)));
+    /// Returns the health of each provider, for all apps.
+    fn healths(&self) -> BTreeMap<Provider, Vec<Arc<Health>>> {
+        let mut healths = BTreeMap::<Provider, Vec<Arc<Health>>>::new();
+        for (provider, limits) in self.apps.all().flat_map(|app| &app.limits) {
+            healths
+                .entry(*provider)
+                .or_default()
+                .push(Arc::clone(&limits.health));
         }
+        healths
+    }
+
+    fn export_metrics(&self) {
+        for provider in &self.providers {
+            self.runtime.metrics.push_provider(provider.name());
+        }
+        let healths = self.healths();
         observe_u64(&names::PUSH_FAILING, move || {
-            let values = providers
-                .iter()
-                .map(|(name, health)| (health.failing(), vec![attribute(&names::PUSH_PROVIDER, *name)]));
+            let values = healths.iter().map(|(provider, healths)| {
+                let failing: u64 = healths.iter().map(|health| health.failing()).sum();
+                (failing, vec![attribute(&names::PUSH_PROVIDER, provider.name())])
+            });
             values.collect()
         });
     }
@@ -122,20 +199,21 @@ impl Push {
 /// Wakes devices until the process ends.
 #[crate::boxed]
 pub async fn run(push: Arc<Push>) {
-    if push.limits.is_empty() {
+    if push.providers.is_empty() {
         return std::future::pending().await;
     }
     push.export_metrics();
+    let healths: Vec<Arc<Health>> = push.healths().into_values().flatten().collect();
     let mut started = BTreeSet::new();
     loop {
-        for limits in push.limits.values() {
-            limits.health.expire(tokio::time::Instant::now());
+        for health in &healths {
+            health.expire(tokio::time::Instant::now());
         }
         // Databases may be added while the node runs.
         for name in push.runtime.databases.migrated() {
             if started.insert(name.clone()) {
                 tokio::spawn(Box::pin(checker::run(Arc::clone(&push), name.clone())));
-                for provider in push.limits.keys() {
+                for provider in &push.providers {
                     tokio::spawn(Box::pin(sender::run(Arc::clone(&push), name.clone(), *provider)));
                 }
             }

@@ -17,6 +17,8 @@ use crate::search_limits::SearchLimits;
 use crate::send_hook::SendHook;
 use crate::signal_queue::Signals;
 use crate::sync_points::SyncPoints;
+use crate::tenant_limits::TenantLimits;
+use crate::tenant_settings::PerTenant;
 use crate::throttle::Throttle;
 use std::sync::Arc;
 use tim_node_network::Network;
@@ -35,7 +37,8 @@ pub struct Service {
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
-    pub(crate) send_hook: Option<SendHook>,
+    pub tenant_limits: TenantLimits,
+    pub(crate) send_hooks: PerTenant<Option<SendHook>>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) sync_points: SyncPoints,
@@ -58,7 +61,8 @@ impl Service {
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
-            send_hook: SendHook::start(&runtime),
+            tenant_limits: TenantLimits::new(Arc::clone(&runtime)),
+            send_hooks: SendHook::start_all(&runtime),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
             streamed: Arc::default(),

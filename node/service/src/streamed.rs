@@ -52,7 +52,8 @@ impl Service {
         self.refuse_address(&from.account, "a streamed message")?;
         self.admit_chat(&from, &start.chat).await?;
         self.check_chat(&from.account, &start.chat)?;
-        let config = self.stream_config(&start)?;
+        let moderation_interval = self.moderation_interval(self.has_send_hook(&from).await?);
+        let config = self.stream_config(&start, moderation_interval.is_some())?;
         task::command(&self, &start, String::new(), false)?;
         let slot = self.streamed.admit(&self.runtime, &from.account)?;
         if self.is_draining() {
@@ -87,6 +88,7 @@ impl Service {
             from,
             start,
             access,
+            moderation_interval,
         };
         tokio::spawn(async move {
             let outcome = Box::pin(task.run(audience)).await;
@@ -123,12 +125,12 @@ impl Service {
     }
 
     /// How often the send hook sees the text of an open stream, if it does.
-    fn moderation_interval(&self) -> Option<Duration> {
+    fn moderation_interval(&self, has_send_hook: bool) -> Option<Duration> {
         let millis = self.runtime.config.streamed_messages.moderation_interval_millis;
-        (millis > 0 && self.has_send_hook()).then(|| Duration::from_millis(millis.into()))
+        (millis > 0 && has_send_hook).then(|| Duration::from_millis(millis.into()))
     }
 
-    fn stream_config(&self, start: &Start) -> Result<Config, Error> {
+    fn stream_config(&self, start: &Start, is_moderated: bool) -> Result<Config, Error> {
         /// About the memory of an empty entry, so that many small ones count too.
         const ENTRY_BYTES: usize = 64;
         let config = &self.runtime.config.streamed_messages;
@@ -147,7 +149,7 @@ impl Service {
             idle_ms: u64::from(config.idle_timeout_seconds) * 1_000,
             duration_ms: u64::from(config.duration_seconds_max) * 1_000,
             rate: Rate::per_second(config.pieces_per_second),
-            is_moderated: self.moderation_interval().is_some(),
+            is_moderated,
         })
     }
 }

@@ -7,11 +7,15 @@ use crate::error::Error;
 use crate::moderate::{Subject, Unmoderated};
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::tenant_limits::is_message;
+use crate::tenant_settings::tenant_for;
 use crate::transient::Relay;
 use std::sync::Arc;
-use tim_core::conversation::{Entry, Refusal};
+use tim_core::conversation::{Entry, Operation, Refusal};
 use tim_core::id::{Mid, RoomId};
 use tim_core::submit;
+use tim_core::tenant::Tenant;
+use tokio::time::Instant;
 
 /// An authorised command.
 #[derive(Debug)]
@@ -68,11 +72,12 @@ impl Service {
         }
         let principal = bot.as_ref().unwrap_or(principal);
         self.limit_unsolicited(principal, &command).await?;
+        let tenant = self.admit_for_tenant(principal, &command).await?;
         let prepaid = self.budgets.admit_command(&principal.account, &command).await?;
-        let subject = self
-            .send_hook
-            .as_ref()
-            .and_then(|_| Subject::of(principal, &command));
+        let subject = match self.send_hooks.of(tenant.as_ref()) {
+            Some(_) => Subject::of(principal, tenant, &command),
+            None => None,
+        };
         let draft = match command {
             Command::SendDirect {
                 to,
@@ -118,6 +123,32 @@ impl Service {
         })
     }
 
+    /// Applies the tenant's limits to a new message, and returns the principal's tenant.
+    async fn admit_for_tenant(
+        &self,
+        principal: &Principal,
+        command: &Command,
+    ) -> Result<Option<Tenant>, Error> {
+        let Some(tenant) = tenant_for(&self.runtime, principal).await? else {
+            return Ok(None);
+        };
+        let is_counted = match command {
+            Command::SendDirect { operation, .. } => is_message(*operation),
+            Command::SendToRoom { operation, .. } => is_message(Operation::Room(*operation)),
+            _ => false,
+        };
+        if is_counted {
+            self.tenant_limits.count_message(&tenant)?;
+            // A session's frame has already waited for its turn.
+            if principal.session.is_none()
+                && let Some(turn) = self.tenant_limits.turn(&tenant)
+            {
+                _ = turn.await;
+            }
+        }
+        Ok(Some(tenant))
+    }
+
     /// Stores a draft without calling the send hook, so users' text must come through [`Self::submit`].
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
         self.budgets.admit(&draft.submission, Prepaid::default()).await?;
@@ -140,7 +171,7 @@ impl Service {
     pub(crate) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
         let Draft { submission, .. } = self.finish(self.if_available(draft)?).await?;
-        let operation = submission.operation;
+        let (operation, since) = (submission.operation, Instant::now());
         match self.runtime.engine.tell(submission).await {
             Some(submit::Outcome::Stored {
                 refusal: None,
@@ -149,6 +180,9 @@ impl Service {
                 ..
             }) => {
                 self.runtime.metrics.accepted(operation);
+                if is_message(operation) {
+                    self.tenant_limits.committed(since);
+                }
                 Ok(Some((entry, repeated)))
             }
             Some(submit::Outcome::Refused(Refusal::Unchanged)) => Ok(None),

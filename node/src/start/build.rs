@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
-use tim_catalogue::{Report, configuration};
+use tim_catalogue::Report;
 use tim_cluster::control::{ControlGroup, ControlSettings};
 use tim_cluster::keyring::KeyRing;
 use tim_cluster::links::{Handshaker, Links};
@@ -38,7 +38,7 @@ use tim_node_runtime::{Addresses, Handles, Runtime, engine, redis_presence, stre
 use tim_node_service::accounts::Accounts;
 use tim_node_service::push::Push;
 use tim_node_service::webhooks::Webhooks;
-use tim_node_service::{Service, presence_notifier, webhooks};
+use tim_node_service::{Service, presence_notifier, push};
 use tim_store::{Announce, StorageKeys, Store, StoreConfig};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
@@ -118,7 +118,7 @@ pub(super) async fn build(
         sockets.listening,
     )
     .await?;
-    let webhooks = Arc::new(Webhooks::new(&runtime.config.webhooks));
+    let webhooks = Arc::new(Webhooks::new(&runtime.config));
     let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
     let node = Arc::new(Layers {
@@ -201,8 +201,7 @@ async fn service(
     listening: Option<Listening>,
 ) -> anyhow::Result<Arc<Service>> {
     accounts.users.check().await?;
-    let push = Push::new(Arc::clone(runtime))
-        .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, error.to_string()))?;
+    let push = Push::new(Arc::clone(runtime))?;
     let network = Box::pin(network(runtime, listening)).await?;
     Ok(Arc::new(Service::new(
         Arc::clone(runtime),
@@ -270,8 +269,8 @@ fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     Store::with_accounts(
         StoreConfig { cluster, keys },
         Announce {
-            push_room_members_max: config.push.is_enabled().then_some(config.push.room_members_max),
-            ..webhooks::announce(&config.webhooks)
+            push_room_members_max: push::is_configured(config).then_some(config.push.room_members_max),
+            ..Webhooks::new(config).announce()
         },
         &rule,
     )

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 pub(super) struct AccountStorage {
     /// Result of the last count, in bytes.
     used_bytes: u64,
-    /// `limits.stored_bytes_per_account_max`. 0 is no limit.
+    /// `limits.stored_bytes_per_account_max`, or the quota of the account's tenant. 0 is no limit.
     limit_bytes: u64,
     /// False if the count has not finished or has failed, so that `usedBytes` is older. Repeat the request on the same node.
     current: bool,
@@ -39,7 +39,7 @@ pub(super) async fn usage(
     let usage = caller.read("account_storage", work).await?;
     Ok(Json(AccountStorage {
         used_bytes: usage.bytes,
-        limit_bytes: service.runtime.config.limits.stored_bytes_per_account_max,
+        limit_bytes: usage.limit,
         current: usage.is_current,
     }))
 }

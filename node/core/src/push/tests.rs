@@ -60,6 +60,19 @@ fn messages_before_a_wake_share_it() {
 }
 
 #[test]
+fn postponement_grows_with_age_and_is_no_attempt() {
+    let pending = waiting().pending.unwrap();
+    for (age_ms, delay_ms) in [(0, 1_000), (60_000, 15_000), (GIVE_UP_MS, 300_000)] {
+        let now_ms = START_MS + age_ms;
+        let change = Change::Postponed(pending.postponed_until_ms(now_ms));
+        let due_ms = now_ms + delay_ms;
+        let postponed = change.apply(waiting(), now_ms).unwrap();
+        assert_eq!(postponed.pending, Some(Pending { due_ms, ..pending }));
+        assert_eq!(change.apply(woken(), now_ms), Some(woken()));
+    }
+}
+
+#[test]
 fn device_that_has_not_caught_up_waits_for_the_interval() {
     let (soon, later) = (START_MS + 10, START_MS + INTERVAL_MS + 10);
     let deferred = miss(&woken(), message(1, 2), false, soon);

@@ -63,6 +63,7 @@ impl Connection {
             self.log_out();
         }
         self.grant = None;
+        self.tenant_session = None;
         self.background.finish();
         self.writers = None;
         self.mailboxes = None;

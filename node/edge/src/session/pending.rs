@@ -26,6 +26,8 @@ pub(crate) struct Pending {
     pub(crate) bytes: usize,
     /// When the frame was read.
     pub(crate) since: Instant,
+    /// When it entered its lane, which is later if it waited for the send hook.
+    pub(crate) submitted: Instant,
     /// The root span, which ends with the response.
     pub(crate) span: Span,
 }
@@ -96,6 +98,13 @@ impl PendingQueue {
         Some(pending)
     }
 
+    /// Records that the message with this key enters its lane now.
+    pub(crate) fn note_submitted(&mut self, key: MessageKey) {
+        if let Some(pending) = self.waiting.iter_mut().find(|pending| pending.key == key) {
+            pending.submitted = Instant::now();
+        }
+    }
+
     fn give_back(&mut self, bytes: usize) {
         self.bytes -= bytes;
         self.of_node.give_back(bytes);
@@ -152,6 +161,7 @@ mod tests {
             room: None,
             bytes,
             since: Instant::now(),
+            submitted: Instant::now(),
             span: Span::none(),
         }
     }

@@ -66,7 +66,7 @@ impl Accounts {
                      ask for the account's ID",
                 ));
             }
-            _ if self.tokens.is_some() => jwt::login_name(ids, name, domain),
+            _ if self.issuers.of(domain.unwrap_or_default()).is_some() => jwt::login_name(ids, name, domain),
             _ => LoginName::new(ids, name, domain),
         };
         let is_account = |name: &LoginName| ids.is_valid(name.id.as_str()) && !self.is_address(&name.id);

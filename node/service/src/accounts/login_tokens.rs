@@ -50,8 +50,11 @@ impl Accounts {
         (auth, token): (&TimAuth, &Token),
         requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
-        if let (Some(tokens), Token::Text(text)) = (&self.tokens, token)
+        if let Token::Text(text) = token
             && text.contains('.')
+            && let Some(tokens) = self
+                .issuers
+                .for_token(text, auth.domain.as_deref().unwrap_or_default())
         {
             return Box::pin(self.by_foreign_token(tokens, (auth, text), requester)).await;
         }
@@ -84,10 +87,15 @@ impl Accounts {
             Error::WrongToken
         };
         let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
+        let domain = identity.domain.as_deref().unwrap_or_default();
+        // Names in different domains can have the same ID, so the account's own tenant counts too.
+        if !self.issuers.serves(tokens, domain) || !self.is_served_by(tokens, &name.id, false).await? {
+            return Err(wrong());
+        }
         if !self.callback_agrees_to_jwt((auth, &identity), requester).await? {
             return Err(Error::RejectedByCallback);
         }
-        if !self.open_for_jwt(tokens, &name).await? {
+        if !self.open_for_jwt(tokens, &name).await? || !self.is_served_by(tokens, &name.id, true).await? {
             return Err(wrong());
         }
         Ok(Some(Authenticated {

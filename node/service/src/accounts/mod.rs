@@ -78,8 +78,7 @@ pub struct Accounts {
     find_rates: finding::FindRates,
     /// The accounts whose `profile` event has yet to be sent.
     pub(crate) profile_changes: CoalescingQueue<AccountId, ()>,
-    /// Present if a JWT issuer is configured.
-    tokens: Option<jwt::Tokens>,
+    issuers: jwt::Issuers,
     pub users: Users,
     /// Present if a login callback is configured.
     callback: Option<Callback>,
@@ -119,7 +118,7 @@ impl Accounts {
             existing: Existing::new(&config.accounts.deletion),
             lookups: lookups::Lookups::default(),
             deletion_signal: DeletionSignal::default(),
-            tokens: jwt::Tokens::new(&config.accounts.jwt, Arc::clone(health)),
+            issuers: jwt::Issuers::new(config, health),
             users: Users::new(config, health),
             callback: Callback::new(&config.accounts.callback, Arc::clone(health)),
         })

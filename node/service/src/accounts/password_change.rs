@@ -50,7 +50,7 @@ impl Accounts {
         // The reset then also outranks the resets that have not arrived yet.
         _ = Box::pin(self.refresh(account)).await;
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
-        let fresh = self.approved_by_administrator(fresh);
+        let fresh = self.approved_by_administrator(account, fresh).await?;
         let exists = Box::pin(replace_hash(self, account, (None, &fresh), None)).await?;
         withdrawal::withdraw_all_by(&self.runtime, account).await?;
         Ok(exists)

@@ -2,6 +2,7 @@
 
 use super::{Accounts, replication};
 use crate::error::Error;
+use crate::tenant_limits::require_listed;
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
@@ -35,6 +36,10 @@ impl Accounts {
     /// Creates an account, through the registrar if there are several data centres. The account that has the name is stored
     /// here when this returns.
     pub(super) async fn create_account(&self, account: &Account) -> Result<Created, Error> {
+        require_listed(
+            &self.runtime.config,
+            account.domain.as_deref().unwrap_or_default(),
+        )?;
         match &self.runtime.data_centers {
             Some(data_centers) if !is_registrar(data_centers) => {
                 Box::pin(self.create_at_registrar(data_centers, account)).await

@@ -3,6 +3,7 @@
 use super::verification::credentials;
 use super::{Accounts, Requester, password_cache};
 use crate::error::Error;
+use crate::tenant_limits::require_listed;
 use std::net::IpAddr;
 use tim_catalogue::protocol::{INVITATION_CODE_REQUIRED, REGISTRATION_CLOSED};
 use tim_config::Registration;
@@ -29,25 +30,39 @@ fn presented_code(auth: &TimAuth) -> Result<CodeHash, Error> {
 }
 
 impl Accounts {
-    /// Refuses if another system gives out the names. With an issuer, clients could take its users' names.
+    /// Refuses if other systems give out the names of every domain.
     pub(super) fn refuse_registration(&self) -> Result<(), Error> {
         self.users.refuse_changes()?;
-        match &self.tokens {
-            Some(tokens) if !tokens.allows_registration() => Err(Error::RegistrationDisabled),
-            _ => Ok(()),
+        match self.issuers.any_allows_registration() {
+            true => Ok(()),
+            false => Err(Error::RegistrationDisabled),
         }
     }
 
-    /// Returns whether a client needs an invitation code to register. Fails if clients cannot register.
-    pub fn needs_invitation_code(&self) -> Result<bool, Error> {
-        self.refuse_registration()?;
-        match self.runtime.config.accounts.registration {
+    /// Returns whether a client needs an invitation code to register in a domain. Fails if clients cannot register there.
+    pub fn needs_invitation_code(&self, domain: &str) -> Result<bool, Error> {
+        let config = &self.runtime.config;
+        self.users.refuse_changes()?;
+        require_listed(config, domain)?;
+        // Clients could take the names of an issuer's users.
+        if self
+            .issuers
+            .of(domain)
+            .is_some_and(|tokens| !tokens.allows_registration())
+        {
+            return Err(Error::RegistrationDisabled);
+        }
+        let own = config.tenants.find(domain).and_then(|entry| entry.registration);
+        match own.unwrap_or(config.accounts.registration) {
             Registration::Open => Ok(false),
             Registration::Invitation => Ok(true),
             Registration::Closed => Err(Error::refused(
                 ErrorCode::Interface,
                 &REGISTRATION_CLOSED,
-                "registration is closed (accounts.registration): ask an administrator for an account",
+                format!(
+                    "registration is closed ({}): ask an administrator for an account",
+                    own.map_or("accounts.registration", |_| "tenants.list.registration")
+                ),
             )),
         }
     }
@@ -55,7 +70,7 @@ impl Accounts {
     /// Creates an account for a client. Every other path is the decision of an administrator or an external user system.
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
-        let code = match self.needs_invitation_code()? {
+        let code = match self.needs_invitation_code(auth.domain.as_deref().unwrap_or_default())? {
             true => Some(presented_code(auth)?),
             false => None,
         };

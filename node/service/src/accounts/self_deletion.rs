@@ -33,7 +33,7 @@ impl Accounts {
             domain: principal.address.domain.clone(),
             ..TimAuth::default()
         };
-        let is_confirmed = match self.jwt_account(password).await? {
+        let is_confirmed = match self.jwt_account(principal, password).await? {
             Some(owner) => owner.id == *account && !self.is_taken(&owner).await?,
             None if self.users.are_external() => {
                 let verified = Box::pin(self.verify(&auth, requester)).await?;
@@ -50,8 +50,9 @@ impl Accounts {
     }
 
     /// Returns the account of a valid token, or `None` if the text may be a password.
-    async fn jwt_account(&self, text: &str) -> Result<Option<LoginName>, Error> {
-        let Some(tokens) = self.tokens.as_ref().filter(|_| text.matches('.').count() == 2) else {
+    async fn jwt_account(&self, principal: &Principal, text: &str) -> Result<Option<LoginName>, Error> {
+        let tokens = self.issuers.of(principal.tenant().as_str());
+        let Some(tokens) = tokens.filter(|_| text.matches('.').count() == 2) else {
             return Ok(None);
         };
         match Box::pin(tokens.identity(text)).await {

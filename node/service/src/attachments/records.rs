@@ -5,6 +5,7 @@
 
 use super::{Attachments, object_name};
 use crate::error::{AttachmentError, Error};
+use crate::tenant_settings::settings_of;
 use sha2::{Digest as _, Sha256};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
 use tim_node_runtime::{clock, random};
@@ -68,6 +69,17 @@ impl Attachments {
         clock::wall_ms().saturating_add_unsigned(self.config().pending_seconds * 1_000)
     }
 
+    /// Returns the key that sets an account's quota, and its bytes.
+    pub(crate) async fn quota_of(&self, owner: &AccountId) -> Result<(&'static str, u64), Error> {
+        let settings = settings_of(&self.runtime, owner).await?;
+        Ok(
+            match settings.and_then(|settings| settings.quotas.attachment_bytes_per_account_max) {
+                Some(own) => ("tenants.list.quotas.attachment_bytes_per_account_max", own),
+                None => ("attachments.quota_bytes", self.config().quota_bytes),
+            },
+        )
+    }
+
     /// Creates a record if the file fits the size limit, the cluster's ceiling and the owner's quota.
     pub(crate) async fn reserve(
         &self,
@@ -94,8 +106,9 @@ impl Attachments {
             version: 0,
             replication: Replication::default(),
         };
+        let (key, limit) = self.quota_of(owner).await?;
         let quota = Quota {
-            bytes: config.quota_bytes,
+            bytes: limit,
             files: FILES_PER_ACCOUNT_MAX,
             pending: PENDING_PER_ACCOUNT_MAX,
         };
@@ -108,10 +121,14 @@ impl Attachments {
             space.keep();
             return Ok(attachment);
         };
-        self.runtime.metrics.limit_reached("attachments.quota_bytes");
-        let limit = quota.bytes;
+        self.runtime.metrics.limit_reached(key);
         Err(Error::Attachment(match exceeded {
-            Exceeded::Bytes { used } => AttachmentError::QuotaExceeded { size, used, limit },
+            Exceeded::Bytes { used } => AttachmentError::QuotaExceeded {
+                size,
+                used,
+                limit,
+                key,
+            },
             Exceeded::Files => AttachmentError::TooManyFiles(quota.files),
             Exceeded::Pending => AttachmentError::TooManyPending(quota.pending),
         }))

@@ -12,10 +12,15 @@ pub enum AttachmentError {
     )]
     TooLarge { size: u64, limit: u64 },
     #[error(
-        "the file is {size} bytes and the account uses {used} of {limit} (attachments.quota_bytes): \
+        "the file is {size} bytes and the account uses {used} of {limit} ({key}): \
          delete messages with attachments first"
     )]
-    QuotaExceeded { size: u64, used: u64, limit: u64 },
+    QuotaExceeded {
+        size: u64,
+        used: u64,
+        limit: u64,
+        key: &'static str,
+    },
     #[error("the account has {0} attachments, which is the limit: delete messages with attachments first")]
     TooManyFiles(u64),
     #[error(

@@ -76,7 +76,7 @@ impl Handler for Request {
         match self {
             Self::Info => {
                 response.limits = Some(service.limits(principal).await?);
-                response.push = service.push.info();
+                response.push = service.push.info(&principal.account).await?;
             }
             Self::Upload {
                 chat,
@@ -204,9 +204,10 @@ impl Service {
             .databases
             .attachment_usage(&principal.account)
             .await?;
+        let (_, quota_bytes) = self.attachments.quota_of(&principal.account).await?;
         Ok(TimLimits {
             attachment_bytes_max: signed(config.file_bytes_max),
-            attachment_quota_bytes: signed(config.quota_bytes),
+            attachment_quota_bytes: signed(quota_bytes),
             attachment_used_bytes: signed(usage.bytes),
         })
     }

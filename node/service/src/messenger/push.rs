@@ -5,6 +5,7 @@ use crate::error::Error;
 use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
+use crate::tenant_settings::tenant_of;
 use tim_core::id::AccountId;
 use tim_core::push::{Change, Provider, Registration};
 use tim_node_runtime::clock;
@@ -47,7 +48,8 @@ impl Service {
         self.require_privacy()?;
         let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
         let known = Provider::named(provider).ok_or_else(unknown)?;
-        match self.push.validate(provider, address) {
+        let tenant = tenant_of(&self.runtime, &device.account).await?;
+        match self.push.validate(tenant.as_ref(), provider, address) {
             Ok(()) => {}
             Err(Refusal::NotConfigured) => return Err(Error::PushNotConfigured(known.name())),
             Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),

@@ -135,7 +135,7 @@ async fn schedule(
     let mut candidates = Vec::new();
     for (notices, devices) in recipients.values().zip(&registered) {
         for (device, registration) in devices {
-            let is_configured = push.limits.contains_key(&registration.provider);
+            let is_configured = push.providers.contains(&registration.provider);
             for notice in notices {
                 if is_configured && registration.is_new(notice.stored_ms) {
                     candidates.push(Candidate {

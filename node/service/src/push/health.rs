@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_push::Outcome;
 use tokio::time::Instant;
@@ -19,6 +20,8 @@ const QUIET: Duration = Duration::from_secs(15 * 60);
 #[derive(Debug)]
 pub(super) struct Health {
     registry: Arc<HealthRegistry>,
+    /// `None` for the cluster's credentials.
+    tenant: Option<Tenant>,
     services: Mutex<BTreeMap<String, Failures>>,
 }
 
@@ -31,9 +34,17 @@ struct Failures {
 }
 
 impl Health {
-    pub(super) fn new(registry: Arc<HealthRegistry>) -> Self {
+    pub(super) fn new(registry: Arc<HealthRegistry>, tenant: Option<Tenant>) -> Self {
         let services = Mutex::default();
-        Self { registry, services }
+        Self {
+            registry,
+            tenant,
+            services,
+        }
+    }
+
+    fn component(&self, service: &str) -> Component {
+        Component::Push(service.to_owned()).of(self.tenant.as_ref())
     }
 
     pub(super) fn record(&self, service: &str, account: &AccountId, outcome: &Outcome, now: Instant) {
@@ -41,7 +52,7 @@ impl Health {
         let (code, cause) = match outcome {
             Outcome::Sent => {
                 if services.remove(service).is_some() {
-                    self.registry.clear(&Component::Push(service.to_owned()));
+                    self.registry.clear(&self.component(service));
                 }
                 return;
             }
@@ -63,15 +74,14 @@ impl Health {
         if is_denied || (!failures.is_reported && failures.accounts.len() == ACCOUNTS_MIN) {
             failures.is_reported = true;
             let report = Report::new(code, format!("push service {service}: {cause}"));
-            self.registry
-                .raise(Component::Push(service.to_owned()), Effect::Told, report);
+            self.registry.raise(self.component(service), Effect::Told, report);
         }
     }
 
     pub(super) fn expire(&self, now: Instant) {
         let mut services = self.services.lock();
         for (service, _) in services.extract_if(.., |_, failures| now - failures.latest >= QUIET) {
-            self.registry.clear(&Component::Push(service));
+            self.registry.clear(&self.component(&service));
         }
     }
 
@@ -92,7 +102,7 @@ mod tests {
     #[test]
     fn service_is_failing_after_denial_or_several_accounts_until_success_or_expiry() {
         let registry = Arc::new(HealthRegistry::default());
-        let (health, now) = (Health::new(Arc::clone(&registry)), Instant::now());
+        let (health, now) = (Health::new(Arc::clone(&registry), None), Instant::now());
         let cause = || "returned 403".to_owned();
         let (rejected, denied) = (
             Outcome::Rejected { cause: cause() },

@@ -4,20 +4,21 @@
 
 use super::positions::{Positions, member};
 use super::silence::{self, Span, Wake};
-use super::{POLL, Push, obsolete};
-use std::collections::{BTreeSet, HashSet};
+use super::{App, POLL, Push, obsolete};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::{Change, Outcome, Provider, Registration};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tim_store::push::DeviceId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The most unfinished wakes, unless `push.requests_max` is higher.
+/// The most unfinished wakes of one app, unless `push.requests_max` is higher.
 const UNFINISHED_MAX: usize = 512;
 /// How long outcomes are gathered for one transaction.
 const GATHER: Duration = Duration::from_millis(100);
@@ -28,7 +29,8 @@ const RECHECK_AFTER_MS: i64 = 2_000;
 struct Sender {
     push: Arc<Push>,
     provider: Provider,
-    unfinished: HashSet<DeviceId>,
+    /// With the app that sends each.
+    unfinished: HashMap<DeviceId, Arc<App>>,
     requests: JoinSet<(DeviceId, Change)>,
     outcomes: Vec<(DeviceId, Change)>,
 }
@@ -38,7 +40,7 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider)
     let mut sender = Sender {
         push,
         provider,
-        unfinished: HashSet::new(),
+        unfinished: HashMap::new(),
         requests: JoinSet::new(),
         outcomes: Vec::new(),
     };
@@ -71,16 +73,54 @@ impl Sender {
         Ok(())
     }
 
-    async fn start_due(&mut self, database: &Database) -> Result<(), Report> {
-        let (runtime, now_ms) = (&*self.push.runtime, clock::wall_ms());
-        let limit = UNFINISHED_MAX.max(runtime.config.push.requests_max as usize);
-        if self.unfinished.len() >= limit {
-            return Ok(());
+    /// Returns the due wakes for which their apps have capacity, and counts them as unfinished.
+    ///
+    /// The apps share one queue. If the other wakes could hide those of another app, they are postponed.
+    async fn take_due(
+        &mut self,
+        database: &Database,
+        now_ms: i64,
+    ) -> Result<Vec<(DeviceId, Registration)>, Report> {
+        let is_shared = !self.push.apps.own.is_empty();
+        let page = UNFINISHED_MAX.max(self.push.apps.cluster.requests_max);
+        if !is_shared && self.unfinished.len() >= page {
+            return Ok(Vec::new());
         }
+        // Unfinished wakes are still due.
+        let limit = page + if is_shared { self.unfinished.len() } else { 0 };
         let read = database.due_wakes(self.provider, now_ms, limit).await;
-        let mut due = read.map_err(|error| error.report())?;
-        due.retain(|(device, _)| !self.unfinished.contains(device));
-        due.truncate(limit - self.unfinished.len());
+        let due = read.map_err(|error| error.report())?;
+        let postpones = is_shared && due.len() >= limit;
+        let (mut taken, mut counts) = (Vec::new(), HashMap::<Option<Tenant>, usize>::new());
+        for app in self.unfinished.values() {
+            *counts.entry(app.tenant.clone()).or_default() += 1;
+        }
+        for (device, registration) in due {
+            if self.unfinished.contains_key(&device) {
+                continue;
+            }
+            // After a failed lookup, the wake stays due.
+            if let Ok(app) = self.push.app_of(&device.account).await {
+                let count = counts.entry(app.tenant.clone()).or_default();
+                if *count < UNFINISHED_MAX.max(app.requests_max) {
+                    *count += 1;
+                    self.unfinished.insert(device.clone(), app);
+                    taken.push((device, registration));
+                    continue;
+                }
+            }
+            if let Some(pending) = registration.pending.filter(|_| postpones) {
+                let change = Change::Postponed(pending.postponed_until_ms(now_ms));
+                self.outcomes.push((device, change));
+            }
+        }
+        Ok(taken)
+    }
+
+    async fn start_due(&mut self, database: &Database) -> Result<(), Report> {
+        let now_ms = clock::wall_ms();
+        let due = self.take_due(database, now_ms).await?;
+        let runtime = &*self.push.runtime;
         // If the check fails, a needless wake is better than a blocked queue.
         let needless = needless(runtime, &due, now_ms).await.unwrap_or_default();
         let accounts = due.iter().map(|(device, _)| device.account.clone()).collect();
@@ -88,9 +128,13 @@ impl Sender {
             .await
             .unwrap_or_default();
         for (device, sent) in due {
-            self.unfinished.insert(device.clone());
+            let Some(app) = self.unfinished.get(&device).cloned() else {
+                continue;
+            };
             let is_abandoned = sent.pending.is_none_or(|pending| pending.is_abandoned(now_ms));
-            if is_abandoned || needless.contains(&device) || locked_out.contains(&device.account) {
+            let is_possible =
+                app.limits.contains_key(&self.provider) && !locked_out.contains(&device.account);
+            if is_abandoned || needless.contains(&device) || !is_possible {
                 let label = if is_abandoned { "abandoned" } else { "cancelled" };
                 runtime.metrics.push_wake(self.provider.name(), label);
                 let change = Change::Attempted {
@@ -102,7 +146,7 @@ impl Sender {
             } else {
                 let push = Arc::clone(&self.push);
                 self.requests.spawn(async move {
-                    let change = Box::pin(send(&push, &device.account, sent)).await;
+                    let change = Box::pin(send(&push, &app, &device.account, sent)).await;
                     (device, change)
                 });
             }
@@ -154,8 +198,8 @@ async fn needless(
 }
 
 /// Makes one request, and counts and logs its outcome.
-async fn send(push: &Push, account: &AccountId, sent: Registration) -> Change {
-    let (provider, limits) = (sent.provider.name(), push.limits.get(&sent.provider));
+async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -> Change {
+    let (provider, limits) = (sent.provider.name(), app.limits.get(&sent.provider));
     let _permit = match limits {
         Some(limits) => limits.requests.acquire().await.ok(),
         None => None,
@@ -164,14 +208,14 @@ async fn send(push: &Push, account: &AccountId, sent: Registration) -> Change {
     let (since_ms, attempts) = sent
         .pending
         .map_or((began_ms, 0), |wake| (wake.since_ms, wake.attempts));
-    let response = push
+    let response = app
         .providers
         .send(provider, &sent.address, sent.registered_ms, attempts);
     let response = response.await;
     let metrics = &push.runtime.metrics;
     metrics.push_wake(provider, response.label());
     metrics.push_request(provider, began.elapsed());
-    if let (Some(limits), Some(service)) = (limits, push.providers.service(provider, &sent.address)) {
+    if let (Some(limits), Some(service)) = (limits, app.providers.service(provider, &sent.address)) {
         limits.health.record(&service, account, &response, Instant::now());
     }
     let outcome = match response {

@@ -38,23 +38,30 @@ struct Batch {
     span: Span,
 }
 
-#[derive(Clone)]
 struct Endpoint {
     runtime: Arc<Runtime>,
+    url: String,
+    component: Component,
     outgoing: Outgoing,
     timeout: Duration,
 }
 
 /// Sends requests until the queue is closed.
-pub(super) async fn run(runtime: Arc<Runtime>, mut queue: mpsc::Receiver<Job>) {
-    let config = &runtime.config.send_hook;
+pub(super) async fn run(
+    runtime: Arc<Runtime>,
+    config: tim_config::SendHook,
+    component: Component,
+    mut queue: mpsc::Receiver<Job>,
+) {
     let (requests_max, batch_max) = (config.requests_max as usize, config.batch_max as usize);
     let timeout = Duration::from_millis(config.timeout_millis);
-    let endpoint = Endpoint {
+    let endpoint = Arc::new(Endpoint {
         runtime: Arc::clone(&runtime),
+        url: config.url.clone(),
+        component,
         outgoing: Outgoing::with_idle_connections(timeout, requests_max),
         timeout,
-    };
+    });
     let permits = Arc::new(Semaphore::new(requests_max));
     let (mut next_request, mut key_expires, mut key) = (Instant::now(), Instant::now(), Ok(Vec::new()));
     while let Some(first) = queue.recv().await {
@@ -74,7 +81,7 @@ pub(super) async fn run(runtime: Arc<Runtime>, mut queue: mpsc::Receiver<Job>) {
             continue;
         }
         next_request = Instant::now() + INTERVAL;
-        let (endpoint, key) = (endpoint.clone(), key.clone());
+        let (endpoint, key) = (Arc::clone(&endpoint), key.clone());
         tokio::spawn(async move {
             endpoint.resolve(batch, key).await;
             drop(permit);
@@ -123,20 +130,19 @@ impl Endpoint {
             }
             Err(reason) => {
                 batch.span.fail(HOOK_UNAVAILABLE.name);
-                let url = shown_address(&self.runtime.config.send_hook.url);
+                let url = shown_address(&self.url);
                 let observed = format!("{url} (send_hook.url): {reason}");
                 Some(Report::new(&HOOK_UNAVAILABLE, observed))
             }
         };
         self.runtime
             .health
-            .observe(Component::SendHook, Effect::Told, trouble);
+            .observe(self.component.clone(), Effect::Told, trouble);
     }
 
     async fn post(&self, body: &Bytes, key: &[u8]) -> Result<Bytes, String> {
         let request = || {
-            let url = &self.runtime.config.send_hook.url;
-            let mut request = Request::post(url).header("content-type", "application/json");
+            let mut request = Request::post(&self.url).header("content-type", "application/json");
             for (name, value) in signature(key, clock::wall_ms() / 1_000, body) {
                 request = request.header(name, value);
             }

@@ -7,12 +7,15 @@ pub(crate) use protocol::{Item, Kind};
 pub use protocol::{Verdict, verdicts};
 
 use crate::error::Error;
+use crate::tenant_settings::PerTenant;
 use dispatcher::Job;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::protocol::HOOK_UNAVAILABLE;
 use tim_config::HookFailure;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
+use tim_node_runtime::health::Component;
 use tim_telemetry::{Counter, Histogram, TraceContext, attribute, counter, histogram, names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -31,14 +34,27 @@ pub(crate) struct SendHook {
 }
 
 impl SendHook {
+    /// Starts the cluster's hook and those of the tenants, each with its own queue and connections.
+    pub(crate) fn start_all(runtime: &Arc<Runtime>) -> PerTenant<Option<Self>> {
+        let cluster = Self::start(runtime, &runtime.config.send_hook, None);
+        PerTenant::new(&runtime.config, cluster, |tenant, entry| {
+            Some(Self::start(runtime, entry.send_hook.as_ref()?, Some(tenant)))
+        })
+    }
+
     /// Starts the task that calls the endpoint, if one is configured. The task ends when the result is dropped.
-    pub(crate) fn start(runtime: &Arc<Runtime>) -> Option<Self> {
-        let config = &runtime.config.send_hook;
+    fn start(runtime: &Arc<Runtime>, config: &tim_config::SendHook, tenant: Option<&Tenant>) -> Option<Self> {
         if config.url.is_empty() {
             return None;
         }
         let (jobs, queue) = mpsc::channel(QUEUED_MAX);
-        tokio::spawn(dispatcher::run(Arc::clone(runtime), queue));
+        let component = Component::SendHook.of(tenant);
+        tokio::spawn(dispatcher::run(
+            Arc::clone(runtime),
+            config.clone(),
+            component,
+            queue,
+        ));
         Some(Self {
             jobs,
             timeout: Duration::from_millis(config.timeout_millis),

@@ -51,8 +51,9 @@ pub(super) async fn find(
 ) -> Result<(Audience, Recipients), Error> {
     let (runtime, me, since) = (&*service.runtime, &from.account, clock::now());
     let config = &runtime.config.streamed_messages;
-    let has_pieces =
-        config.unmoderated_pieces || config.moderation_interval_millis > 0 || !service.has_send_hook();
+    let has_pieces = config.unmoderated_pieces
+        || config.moderation_interval_millis > 0
+        || !service.has_send_hook(from).await?;
     // Read first, so that a change during the other reads shows in the next poll.
     let state = runtime
         .databases

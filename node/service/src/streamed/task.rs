@@ -38,6 +38,7 @@ pub(super) struct Task {
     pub(super) start: Start,
     /// The access of the writer's session or bot credential. An administrator has none.
     pub(super) access: Option<Access>,
+    pub(super) moderation_interval: Option<Duration>,
     pub(super) storing: StoreLock,
 }
 
@@ -78,8 +79,10 @@ impl Task {
 
     /// Shows the send hook the whole text so far, so that it sees words that span pieces. Returns after it has ended the stream.
     async fn moderate(&self) {
-        let interval = self.service.moderation_interval();
-        let Some(interval) = interval.filter(|_| self.shared.repeated.is_none()) else {
+        let Some(interval) = self
+            .moderation_interval
+            .filter(|_| self.shared.repeated.is_none())
+        else {
             return std::future::pending().await;
         };
         let (mut written, mut moderated) = (0, 0);

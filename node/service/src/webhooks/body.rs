@@ -79,6 +79,9 @@ fn event(detailed: &Detailed) -> Option<Value> {
     if lacks_content && detailed.wants_content {
         json["message"]["contentOmitted"] = Value::Bool(true);
     }
+    if let Some(tenant) = &detailed.tenant {
+        json["tenant"] = Value::from(tenant.as_str());
+    }
     json["id"] = Value::from(event_id(event));
     json["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
     Some(json)

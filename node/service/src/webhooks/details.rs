@@ -4,6 +4,7 @@
 
 use super::content;
 use crate::accounts::named_devices;
+use crate::tenant_settings;
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use tim_catalogue::{Report, Severity};
 use tim_core::conversation::{Entry, Standing};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId};
 use tim_core::placement;
+use tim_core::tenant::Tenant;
 use tim_federation::Address;
 use tim_node_runtime::Runtime;
 use tim_store::{Event, EventBody, MemberStateId};
@@ -40,6 +42,8 @@ pub(super) struct Offline {
 #[derive(Debug, Clone)]
 pub(super) struct Detailed {
     pub(super) event: Event,
+    /// Set if tenants are on.
+    pub(super) tenant: Option<Tenant>,
     /// Set for `message.sent`.
     pub(super) offline: Option<Arc<Offline>>,
     /// Set for `message.sent`.
@@ -58,7 +62,11 @@ impl Detailed {
 
 /// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated and content
 /// is omitted, so that one damaged row does not block the queue.
-pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec<Detailed>, Report> {
+pub(super) async fn add(
+    runtime: &Runtime,
+    mut events: Vec<Event>,
+    wants_content: bool,
+) -> Result<Vec<Detailed>, Report> {
     let (mut direct, mut rooms, mut senders) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for happened in events.iter().filter_map(|event| event.happened.as_ref()) {
         let entry = match happened {
@@ -81,7 +89,6 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
     let mut termtyps = named_devices::termtyps(runtime, &senders).await.into_iter();
     let direct = or_truncated(Box::pin(in_direct(runtime, direct)).await)?;
     let by_room = Box::pin(in_rooms(runtime, rooms)).await?;
-    let wants_content = runtime.config.webhooks.include_content;
     // Older nodes store a copy of the content, which may have been erased since.
     for entry in events.iter_mut().filter_map(entry_of) {
         entry.body.clear();
@@ -103,7 +110,9 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
             (Some(EventBody::RoomMessage { room, .. }), _) => by_room.get(room).cloned(),
             _ => None,
         };
+        let tenant = tenant_of(runtime, &event).await?;
         detailed.push(Detailed {
+            tenant,
             termtyp: offline.as_ref().and_then(|_| termtyps.next()),
             event,
             offline,
@@ -112,6 +121,26 @@ pub(super) async fn add(runtime: &Runtime, mut events: Vec<Event>) -> Result<Vec
         });
     }
     Ok(detailed)
+}
+
+/// Returns the tenant of an event's room, or else of its account. Without tenants, or if its row is damaged, it has none.
+pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option<Tenant>, Report> {
+    let (room, account) = match &event.happened {
+        _ if !runtime.config.tenants.enabled => return Ok(None),
+        None => return Ok(None),
+        Some(EventBody::Presence { account, .. }) => (None, account),
+        Some(EventBody::Message { entry, .. }) => (None, &entry.sender),
+        Some(EventBody::RoomMessage { room, entry }) => (Some(room), &entry.sender),
+        Some(EventBody::RoomChanged { room, by, .. }) => (Some(room), by),
+        Some(EventBody::MessageChanged { room, entry, .. }) => (room.as_ref(), &entry.sender),
+    };
+    // A room whose founder was deleted without a successor has no tenant.
+    if let Some(room) = room
+        && let Some(tenant) = or_truncated(Box::pin(runtime.tenant_of_room(room)).await)?.flatten()
+    {
+        return Ok(Some(tenant));
+    }
+    Ok(or_truncated(tenant_settings::tenant_of(runtime, account).await)?.flatten())
 }
 
 /// Returns copies of the events with their content. It fails like [`add`].

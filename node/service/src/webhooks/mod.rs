@@ -5,6 +5,7 @@ pub mod bots;
 mod content;
 mod details;
 mod request;
+mod router;
 mod sender;
 
 pub use sender::consumers;
@@ -14,8 +15,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_config::{WebhookEvent, shown_address};
+use tim_config::{NodeConfig, WebhookEvent, shown_address};
 use tim_core::id::DatabaseName;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_store::{Announce, MessageChanges, Recipient};
 
@@ -26,6 +28,8 @@ const BEHIND_AFTER: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 pub struct Webhooks {
     config: tim_config::Webhooks,
+    /// The tenants that have a webhook, with its queue.
+    tenants: BTreeMap<Tenant, (Recipient, tim_config::Webhooks)>,
     /// The backlog per database and endpoint.
     waiting: Mutex<BTreeMap<(DatabaseName, Recipient), Waiting>>,
 }
@@ -37,11 +41,48 @@ fn is_behind(waiting: &Waiting) -> bool {
     u128::try_from(waited).is_ok_and(|waited| waited > BEHIND_AFTER.as_nanos())
 }
 
+fn wants(config: &tim_config::Webhooks, event: WebhookEvent) -> bool {
+    !config.url.is_empty() && config.events.contains(&event)
+}
+
 impl Webhooks {
-    pub fn new(config: &tim_config::Webhooks) -> Self {
+    pub fn new(config: &NodeConfig) -> Self {
+        let tenants = config.tenants.list.iter().filter_map(|entry| {
+            let own = (
+                Recipient::Tenant(entry.webhook_queue_number()),
+                entry.webhooks.clone()?,
+            );
+            Some((Tenant::new(&entry.domain), own))
+        });
         Self {
-            config: config.clone(),
+            config: config.webhooks.clone(),
+            tenants: tenants.collect(),
             waiting: Mutex::default(),
+        }
+    }
+
+    fn is_routed(&self) -> bool {
+        !self.tenants.is_empty()
+    }
+
+    /// Returns whether the cluster's or any tenant's webhook receives a type of event.
+    fn is_wanted(&self, event: WebhookEvent) -> bool {
+        wants(&self.config, event) || self.tenants.values().any(|(_, own)| wants(own, event))
+    }
+
+    /// Returns the kinds of events that the store must write to the outbox.
+    pub fn announce(&self) -> Announce {
+        Announce {
+            messages: self.is_wanted(WebhookEvent::MessageSent),
+            rooms: self.is_wanted(WebhookEvent::RoomChanged),
+            content: self.config.include_content,
+            changes: MessageChanges {
+                edits: self.is_wanted(WebhookEvent::MessageEdited),
+                reactions: self.is_wanted(WebhookEvent::MessageReacted),
+                deletions: self.is_wanted(WebhookEvent::MessageDeleted),
+            },
+            is_routed: self.is_routed(),
+            ..Announce::default()
         }
     }
 
@@ -52,17 +93,18 @@ impl Webhooks {
             .any(|online| !self.presence_recipients(online).is_empty())
     }
 
-    /// Returns the endpoints that receive online events, or offline events.
+    /// Returns the queues that receive online events, or offline events.
     pub fn presence_recipients(&self, online: bool) -> Vec<Recipient> {
         let event = match online {
             true => WebhookEvent::AccountOnline,
             false => WebhookEvent::AccountOffline,
         };
+        let first = match self.is_routed() {
+            true => Recipient::Router,
+            false => Recipient::Webhook,
+        };
         let wanted = [
-            (
-                Recipient::Webhook,
-                !self.config.url.is_empty() && self.config.events.contains(&event),
-            ),
+            (first, self.is_wanted(event)),
             (Recipient::LoginStates, !self.config.login_states_url.is_empty()),
         ];
         wanted
@@ -72,14 +114,29 @@ impl Webhooks {
             .collect()
     }
 
-    /// Returns the configured endpoints.
-    fn recipients(&self) -> Vec<Recipient> {
-        let configured = [
-            (Recipient::Webhook, &self.config.url),
-            (Recipient::LoginStates, &self.config.login_states_url),
-        ];
-        let configured = configured.into_iter().filter(|(_, url)| !url.is_empty());
-        configured.map(|(to, _)| to).collect()
+    /// Returns the webhooks that receive an event of a tenant.
+    fn recipients_of(&self, tenant: Option<&Tenant>, event: WebhookEvent) -> Vec<Recipient> {
+        let own = tenant.and_then(|tenant| self.tenants.get(tenant));
+        let own = own.filter(|(_, own)| wants(own, event)).map(|(to, _)| *to);
+        let cluster = wants(&self.config, event).then_some(Recipient::Webhook);
+        cluster.into_iter().chain(own).collect()
+    }
+
+    /// Names a queue's endpoint in reports.
+    fn place(&self, to: Recipient) -> String {
+        let (url, key) = match to {
+            Recipient::Webhook => (self.config.url.as_str(), "webhooks.url"),
+            Recipient::LoginStates => (self.config.login_states_url.as_str(), "webhooks.login_states_url"),
+            Recipient::Router => return "the lookup of the events' tenants".to_owned(),
+            Recipient::Tenant(_) => {
+                let own = self.tenants.values().find(|(other, _)| *other == to);
+                (
+                    own.map_or("", |(_, own)| own.url.as_str()),
+                    "tenants.list.webhooks.url",
+                )
+            }
+        };
+        format!("{} ({key})", shown_address(url))
     }
 
     /// Records one database's backlog for an endpoint. Returns the endpoint's problem across all databases, if it has
@@ -87,11 +144,7 @@ impl Webhooks {
     fn note(&self, database: &DatabaseName, to: Recipient, now: Waiting) -> Option<Report> {
         let mut all = self.waiting.lock();
         all.insert((database.clone(), to), now);
-        let place = match to {
-            Recipient::Webhook => (&self.config.url, "url"),
-            Recipient::LoginStates => (&self.config.login_states_url, "login_states_url"),
-        };
-        let place = format!("{} (webhooks.{})", shown_address(place.0), place.1);
+        let place = self.place(to);
         let (mut behind, mut deferred) = (None, None);
         for (_, waiting) in all.iter().filter(|((_, other), _)| *other == to) {
             if let Some(refusal) = &waiting.refusal {
@@ -126,26 +179,11 @@ impl Webhooks {
     }
 }
 
-/// Returns the kinds of events that the store must write to the outbox.
-pub fn announce(config: &tim_config::Webhooks) -> Announce {
-    let wants = |event| !config.url.is_empty() && config.events.contains(&event);
-    Announce {
-        messages: wants(WebhookEvent::MessageSent),
-        rooms: wants(WebhookEvent::RoomChanged),
-        content: config.include_content,
-        changes: MessageChanges {
-            edits: wants(WebhookEvent::MessageEdited),
-            reactions: wants(WebhookEvent::MessageReacted),
-            deletions: wants(WebhookEvent::MessageDeleted),
-        },
-        ..Announce::default()
-    }
-}
-
 /// Returns an endpoint's name in telemetry and health reports.
 fn name(to: Recipient) -> &'static str {
     match to {
-        Recipient::Webhook => "webhook",
+        Recipient::Webhook | Recipient::Tenant(_) => "webhook",
+        Recipient::Router => "router",
         Recipient::LoginStates => "login_states",
     }
 }

@@ -2,6 +2,7 @@
 
 use super::details::{self, Detailed};
 use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal};
+use super::router::Router;
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
 use crate::signing::secret;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{DatabaseName, Slot};
+use tim_core::tenant::Tenant;
 use tim_core::webhook::Kind;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect};
@@ -23,15 +25,34 @@ const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Returns a consumer for each configured endpoint.
 pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
-    let endpoint = |to| -> Arc<dyn Consumer> {
-        Arc::new(Endpoint {
+    let endpoint =
+        |to: Recipient, config: &tim_config::Webhooks, tenant: Option<&Tenant>| -> Arc<dyn Consumer> {
+            Arc::new(Endpoint {
+                runtime: Arc::clone(runtime),
+                webhooks: Arc::clone(webhooks),
+                poster: Poster::new(Duration::from_millis(config.timeout_millis)),
+                to,
+                config: config.clone(),
+                tenant: tenant.cloned(),
+            })
+        };
+    let (cluster, mut consumers) = (&webhooks.config, Vec::<Arc<dyn Consumer>>::new());
+    if !cluster.url.is_empty() {
+        consumers.push(endpoint(Recipient::Webhook, cluster, None));
+    }
+    if !cluster.login_states_url.is_empty() {
+        consumers.push(endpoint(Recipient::LoginStates, cluster, None));
+    }
+    for (tenant, (to, config)) in &webhooks.tenants {
+        consumers.push(endpoint(*to, config, Some(tenant)));
+    }
+    if webhooks.is_routed() {
+        consumers.push(Arc::new(Router {
             runtime: Arc::clone(runtime),
             webhooks: Arc::clone(webhooks),
-            poster: Poster::new(Duration::from_millis(webhooks.config.timeout_millis)),
-            to,
-        })
-    };
-    webhooks.recipients().into_iter().map(endpoint).collect()
+        }));
+    }
+    consumers
 }
 
 struct Endpoint {
@@ -39,6 +60,9 @@ struct Endpoint {
     webhooks: Arc<Webhooks>,
     poster: Poster,
     to: Recipient,
+    config: tim_config::Webhooks,
+    /// `None` for the cluster's endpoints.
+    tenant: Option<Tenant>,
 }
 
 #[tim_macros::boxed_impl]
@@ -48,7 +72,7 @@ impl Consumer for Endpoint {
     }
 
     fn limits(&self) -> Limits {
-        let config = &self.webhooks.config;
+        let config = &self.config;
         Limits {
             batch_max: config.batch_max,
             waiting_max: config.waiting_max,
@@ -56,14 +80,14 @@ impl Consumer for Endpoint {
     }
 
     async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String> {
-        let file = &self.webhooks.config.secret_file;
+        let file = &self.config.secret_file;
         let secret = match file.as_os_str().is_empty() {
             true => None,
             false => Some(secret("webhooks.secret_file", file).await?),
         };
         let (accepted, result) = match self.to {
-            Recipient::Webhook => {
-                let events = Box::pin(details::add(&self.runtime, events)).await;
+            Recipient::Webhook | Recipient::Router | Recipient::Tenant(_) => {
+                let events = Box::pin(details::add(&self.runtime, events, self.config.include_content)).await;
                 self.send_batches(events.map_err(unreadable)?, secret.as_deref())
                     .await?
             }
@@ -75,14 +99,17 @@ impl Consumer for Endpoint {
                 .webhook_events(accepted.len() as u64, "accepted");
         }
         let result = result.map_err(|refusal| (refusal.failure(), refusal.to_string()));
-        Ok(Delivery { accepted, result })
+        Ok(Delivery {
+            accepted,
+            copies: Vec::new(),
+            result,
+        })
     }
 
     fn report(&self, database: &DatabaseName, waiting: Waiting) {
         let problem = self.webhooks.note(database, self.to, waiting);
-        self.runtime
-            .health
-            .observe(Component::Webhook(name(self.to)), Effect::Told, problem);
+        let component = Component::Webhook(name(self.to)).of(self.tenant.as_ref());
+        self.runtime.health.observe(component, Effect::Told, problem);
     }
 
     fn dropped(&self, database: &DatabaseName, dropped: u64) {
@@ -91,6 +118,7 @@ impl Consumer for Endpoint {
             code = causes::WEBHOOK_BEHIND.code,
             database = database.as_str(),
             endpoint = name(self.to),
+            tenant = self.tenant.as_ref().map(Tenant::as_str),
             dropped,
             "the webhook backlog exceeds webhooks.waiting_max; the oldest events were dropped"
         );
@@ -120,6 +148,9 @@ impl Endpoint {
         secret: Option<&[u8]>,
     ) -> Result<(Vec<Event>, Result<usize, Refusal>), String> {
         let (mut accepted, mut bytes) = (Vec::with_capacity(events.len()), 0);
+        // The queue's number may have belonged to another tenant, whose events are discarded.
+        let foreign = events.extract_if(.., |event| self.tenant.is_some() && event.tenant != self.tenant);
+        accepted.extend(foreign.map(|detailed| detailed.event));
         while !events.is_empty() {
             let count = request_length(&events);
             let batch = match Box::pin(details::with_content(&self.runtime, &events[..count])).await {
@@ -138,10 +169,7 @@ impl Endpoint {
 
     /// Returns the request's size.
     async fn send_batch(&self, events: &[Detailed], secret: Option<&[u8]>) -> Result<usize, Refusal> {
-        let (config, cluster) = (
-            &self.runtime.config.webhooks,
-            &self.runtime.config.node.cluster_id,
-        );
+        let (config, cluster) = (&self.config, &self.runtime.config.node.cluster_id);
         let mut answer = self
             .post(&config.url, secret, Vec::new(), body::batch(cluster, events))
             .await;
@@ -178,7 +206,7 @@ impl Endpoint {
                     && !self.is_outdated(&event, kind).await
                 {
                     let headers = vec![("tim-event-id", event_id(&event))];
-                    let url = &self.runtime.config.webhooks.login_states_url;
+                    let url = &self.config.login_states_url;
                     if let Err(problem) = self.post(url, secret, headers, body).await {
                         return (accepted, Err(problem));
                     }

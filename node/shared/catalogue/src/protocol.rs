@@ -552,4 +552,24 @@ causes! {
         remedy: "name accounts and rooms of one tenant; if an account has the wrong domain, bind its name again",
         severity: Stays,
     }
+
+    TENANT_SESSIONS_USED = "TIM-P194" {
+        name: "tenant_sessions_used",
+        reason: "TenantSessionsUsed",
+        what: "The tenant has reached its session limit on this node.",
+        why: "It has as many sessions there as quotas.sessions_max of its entry in tenants.list allows.",
+        meaning: "The login is rejected. Open sessions and other tenants are not affected.",
+        remedy: "retry the login later or on another node, or raise the limit",
+        severity: Retried,
+    }
+
+    TENANT_NOT_LISTED = "TIM-P195" {
+        name: "tenant_not_listed",
+        reason: "TenantNotListed",
+        what: "The cluster does not serve this domain.",
+        why: "tenants.listed_only is set, and the domain is not in tenants.list.",
+        meaning: "No account was created and no session was opened. The data of existing accounts is kept.",
+        remedy: "check the domain, or ask an administrator to add it to tenants.list",
+        severity: Stays,
+    }
 }

@@ -4,6 +4,7 @@
 //! errors that the user can fix get a response, and transient ones close the connection.
 
 use crate::connection::Connection;
+use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::{Live, frames};
 use std::sync::Arc;
@@ -134,13 +135,14 @@ fn accepted(
         let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
         return refused(connection, refusal, encoding, begun);
     }
-    let answer = TimAck {
-        t: Some(i64::from(server_mark(&edge.runtime.name))),
-        n: Some(account.as_str().to_owned()),
-        t2: (live.extensions && live.rewind_epoch > 0).then_some(live.rewind_epoch.cast_signed()),
-        n2: Some(ConnectionId(id.0).to_string()),
-        ..TimAck::success(Command::Auth)
-    };
+    match edge.service.tenant_limits.open_session(&live.principal()) {
+        Ok(session) => connection.tenant_session = session,
+        Err(error) => {
+            live.forget(&edge);
+            return refused(connection, error.into(), encoding, begun);
+        }
+    }
+    let answer = success(&edge, &live);
     connection.out.push(frames::ack(&answer, encoding));
     connection.live = Some(Box::new(live));
     connection.grant = Some(logged_in.grant);
@@ -157,4 +159,14 @@ fn accepted(
     record(connection, outcome, begun);
     edge.runtime.metrics.logins.count(false);
     tracing::debug!(tim.session.id = id.0, "session opened");
+}
+
+fn success(edge: &Edge, live: &Live) -> TimAck {
+    TimAck {
+        t: Some(i64::from(server_mark(&edge.runtime.name))),
+        n: Some(live.account.as_str().to_owned()),
+        t2: (live.extensions && live.rewind_epoch > 0).then_some(live.rewind_epoch.cast_signed()),
+        n2: Some(ConnectionId(live.id.0).to_string()),
+        ..TimAck::success(Command::Auth)
+    }
 }

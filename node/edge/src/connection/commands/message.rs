@@ -168,7 +168,10 @@ impl Connection {
             && let Some(Moderated { key, trace, draft }) = ready!(live.pending.moderation.poll_next(context))
         {
             match draft {
-                Ok(draft) => self.edge.runtime.engine.submit(live.id, draft.submission, trace),
+                Ok(draft) => {
+                    live.pending.note_submitted(key);
+                    self.edge.runtime.engine.submit(live.id, draft.submission, trace);
+                }
                 Err(error) => {
                     if let Some(pending) = live.pending.take(key) {
                         outcome::answer(self, pending, error);
@@ -199,7 +202,7 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         let bytes = i64::try_from(submission.body.len()).unwrap_or(i64::MAX);
         span.set(attribute(&names::MESSAGING_BODY_SIZE, bytes));
     }
-    let trace = span.context();
+    let (trace, now) = (span.context(), Instant::now());
     let pending = Pending {
         key: submission.key,
         tim_type,
@@ -208,7 +211,8 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         peer: submission.peer.clone(),
         room: draft.room.clone(),
         bytes: submission.body.len(),
-        since: Instant::now(),
+        since: now,
+        submitted: now,
         span,
     };
     if let Some(mut pending) = live.pending.push(pending) {

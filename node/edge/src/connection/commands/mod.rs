@@ -49,9 +49,16 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
         return before_login(connection, frame);
     }
     seen(connection);
-    if !streamed::try_append(connection, frame) {
-        in_turn(connection, frame, whole, 0);
+    if streamed::try_append(connection, frame) {
+        return;
     }
+    let Some(turn) = throttle::tenant_turn(connection, frame) else {
+        return in_turn(connection, frame, whole, 0);
+    };
+    let (frame, frame_bytes) = (frame.clone(), whole.len());
+    connection.wait(turn, move |connection, _| in_turn(connection, &frame, whole, 0));
+    // Counted like a query, so that it takes no memory from the messages of other tenants.
+    connection.note_waiting(frame_bytes, true);
 }
 
 /// Applies the rate limits to a frame that has waited `waited_ms`, and then handles, delays or rejects it.

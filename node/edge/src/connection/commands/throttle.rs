@@ -9,6 +9,7 @@ use tim_node_runtime::clock;
 use tim_node_service::Error;
 use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, Command};
+use tokio::sync::oneshot;
 
 /// How long a rate-limited query may be delayed before it is rejected.
 const TURN_LIMIT_MS: u64 = 2_000;
@@ -40,6 +41,12 @@ pub(super) fn is_question(frame: &ClientFrame) -> bool {
                     | VirtualRoom
             )
         )
+}
+
+/// If the frame must wait because its tenant's load delays other tenants, returns a channel that completes at its turn.
+pub(super) fn tenant_turn(connection: &Connection, frame: &ClientFrame) -> Option<oneshot::Receiver<()>> {
+    let session = connection.tenant_session.as_ref().filter(|_| !is_free(frame))?;
+    connection.edge.service.tenant_limits.turn(&session.tenant)
 }
 
 /// The rate limiter's decision on a frame.

@@ -4,6 +4,7 @@ use super::{Identity, Tokens, refused};
 use crate::accounts::passwords::marks;
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
+use crate::tenant_settings::tenant_of;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
@@ -96,13 +97,37 @@ impl Accounts {
         Ok(true)
     }
 
+    /// Returns whether an issuer may log in to an account, which may not exist yet. With `is_final`, the account has been
+    /// opened for the login. Until then, one with a derived ID may lack the domain that its name proves.
+    pub(in crate::accounts) async fn is_served_by(
+        &self,
+        tokens: &Tokens,
+        account: &AccountId,
+        is_final: bool,
+    ) -> Result<bool, Error> {
+        let Some(tenant) = tenant_of(&self.runtime, account).await? else {
+            return Ok(true);
+        };
+        let may_be_unrecorded = !is_final && self.runtime.ids.derives_ids() && tenant.as_str().is_empty();
+        let is_served = may_be_unrecorded || self.issuers.serves(tokens, tenant.as_str());
+        if !is_served {
+            refused("the account belongs to a tenant that does not use this issuer");
+        }
+        Ok(is_served)
+    }
+
     /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without an issuer
     /// is not marked: the administrator could not know which user the issuer would give this account to.
-    pub(in crate::accounts) fn approved_by_administrator(&self, fresh: String) -> String {
-        match self.tokens {
+    pub(in crate::accounts) async fn approved_by_administrator(
+        &self,
+        account: &AccountId,
+        fresh: String,
+    ) -> Result<String, Error> {
+        let tenant = tenant_of(&self.runtime, account).await?.unwrap_or_default();
+        Ok(match self.issuers.of(tenant.as_str()) {
             Some(_) => marks::approved(fresh),
             None => fresh,
-        }
+        })
     }
 }
 

@@ -1,11 +1,13 @@
 //! Logins with JSON Web Tokens from an external issuer, whose claims name the user.
 
 mod account;
+mod issuers;
 mod keys;
 mod verify;
 
 use crate::outgoing::Outgoing;
 pub(super) use account::login_name;
+pub(super) use issuers::Issuers;
 use keys::{KeySet, Known, Need, Store};
 use parking_lot::Mutex;
 use std::path::Path;
@@ -13,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::JsonWebTokens;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
@@ -36,6 +39,8 @@ pub(crate) enum Denied {
 #[derive(Debug)]
 pub(crate) struct Tokens {
     config: JsonWebTokens,
+    /// `None` for the cluster's issuer.
+    tenant: Option<Tenant>,
     store: Mutex<Store>,
     /// One task fetches the keys at a time, and the others wait for its result.
     reading: tokio::sync::Mutex<()>,
@@ -45,12 +50,13 @@ pub(crate) struct Tokens {
 
 impl Tokens {
     /// Returns `None` if no issuer is configured.
-    pub(crate) fn new(config: &JsonWebTokens, health: Arc<HealthRegistry>) -> Option<Self> {
+    fn new(config: &JsonWebTokens, tenant: Option<Tenant>, health: Arc<HealthRegistry>) -> Option<Self> {
         (!config.issuer.is_empty()).then(|| Self {
             store: Mutex::new(Store::new(config)),
             reading: tokio::sync::Mutex::default(),
             outgoing: Outgoing::new(KEYS_TIMEOUT),
             config: config.clone(),
+            tenant,
             health,
         })
     }
@@ -65,7 +71,11 @@ impl Tokens {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;
         let now = clock::wall_ms() / 1_000;
-        verify::identity(&self.config, &keys, &header, token, now).map_err(wrong)
+        let mut identity = verify::identity(&self.config, &keys, &header, token, now).map_err(wrong)?;
+        if let Some(tenant) = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty()) {
+            identity.domain = Some(tenant.as_str().to_owned());
+        }
+        Ok(identity)
     }
 
     /// Returns the cached keys, after a fetch if one is due or `key_id` is unknown.
@@ -87,15 +97,15 @@ impl Tokens {
             Need::Soon(_) | Need::Now => {}
         }
         let read = self.read().await;
-        let now = clock::now();
+        let (now, component) = (clock::now(), Component::Issuer.of(self.tenant.as_ref()));
         match read {
             Ok(keys) => {
-                self.health.clear(&Component::Issuer);
+                self.health.clear(&component);
                 self.store.lock().read(keys, now);
             }
             Err(reason) => {
                 let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason);
-                self.health.raise(Component::Issuer, Effect::Told, report);
+                self.health.raise(component, Effect::Told, report);
                 self.store.lock().failed(now);
             }
         }

@@ -2,6 +2,8 @@
 
 use super::super::CREDENTIAL_BYTES_MAX;
 use super::keys::Known;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 use tim_config::{JsonWebTokens, JwtAlgorithm};
@@ -105,14 +107,30 @@ pub fn name_in_token(config: &JsonWebTokens, secret: &[u8], token: &str, now: i6
     Some(identity.name)
 }
 
-/// Checks `iss`, `aud`, `exp` and `nbf`.
-fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
+/// Decodes the claims without any check, to select the issuer that verifies them. A malformed token has none.
+pub(super) fn unverified_claims(token: &str) -> Map<String, Value> {
+    let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
+    serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default()
+}
+
+/// Returns whether `iss` and `aud` match.
+pub(super) fn is_addressed_to(config: &JsonWebTokens, claims: &Map<String, Value>) -> bool {
+    issuer_and_audience(config, claims) == (true, true)
+}
+
+fn issuer_and_audience(config: &JsonWebTokens, claims: &Map<String, Value>) -> (bool, bool) {
     let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);
     let issued = claims.get("iss").is_some_and(|issuer| is(issuer, &config.issuer));
     let for_us = claims.get("aud").is_some_and(|audience| match audience {
         Value::Array(all) => all.iter().any(|one| is(one, &config.audience)),
         one => is(one, &config.audience),
     });
+    (issued, for_us)
+}
+
+/// Checks `iss`, `aud`, `exp` and `nbf`.
+fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
+    let (issued, for_us) = issuer_and_audience(config, claims);
     let leeway = i64::try_from(config.leeway_seconds).unwrap_or(0);
     let time = |claim: &str| claims.get(claim).map(|time| time.as_f64().unwrap_or(f64::NAN));
     // Whole seconds are exact in an `f64`. A claim that is not a number is NaN and fails its comparison.

@@ -118,6 +118,11 @@ metrics! {
         attributes: [LIMIT_NAME],
     }
 
+    TENANT_REQUESTS_DELAYED: Counter = "tim.tenant.requests.delayed" {
+        unit: "{request}",
+        description: "requests that waited so that their tenant's load does not delay other tenants",
+    }
+
     STORAGE_CEILING_USAGE: Gauge = "tim.storage.ceiling.usage" {
         unit: "By",
         description: "total size of attachments or mailboxes, if it has a limit; every node reports the whole cluster",

@@ -1,0 +1,51 @@
+//! The cluster's issuer and those of its tenants.
+
+use super::{Tokens, verify};
+use crate::tenant_settings::PerTenant;
+use std::sync::Arc;
+use tim_config::NodeConfig;
+use tim_core::tenant::Tenant;
+use tim_node_runtime::health::HealthRegistry;
+
+/// Each issuer has its own keys, lock and connections, so that its outage affects no other.
+#[derive(Debug)]
+pub(crate) struct Issuers(PerTenant<Option<Tokens>>);
+
+impl Issuers {
+    pub(crate) fn new(config: &NodeConfig, health: &Arc<HealthRegistry>) -> Self {
+        let cluster = Tokens::new(&config.accounts.jwt, None, Arc::clone(health));
+        Self(PerTenant::new(config, cluster, |tenant, entry| {
+            let jwt = entry.jwt.as_ref()?;
+            Some(Tokens::new(jwt, Some(tenant.clone()), Arc::clone(health)))
+        }))
+    }
+
+    /// Returns the only issuer that may log in to a domain.
+    pub(crate) fn of(&self, domain: &str) -> Option<&Tokens> {
+        self.0.of(Some(&Tenant::new(domain))).as_ref()
+    }
+
+    /// Returns whether `tokens` may log in to a domain.
+    pub(crate) fn serves(&self, tokens: &Tokens, domain: &str) -> bool {
+        self.of(domain).is_some_and(|own| own.tenant == tokens.tenant)
+    }
+
+    /// Returns whether some domain has no issuer, or one that lets clients register.
+    pub(crate) fn any_allows_registration(&self) -> bool {
+        self.0
+            .all()
+            .any(|tokens| tokens.as_ref().is_none_or(Tokens::allows_registration))
+    }
+
+    /// Returns the issuer that is to verify a token: a tenant's that its `iss` and `aud` name, or else the cluster's. The
+    /// login's `domain` decides between several audiences.
+    pub(crate) fn for_token(&self, token: &str, domain: &str) -> Option<&Tokens> {
+        if self.0.own.is_empty() {
+            return self.0.cluster.as_ref();
+        }
+        let claims = verify::unverified_claims(token);
+        let mut candidates = self.of(domain).into_iter().chain(self.0.all().flatten());
+        let named = candidates.find(|tokens| verify::is_addressed_to(&tokens.config, &claims));
+        named.or(self.0.cluster.as_ref())
+    }
+}
