@@ -5,6 +5,7 @@
 mod calls;
 mod inbox;
 mod messenger;
+mod tenant_settings;
 
 use crate::support::TestCluster;
 use futures::FutureExt;
