@@ -35,6 +35,7 @@ mod shrink;
 mod signals;
 mod state;
 mod subject;
+mod tenants;
 
 use action::{Policy, Step};
 use checker::Violation;

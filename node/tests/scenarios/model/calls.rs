@@ -35,7 +35,7 @@ impl Driver<'_> {
         (status, body)
     }
 
-    fn route(&self, model: &Model, marker: Marker, call: Call) -> (&'static str, String, Value) {
+    pub(crate) fn route(&self, model: &Model, marker: Marker, call: Call) -> (&'static str, String, Value) {
         let id = |user: User| self.accounts[user].as_str();
         let account = |user: User| format!("/accounts/{}", id(user));
         let room = |room: RoomNumber| format!("/rooms/{}", self.rooms[room]);

@@ -45,6 +45,8 @@ pub(crate) struct Subject {
     pub(crate) deployment: Option<Deployment>,
     pub(crate) federation: Option<Federation>,
     tokens: BTreeMap<Role, String>,
+    /// If there are any, the steps use them instead of the tokens without a tenant.
+    pub(crate) tenant_tokens: BTreeMap<Role, String>,
 }
 
 impl Subject {
@@ -108,6 +110,7 @@ impl Subject {
             deployment,
             federation,
             tokens: roles.zip(tokens.map(|(token, _)| token)).collect(),
+            tenant_tokens: BTreeMap::new(),
         }
     }
 
@@ -151,7 +154,7 @@ impl Subject {
     }
 
     pub(crate) fn token(&self, role: Role) -> &str {
-        &self.tokens[&role]
+        self.tenant_tokens.get(&role).unwrap_or(&self.tokens[&role])
     }
 
     /// Returns the status and the body of the admin API's response. A string is sent as it is.
@@ -176,7 +179,7 @@ impl Subject {
     }
 
     pub(crate) async fn get(&self, site: usize, path: &str) -> (u16, Value) {
-        self.call(site, self.token(Role::Admin), ("GET", path), Value::Null)
+        self.call(site, &self.tokens[&Role::Admin], ("GET", path), Value::Null)
             .await
     }
 }

@@ -1,0 +1,180 @@
+//! Parses `probes.txt`, and checks that it has every operation and admin route.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use tim_wire::Command;
+use tim_wire::extension::{TimFetch, op};
+
+/// The routes that begin so need no probe, because a tenant's token is refused on all of them.
+const CLUSTER_WIDE: [&str; 2] = ["/tenants", "/import"];
+
+/// The values of the table's variables.
+pub(super) type Values = BTreeMap<&'static str, String>;
+
+/// One line. The file's header explains its parts.
+pub(super) struct Line {
+    pub(super) actor: &'static str,
+    pub(super) flag: &'static str,
+    /// The target and the body.
+    pub(super) request: &'static str,
+    /// Names and JSON pointers.
+    pub(super) captures: Vec<(&'static str, &'static str)>,
+}
+
+impl Line {
+    fn parse(line: &'static str) -> Self {
+        let mut parts = line.split(" => ");
+        let (actor, request) = parts.next().unwrap().split_once(' ').unwrap();
+        let (actor, flag) = actor.split_once(',').unwrap_or((actor, ""));
+        assert!(["", "delivers", "spans"].contains(&flag), "{line}");
+        Self {
+            actor,
+            flag,
+            request,
+            captures: parts.map(|part| part.split_once(' ').unwrap()).collect(),
+        }
+    }
+
+    /// Returns its variables, each once, in order.
+    pub(super) fn variables(&self) -> Vec<&'static str> {
+        let mut names = Vec::new();
+        for name in self.request.split('$').skip(1).map(leading_name) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    /// Whether it calls a route, with a variable for each ID in the path.
+    fn calls(&self, route: &Route) -> bool {
+        let target = self.request.split([' ', '?']).next().unwrap();
+        let template = format!("{}:{}", route.method, route.path);
+        let fits = |(wanted, given): (&str, &str)| {
+            wanted == given || wanted == "{device}" || (wanted.starts_with('{') && given.starts_with('$'))
+        };
+        template.split('/').count() == target.split('/').count()
+            && template.split('/').zip(target.split('/')).all(fits)
+    }
+}
+
+pub(super) fn section(name: &str) -> Vec<Line> {
+    let header = format!("[{name}]");
+    let lines = include_str!("probes.txt").lines();
+    let lines = lines.skip_while(|line| *line != header).skip(1);
+    let lines = lines.take_while(|line| !line.starts_with('['));
+    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = Vec::from_iter(lines.map(Line::parse));
+    assert!(!lines.is_empty(), "probes.txt has no {header}");
+    lines
+}
+
+fn leading_name(text: &str) -> &str {
+    text.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap()
+}
+
+/// Replaces the variables that begin with `sigil`. Other names stay, such as the parts of a password hash.
+pub(super) fn expand(template: &str, sigil: char, values: &Values) -> String {
+    let mut parts = template.split(sigil);
+    let mut text = parts.next().unwrap().to_owned();
+    for part in parts {
+        let name = leading_name(part);
+        if let Some(value) = values.get(name) {
+            text.push_str(value);
+            text.push_str(&part[name.len()..]);
+        } else {
+            text.push(sigil);
+            text.push_str(part);
+        }
+    }
+    text
+}
+
+/// A route of the OpenAPI document.
+pub(super) struct Route {
+    pub(super) method: String,
+    /// The template below `/api/v1`.
+    pub(super) path: String,
+    admits_bots: bool,
+}
+
+impl Route {
+    pub(super) fn all() -> Vec<Self> {
+        let api: Value = serde_json::from_str(&tim_node_admin::api_document()).unwrap();
+        let mut routes = Vec::new();
+        for (path, methods) in api["paths"].as_object().unwrap() {
+            for (method, operation) in methods.as_object().unwrap() {
+                routes.push(Self {
+                    method: method.to_uppercase(),
+                    path: path.strip_prefix("/api/v1").unwrap().to_owned(),
+                    admits_bots: operation["security"].to_string().contains("\"bot"),
+                });
+            }
+        }
+        routes
+    }
+
+    pub(super) fn is_cluster_wide(&self) -> bool {
+        CLUSTER_WIDE.iter().any(|start| self.path.starts_with(*start))
+    }
+}
+
+/// Returns the constants of a module of `tim_wire::structs`, which has no lists of them.
+fn constants(module: &str) -> Vec<&'static str> {
+    let source = concat!(
+        include_str!("../../../../shared/wire/src/structs/request.rs"),
+        include_str!("../../../../shared/wire/src/structs/nodes.rs"),
+    );
+    let header = format!("pub mod {module} {{");
+    let lines = source.lines().skip_while(|line| *line != header);
+    let lines = lines.take_while(|line| *line != "}");
+    let values = Vec::from_iter(lines.filter_map(|line| line.split_once(": i32 = ")?.1.strip_suffix(';')));
+    assert!(!values.is_empty(), "{module} has moved");
+    values
+}
+
+#[test]
+fn every_operation_and_route_has_a_probe_or_an_exemption() {
+    let lines = section("probes");
+    let has = |actor: Option<&str>, start: &str| {
+        lines.iter().any(|line| {
+            let rest = line.request.strip_prefix(start);
+            actor.is_none_or(|actor| actor == line.actor)
+                && rest.is_some_and(|rest| leading_name(rest).is_empty())
+        })
+    };
+    let mut wanted = Vec::from_iter(op::ALL.iter().map(|name| (None, (*name).to_owned())));
+    wanted.extend(Command::ALL.map(|command| (None, command.number().to_string())));
+    wanted.extend(
+        TimFetch::OPERATIONS
+            .iter()
+            .map(|name| (Some("fetch"), (*name).to_owned())),
+    );
+    for (command, key, module) in [
+        (22, "rtype", "virtual_room"),
+        (41, "rtype", "business"),
+        (42, "ntype", "node_kind"),
+    ] {
+        for value in constants(module) {
+            wanted.push((None, format!("{command} {{\"{key}\":{value}")));
+        }
+    }
+    let mut missing = Vec::new();
+    for (actor, start) in wanted {
+        if !has(actor, &start) {
+            missing.push(format!("{} {start}", actor.unwrap_or("me")));
+        }
+    }
+    for route in Route::all().iter().filter(|route| !route.is_cluster_wide()) {
+        for actor in ["api"].into_iter().chain(route.admits_bots.then_some("botapi")) {
+            let covers = |line: &Line| [actor, "exempt"].contains(&line.actor) && line.calls(route);
+            if !lines.iter().any(covers) {
+                missing.push(format!("{actor} {}:{}", route.method, route.path));
+            }
+        }
+    }
+    assert!(
+        missing.is_empty(),
+        "add these to tenants/probes.txt: {missing:#?}"
+    );
+}
