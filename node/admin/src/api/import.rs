@@ -15,21 +15,32 @@ use tim_core::id::AccountId;
 use tim_node_service::Service;
 use tim_node_service::accounts::LoginName;
 use tim_store::Created;
-use tim_wire::{Encoding, TimUserBean, WireStruct};
+use tim_wire::{Encoding, IdScheme, TimUserBean, WireStruct};
 use utoipa::ToSchema;
 
 /// Maximum lines per call.
 const LINES_MAX: usize = 10_000;
+
+/// An account ID, or the signed 64-bit number that upstream tim stores as `timuser.uuid`.
+#[derive(Deserialize, ToSchema)]
+#[serde(untagged)]
+#[serde(expecting = "account: expected a string or a signed 64-bit integer")]
+pub(super) enum ImportedId {
+    /// An account ID, or the number in decimal. With `accounts.ids = "names"`, it is always a name.
+    Text(String),
+    /// The number.
+    Number(i64),
+}
 
 /// One account to import.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Line {
     /// Account ID. Alternatively, set `name` and `domain`.
-    account: Option<String>,
+    account: Option<ImportedId>,
     /// Login name, used if `account` is omitted.
     name: Option<String>,
-    /// Namespace of the login name.
+    /// Namespace of the login name. With `account`, it is recorded as the account's domain.
     domain: Option<String>,
     /// An Argon2 hash in PHC format, a standard bcrypt hash, or a hash as stored by upstream tim.
     password_hash: String,
@@ -127,8 +138,10 @@ fn account_of(service: &Service, line: &Line) -> Result<LoginName, Problem> {
     let name = line.name.as_deref().filter(|name| !name.is_empty());
     let name = name.and_then(|name| operations::login_name(service, name, line.domain.as_deref()));
     if let Some(id) = &line.account {
-        let id = operations::account("account", id)?;
-        return Ok(name.filter(|name| name.id == id).unwrap_or_else(|| id.into()));
+        let id = id_text(&service.runtime.ids, id).map_err(|reason| Problem::field("account", reason))?;
+        let id = operations::account("account", &id)?;
+        let name = name.filter(|name| name.id == id);
+        return Ok(name.unwrap_or_else(|| LoginName::from(id).in_domain(line.domain.as_deref())));
     }
     name.ok_or_else(|| {
         Problem::invalid(
@@ -137,4 +150,52 @@ fn account_of(service: &Service, line: &Line) -> Result<LoginName, Problem> {
             "an account ID or a valid login name is required",
         )
     })
+}
+
+/// Converts upstream tim's number to an ID. A text that is a valid ID is never read as a number.
+fn id_text(ids: &IdScheme, id: &ImportedId) -> Result<String, &'static str> {
+    let number = match id {
+        ImportedId::Text(text) => match text.parse::<i64>() {
+            Ok(number) if !ids.is_valid(text) => number,
+            _ => return Ok(text.clone()),
+        },
+        ImportedId::Number(number) if ids.derives_ids() => *number,
+        ImportedId::Number(_) => {
+            return Err("with accounts.ids = \"names\", an ID is a name; write it as a string");
+        }
+    };
+    ids.id_of_number(number).ok_or(
+        "the number's check byte does not match; set accounts.seed or accounts.mask_seed to upstream tim's value, \
+         and check that the export did not round the number",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(ids: &IdScheme, json: &str) -> Result<String, &'static str> {
+        id_text(ids, &serde_json::from_str(json).unwrap())
+    }
+
+    #[test]
+    fn upstream_number_is_converted_and_valid_ids_keep_their_meaning() {
+        let (derived, names) = (IdScheme::default(), IdScheme::default().with_names_as_ids());
+        let number = derived
+            .number_of("UHuS8PoK2LX")
+            .unwrap()
+            .cast_signed()
+            .to_string();
+        let quoted = format!("\"{number}\"");
+        for json in [number.as_str(), quoted.as_str()] {
+            assert_eq!(id(&derived, json).unwrap(), "UHuS8PoK2LX");
+            let error = id(&IdScheme::with_mask_seed("j"), json).unwrap_err();
+            assert!(error.contains("accounts.seed or accounts.mask_seed"), "{error}");
+        }
+        assert_eq!(id(&names, &quoted).unwrap(), number);
+        assert!(id(&names, &number).unwrap_err().contains("as a string"));
+        let mut decimals = (1_000..100_000).map(|number: u32| number.to_string());
+        let digits = decimals.find(|text| derived.is_valid(text)).unwrap();
+        assert_eq!(id(&derived, &format!("\"{digits}\"")).unwrap(), digits);
+    }
 }

@@ -222,6 +222,13 @@ impl IdScheme {
         (self.checked(number) == number).then_some(number)
     }
 
+    /// Returns the ID for a number as upstream tim stores it, or `None` if its check byte does not match the seed.
+    #[must_use]
+    pub fn id_of_number(&self, number: i64) -> Option<String> {
+        let number = number.cast_unsigned();
+        (self.checked(number) == number).then(|| base58::encode(number))
+    }
+
     /// Replaces the number's lowest byte with the check byte of the other seven.
     pub(crate) fn checked(&self, number: u64) -> u64 {
         let mut bytes = number.to_be_bytes();

@@ -18,7 +18,7 @@ use crate::support::{TestCluster, eventually, reference};
 use serde_json::json;
 use tim_core::id::AccountId;
 use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, Tid, TimAuth, TimMessage, TimPresence, TimReq};
+use tim_wire::{Command, Encoding, IdScheme, Tid, TimAuth, TimMessage, TimPresence, TimReq};
 
 fn named(name: &str, password: Option<&str>) -> TimAuth {
     TimAuth {
@@ -447,16 +447,21 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
     let it = Administered::start(1, "[sessions]\nper_account_max = 10\nper_device_class_max = 10").await;
     let (id, hash) = reference::account("bob", "old one");
     let (_, number) = reference::account_of_2_0("otto", "older one");
+    let (erik, erik_hash) = reference::account("erik", "of erik");
+    let uuid = IdScheme::default().number_of(&erik).unwrap().cast_signed();
     let lines = [
         json!({"name": "bob", "domain": DOMAIN, "passwordHash": hash, "profile": {"nickname": "Bobby"}}),
         json!({"account": "nonsense", "passwordHash": hash}),
         json!({"name": "carol", "domain": DOMAIN, "passwordHash": "secret"}),
         json!({"name": "dora", "passwrdHash": hash}),
         json!({"name": "otto", "domain": DOMAIN, "passwordHash": number.to_string()}),
+        json!({"account": uuid, "domain": DOMAIN, "passwordHash": erik_hash}),
+        json!({"account": uuid.to_string(), "passwordHash": erik_hash}),
+        json!({"account": uuid ^ 1, "passwordHash": erik_hash}),
     ];
     let body: Vec<String> = lines.iter().map(ToString::to_string).collect();
     let body = body.join("\n");
-    for (created, existing) in [(2, 0), (0, 2)] {
+    for (created, existing) in [(3, 1), (0, 4)] {
         let (code, told) = it
             .cluster
             .admin_send(0, &it.admin, ("POST", "/accounts/import"), body.as_bytes())
@@ -472,11 +477,17 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
             .iter()
             .map(|one| &one["line"])
             .collect();
-        assert_eq!(refused, [2, 3, 4], "{told}");
+        assert_eq!(refused, [2, 3, 4, 8], "{told}");
     }
     let account = AccountId::new(&id).unwrap();
     assert_eq!(stored_hash(&it.cluster, &account).await, hash);
+    let by_number = AccountId::new(&erik).unwrap();
+    let (database, epoch) = Databases::of(&it.cluster).await.at(by_number.as_bytes());
+    let stored = database.find_account(epoch, &by_number).await.unwrap().unwrap();
+    assert_eq!(stored.domain.as_deref(), Some(DOMAIN));
     let port = it.cluster.port(0);
+    let login = Raw::connect(port).await.login("erik", "of erik").await;
+    assert_eq!(login.n.as_deref(), Some(erik.as_str()));
     let mut wrong = Raw::connect(port).await;
     wrong
         .send_struct(Command::Auth, &raw::auth("bob", "other one"))

@@ -28,6 +28,7 @@ const IMPORT_LINES: &str = "\
 Input format: one JSON object per line
   {\"name\": \"bob\", \"domain\": \"example.org\", \"passwordHash\": \"$2a$10$...\", \"profile\": {\"nickname\": \"Bobby\"}}
   {\"account\": \"QdH6CCms5EU\", \"passwordHash\": \"$argon2id$...\"}
+  {\"account\": -6689473186292977856, \"passwordHash\": \"$2a$10$...\"}    upstream tim's timuser.uuid
 Existing accounts are not modified, so it is safe to rerun an import.";
 
 /// Subcommands.

@@ -35,6 +35,17 @@ fn default_scheme_matches_upstream_tim() {
 }
 
 #[test]
+fn stored_number_gives_its_id_only_under_its_seed() {
+    let scheme = IdScheme::default();
+    let negative = 0xa32a_3794_5481_af40_u64.cast_signed();
+    assert_eq!(scheme.id_of_number(negative).as_deref(), Some("UHuS8PoK2LX"));
+    let positive = i64::try_from(base58::decode("6E66PX9dZY6").unwrap()).unwrap();
+    assert_eq!(scheme.id_of_number(positive).as_deref(), Some("6E66PX9dZY6"));
+    assert_eq!(scheme.id_of_number(negative + 1), None);
+    assert_eq!(IdScheme::with_mask_seed("j").id_of_number(negative), None);
+}
+
+#[test]
 fn system_sender_is_not_a_valid_id() {
     for scheme in [IdScheme::default(), IdScheme::default().with_names_as_ids()] {
         assert!(!scheme.is_valid("|system"));

@@ -17,7 +17,7 @@ const LINE_BYTES_MAX: usize = 64 << 10;
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Line {
-    account: Option<String>,
+    account: Option<Value>,
     name: Option<String>,
     #[serde(rename = "domain")]
     _domain: Option<String>,
@@ -147,8 +147,15 @@ fn check(line: &[u8]) -> Result<(), String> {
         // serde's line number is always 1, so keep only the column.
         error.to_string().replace(" at line 1 column", " at column")
     })?;
-    let given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
-    if !given(&line.account) && !given(&line.name) {
+    let has_account = match &line.account {
+        None => false,
+        Some(Value::String(text)) => !text.is_empty(),
+        Some(number) if number.is_i64() => true,
+        Some(_) => {
+            return Err("account: expected a string or a signed 64-bit integer".to_owned());
+        }
+    };
+    if !has_account && line.name.as_deref().is_none_or(str::is_empty) {
         return Err("either account or name is required".to_owned());
     }
     let form = StoredPassword::of(&line.password_hash);
@@ -196,6 +203,19 @@ mod tests {
         assert!(told[1].1.contains("passwrdHash"), "{told:?}");
         assert!(told[2].1.contains("longer than"), "{told:?}");
         assert!(!format!("{told:?}").contains("secret"), "no content is told");
+    }
+
+    #[test]
+    fn account_may_be_a_signed_64_bit_number() {
+        let with = |account: &str| {
+            check(format!(r#"{{"account": {account}, "passwordHash": "-8617911111022407800"}}"#).as_bytes())
+        };
+        for account in ["-6689473186292977856", r#""-6689473186292977856""#] {
+            assert_eq!(with(account), Ok(()));
+        }
+        for account in ["-6.689473182669755e18", "11757270887416573760", "true"] {
+            assert!(with(account).unwrap_err().contains("signed 64-bit"), "{account}");
+        }
     }
 
     #[tokio::test]
