@@ -192,7 +192,10 @@ impl Connection {
                         commands::seen(&mut self);
                     }
                     // The protocol has no logout command: an unprompted close frame is the logout.
-                    let resumes = returning && self.live.as_ref().is_some_and(|live| live.extensions);
+                    let resumes = self
+                        .live
+                        .as_ref()
+                        .is_some_and(|live| live.resumes_after_close(returning));
                     if self.out.closing().is_none() && !resumes {
                         self.log_out();
                     }

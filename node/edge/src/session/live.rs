@@ -51,6 +51,10 @@ pub(crate) struct Live {
     field_bytes_max: usize,
     /// The client recently closed over a large frame, and no request has identified it yet.
     may_be_atim: bool,
+    /// Its handshake or a frame's padding has identified atim.
+    is_atim: bool,
+    /// Whether its login has resumed an earlier session with a used token.
+    pub(crate) is_resumed: bool,
     pub(crate) pending: PendingQueue,
     pub(crate) last_ping: Moment,
     pub(crate) routes: Routes,
@@ -97,6 +101,8 @@ impl Live {
             frame_bytes_max,
             field_bytes_max: usize::MAX,
             may_be_atim,
+            is_atim: false,
+            is_resumed: false,
             pending: PendingQueue::new(Arc::clone(&edge.submitted)),
             last_ping: now,
             routes: Routes::default(),
@@ -246,6 +252,14 @@ impl Live {
     fn use_small_frames(&mut self, edge: &Edge) {
         self.frame_bytes_max = edge.runtime.config.limits.atim_frame_bytes_max as usize;
         self.may_be_atim = false;
+        self.is_atim = true;
+    }
+
+    /// Returns whether its token stays resumable after a close frame. `returning` is set if the close code means that the
+    /// client will log in again.
+    pub(crate) fn resumes_after_close(&self, returning: bool) -> bool {
+        // After a reconnect, the ping thread of atim's old connection closes the new one, just as a logout would.
+        (returning && self.extensions) || (self.is_atim && self.is_resumed)
     }
 
     /// Infers from a request whether the client is atim, whose frames have trailing padding. A request for a list thus

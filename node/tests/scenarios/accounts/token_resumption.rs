@@ -9,7 +9,7 @@ use crate::support::raw::{self, Raw, while_there};
 use crate::support::{PATIENCE, TestCluster};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, Token, WireStruct};
+use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, TimReq, Token, WireStruct};
 
 /// Starts a cluster whose unused tokens outlast the test, with more lines for `[sessions]`.
 async fn start(nodes: usize, sessions: &str) -> Administered {
@@ -86,6 +86,41 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
         Some(4115),
         "logged out"
     );
+}
+
+#[tim_macros::scenario]
+async fn close_frame_of_atim_is_a_logout_only_before_it_has_resumed() {
+    let it = start(1, "").await;
+    let alice = it.register("alice").await;
+    let as_atim = async |auth: &TimAuth| {
+        let mut client = Raw::connect(it.cluster.port(0)).await;
+        client.is_like_atim = true;
+        client.send_struct(Command::Auth, auth).await;
+        let ack = client.login_answer().await;
+        assert!(ack.ok, "{ack:?}");
+        // The login has no padding if it happens to fill atim's buffer, and this request always has some.
+        client
+            .send_struct(
+                Command::Business,
+                &TimReq {
+                    rtype: Some(1),
+                    ..TimReq::default()
+                },
+            )
+            .await;
+        client.ping().await;
+        client
+    };
+    let auth = token_login(&it.cluster, "alice").await;
+    as_atim(&auth).await.close_with(1000).await;
+    assert_eq!(it.cluster.try_login(0, &auth).await.err(), Some(4115));
+
+    let auth = token_login(&it.cluster, "alice").await;
+    lose_connection(&it, &alice, as_atim(&auth).await).await;
+    for _ in 0..2 {
+        as_atim(&auth).await.close_with(1000).await;
+    }
+    it.cluster.try_login(0, &auth).await.unwrap();
 }
 
 #[tim_macros::scenario]
