@@ -170,6 +170,7 @@ processes_tier() {
 servers_tier() {
     step "store on PostgreSQL and MariaDB" store_tests
     step "protocol conformance on PostgreSQL and MariaDB" shared_servers node conformance
+    step "tim's tables on PostgreSQL and MariaDB" nextest --ignore-default-filter --filterset 'package(=tim-import-upstream)'
 }
 
 # With --full, the scenarios run on a release's artifacts: those in TIM_TEST_ARTIFACTS, or newly built ones.
