@@ -13,3 +13,4 @@ mod proxy;
 mod public_host;
 mod released;
 mod states;
+mod switch_from_tim;
