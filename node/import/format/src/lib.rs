@@ -1,12 +1,20 @@
 //! The records of a bulk import. Every source produces them, and the admin API accepts them as JSON Lines.
 //! `docs/reference/import.md` describes the format.
 
+mod line;
+mod lines;
 mod record;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod result;
+mod values;
 
+pub use line::{LINE_BYTES_MAX, VERSION};
+pub use lines::{Lines, split_line};
 pub use record::{
     Account, Attachment, Block, Friendship, FriendshipState, Id, Member, MemberRole, Message, Profile,
     ReadPosition, Record, Room, Time,
 };
+pub use result::{Assumption, BatchResult, Definition, Mode, Note, Outcome, Reference};
 
 /// A record of a source, or why that part of the source cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,8 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use crate::values::{base64_map, base64_text, optional_source_id, source_id};
+
 /// One record of an import.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "camelCase")]
 #[allow(missing_docs, reason = "each variant's type is documented")]
 pub enum Record {
     Account(Box<Account>),
@@ -36,48 +41,66 @@ pub enum Id {
 pub struct Time(pub i64);
 
 /// An account and its profile.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Account {
     /// The account.
     pub account: Id,
     /// The domain of an account that is given by ID, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
     /// Without one, the account has no password until an administrator sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
     /// The time of the import by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Time>,
     /// The profile.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,
 }
 
 /// An account's profile, with the fields of the admin API.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the admin API documents the fields")]
 pub struct Profile {
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub nickname: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub birthday: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub gender: Option<i8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub cover: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub area: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub photos: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub extend: Option<BTreeMap<String, String>>,
+    #[serde(default, with = "base64_map", skip_serializing_if = "Option::is_none")]
     pub extra: Option<BTreeMap<String, Vec<u8>>>,
 }
 
 /// The friendship of two accounts.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Friendship {
     /// One account, or the sender of a request.
     pub account: Id,
     /// The other account.
     pub peer: Id,
     /// Whether they are friends.
+    #[serde(default)]
     pub state: FriendshipState,
 }
 
 /// The state of a [`Friendship`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum FriendshipState {
     /// Both have agreed.
     #[default]
@@ -89,7 +112,8 @@ pub enum FriendshipState {
 }
 
 /// An account's block of another.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Block {
     /// The account that blocks.
     pub account: Id,
@@ -98,35 +122,47 @@ pub struct Block {
 }
 
 /// A room. Its founder is a member.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the admin API documents the profile's fields")]
 pub struct Room {
     pub room: Id,
     pub founder: Id,
     /// Whether joining needs approval.
+    #[serde(default)]
     pub private: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub cover: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub extend: Option<BTreeMap<String, String>>,
+    #[serde(default, with = "base64_map", skip_serializing_if = "Option::is_none")]
     pub extra: Option<BTreeMap<String, Vec<u8>>>,
 }
 
 /// An account's relation to a room.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Member {
     /// The room.
     pub room: Id,
     /// The account.
     pub account: Id,
     /// The relation.
+    #[serde(default)]
     pub role: MemberRole,
 }
 
 /// The relation of a [`Member`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum MemberRole {
     /// An ordinary member.
     #[default]
@@ -144,56 +180,83 @@ pub enum MemberRole {
 }
 
 /// A message. A conversation's messages are stored in the order of their records.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Message {
     /// The source's ID, unique in the conversation. A repeated import skips the IDs that are stored.
+    #[serde(deserialize_with = "source_id")]
     pub id: String,
     /// The sender, who need not be a friend or member any more.
     pub from: Id,
     /// The recipient. With `room`, the message is a private one between two members.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Id>,
     /// The room.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub room: Option<Id>,
     /// The time at which it was sent.
     pub sent_at: Time,
     /// `dataString`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// `dataBinary`.
+    #[serde(default, with = "base64_text", skip_serializing_if = "Option::is_none")]
     pub data: Option<Vec<u8>>,
     /// The application's field of `TimMessage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub udtype: Option<i16>,
     /// The application's field of `TimMessage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub udshow: Option<i16>,
     /// The application's field of `TimMessage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub extend: Option<BTreeMap<String, String>>,
     /// The application's field of `TimMessage`.
+    #[serde(default, with = "base64_map", skip_serializing_if = "Option::is_none")]
     pub extra: Option<BTreeMap<String, Vec<u8>>>,
     /// The source's ID of an earlier message that this one quotes.
+    #[serde(
+        default,
+        deserialize_with = "optional_source_id",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub reply_to: Option<String>,
     /// The attached file.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Attachment>,
 }
 
 /// The file of a [`Message`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Attachment {
     /// The path, relative to the import file.
     pub path: String,
     /// The last part of the path by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// `application/octet-stream` by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub media_type: Option<String>,
 }
 
 /// Marks the end of a conversation as unread for one account. Without this record, it has read all imported messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReadPosition {
     /// The reader.
     pub account: Id,
     /// The other account of a direct conversation.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<Id>,
     /// The room.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub room: Option<Id>,
     /// The source's ID of the first unread message, or `None` if all are read.
+    #[serde(
+        default,
+        deserialize_with = "optional_source_id",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub first_unread: Option<String>,
 }

@@ -16,6 +16,7 @@ mod forwarded;
 mod gossip_datagram;
 mod hook_response;
 mod http_call;
+mod import_records;
 mod import_table;
 mod invitation_link;
 mod json_structs;
@@ -56,6 +57,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("gossip_datagram", gossip_datagram::check),
     ("hook_response", hook_response::check),
     ("http_call", http_call::check),
+    ("import_records", import_records::check),
     ("import_table", import_table::check),
     ("invitation_link", invitation_link::check),
     ("json_structs", json_structs::check),
