@@ -30,6 +30,7 @@ mod annotations;
 mod batch;
 mod entry;
 mod erasure;
+pub mod import;
 mod judge;
 mod keys;
 mod member_state;

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::VersionVector;
+use super::import::Unread;
 use crate::id::{Mid, Seq};
 
 /// A last-writer-wins flag.
@@ -85,6 +86,8 @@ pub struct MemberState {
     pub hidden: Prefix,
     /// The conversation's newest timestamp when it was last hidden, in Unix nanoseconds; 0 if it never was.
     pub hidden_ns: i64,
+    /// The imported messages that the import has marked as unread.
+    pub unread_import: Unread,
 }
 
 /// A change that an account requests. `None` keeps the value.
@@ -132,6 +135,7 @@ impl MemberState {
             cleared: extend(self.cleared, change.clear),
             hidden: extend(self.hidden, change.hide),
             hidden_ns: self.hidden_ns.max(change.hide.map_or(0, |_| newest_ns)),
+            unread_import: self.unread_import,
         }
     }
 
@@ -153,6 +157,9 @@ impl MemberState {
         let first = (self.read, self.pinned, self.muted);
         let seen = Some(self.seen).filter(|seen| *seen != VersionVector::up_to(self.read));
         let encoded = match seen {
+            _ if self.unread_import != Unread::default() => {
+                postcard::to_stdvec(&(first, seen, self.view(), self.unread_import))
+            }
             _ if self.view() != Self::default().view() => postcard::to_stdvec(&(first, seen, self.view())),
             Some(_) => postcard::to_stdvec(&(first, seen)),
             None => postcard::to_stdvec(&first),
@@ -169,9 +176,9 @@ impl MemberState {
             [] => (None, rest),
             _ => postcard::take_from_bytes(rest).ok()?,
         };
-        let (cleared, hidden, hidden_ns): (Prefix, Prefix, i64) = match rest {
-            [] => Self::default().view(),
-            _ => postcard::from_bytes(rest).ok()?,
+        let ((cleared, hidden, hidden_ns), rest): ((Prefix, Prefix, i64), _) = match rest {
+            [] => (Self::default().view(), rest),
+            _ => postcard::take_from_bytes(rest).ok()?,
         };
         Some(Self {
             read,
@@ -181,6 +188,7 @@ impl MemberState {
             cleared: Prefix::new(cleared.end, cleared.events),
             hidden: Prefix::new(hidden.end, hidden.events),
             hidden_ns,
+            unread_import: postcard::from_bytes(rest).unwrap_or_default(),
         })
     }
 
@@ -195,6 +203,7 @@ impl MemberState {
             cleared: self.cleared.merge(other.cleared),
             hidden: self.hidden.merge(other.hidden),
             hidden_ns: self.hidden_ns.max(other.hidden_ns),
+            unread_import: self.unread_import.max(other.unread_import),
         }
     }
 }

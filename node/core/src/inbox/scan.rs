@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::conversation::import::{Runs, Unread};
 use crate::conversation::{Entry, EventRef, MemberState, QuietRuns, Window, Windows};
 use crate::id::{AccountId, Mid, Seq};
 
@@ -31,6 +32,9 @@ pub struct Scan {
     joined: Mid,
     visible: Vec<Window>,
     quiet: QuietRuns,
+    /// The runs of imported messages, once the caller has loaded them.
+    imported: Option<Runs>,
+    has_met_import: bool,
     /// The newest unread messages, with the sender of each that mentions the viewer.
     unread: BTreeMap<EventRef, Option<AccountId>>,
     is_mention: Mentions,
@@ -74,6 +78,8 @@ impl Scan {
             joined: Mid(0),
             visible: vec![everything],
             quiet: QuietRuns::default(),
+            imported: None,
+            has_met_import: false,
             unread: BTreeMap::new(),
             is_mention: |_, _| false,
             has_unhidden_message: false,
@@ -116,6 +122,27 @@ impl Scan {
         self
     }
 
+    /// Returns whether it has met an imported message, so that [`Self::skip_imported`] would save reads.
+    #[must_use]
+    pub fn needs_imported(&self) -> bool {
+        self.has_met_import && self.imported.is_none()
+    }
+
+    /// Skips the imported messages that count as read.
+    pub fn skip_imported(&mut self, runs: Runs) {
+        self.imported = Some(runs);
+    }
+
+    /// Returns a member's state with its read position moved over the imported messages that count as read.
+    #[must_use]
+    pub fn with_imported(&self, state: MemberState) -> MemberState {
+        let Some(runs) = &self.imported else {
+            return state;
+        };
+        let read = runs.skip_forward(Seq(state.read.0), state.unread_import).into();
+        MemberState { read, ..state }
+    }
+
     /// Returns the last position that is certainly not visible.
     #[must_use]
     pub fn floor(&self) -> Seq {
@@ -129,10 +156,12 @@ impl Scan {
             Some(_) => self.floor.max(Seq(self.joined.max(self.state.read).0)),
             None => self.floor,
         };
+        let newest = match (&self.imported, self.preview) {
+            (Some(runs), Some(_)) => runs.skip_back(self.until, self.state.unread_import),
+            _ => self.until,
+        };
         let within = |window: &Window| {
-            let until = self
-                .quiet
-                .before(window.until.unwrap_or(self.until).min(self.until));
+            let until = self.quiet.before(window.until.unwrap_or(newest).min(newest));
             let after = Seq(until.0.saturating_sub(width)).max(window.after).max(floor);
             (after < until).then_some((after, until))
         };
@@ -177,13 +206,25 @@ impl Scan {
         if self.is_finished || !self.shows(entry) {
             return false;
         }
-        let is_answered = entry.sender == self.viewer || self.answered.is_some();
+        let (is_own, is_imported) = (entry.sender == self.viewer, entry.is_imported());
+        // An imported message was written elsewhere, so it answers none of the messages here.
+        let is_answered = (is_own && !is_imported) || self.answered.is_some();
         self.is_counted |= is_answered || self.is_marked(entry.mid());
-        if !self.is_counted {
+        let may_be_unread = !is_imported || self.visit_imported(entry.seq);
+        if !self.is_counted && !is_own && may_be_unread {
             self.count(entry);
         }
         self.is_finished = self.is_counted || self.unread() == MAX_UNREAD;
         self.offer(entry)
+    }
+
+    /// Returns whether the import has marked a message as unread; see [`Runs::unread`].
+    fn visit_imported(&mut self, seq: Seq) -> bool {
+        self.has_met_import = true;
+        if seq > self.state.unread_import.until {
+            self.state.unread_import = Unread::default();
+        }
+        self.state.unread_import.contains(seq)
     }
 
     fn offer(&mut self, entry: &Entry) -> bool {

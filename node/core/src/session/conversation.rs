@@ -150,7 +150,10 @@ impl Channel {
 
     /// Advances the position to the next entry. Set `confirmed` if it needs no acknowledgement.
     pub(super) fn hand_on(&mut self, entry: &Entry, confirmed: bool) {
-        self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
+        // An imported message can be older than the entries before it.
+        if !entry.is_imported() {
+            self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
+        }
         self.advance(entry.seq, confirmed);
     }
 

@@ -1,0 +1,177 @@
+//! Decides the changes to a room and its members.
+
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::decide::Decider;
+use super::{Obstacle, Role, Unread, Verdict};
+use crate::conversation::{
+    Applied, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember, RoomProfile,
+    RoomSettings, Standing,
+};
+use crate::id::{AccountId, ContentHash, Seq};
+
+/// An account's relation to a room, with its rank.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Status {
+    standing: Standing,
+    is_manager: bool,
+}
+
+impl Status {
+    /// Every other change of the standing replaces the field that holds this.
+    fn mark(self) -> Applied {
+        let mut words = *b"imported role   ";
+        (words[14], words[15]) = (self.standing.to_byte(), u8::from(self.is_manager));
+        Applied {
+            words: ContentHash(words),
+            at_ns: 0,
+        }
+    }
+
+    /// A ban and a block are independent of each other.
+    fn with(self, role: Role) -> Self {
+        let block = |side: Relation| match side {
+            Relation::Blocked => Relation::Blocked,
+            Relation::None | Relation::Added => Relation::None,
+        };
+        let standing = match role {
+            Role::Member | Role::Manager => Standing::MEMBER,
+            Role::Applicant => Standing::APPLIED,
+            Role::Banned => Standing {
+                room: Relation::Blocked,
+                account: block(self.standing.account),
+            },
+            Role::Blocked => Standing {
+                room: block(self.standing.room),
+                account: Relation::Blocked,
+            },
+            Role::None => Standing::default(),
+        };
+        Self {
+            standing,
+            is_manager: role == Role::Manager,
+        }
+    }
+}
+
+fn fingerprint(private: bool, founder: &AccountId, profile: &RoomProfile) -> ContentHash {
+    // These types always serialise.
+    let encoded = postcard::to_stdvec(&(private, founder, profile)).unwrap_or_default();
+    ContentHash(xxh3_128(&encoded).to_be_bytes())
+}
+
+fn fingerprint_of(room: &Room) -> ContentHash {
+    fingerprint(room.private, &room.founder, &room.profile)
+}
+
+impl Decider {
+    pub(super) fn room(&mut self, wanted: &RoomCreation, founder: &AccountId, created_ns: i64) -> Verdict {
+        let mark = fingerprint(wanted.private, founder, &wanted.profile);
+        let before = self.found.state.room.clone();
+        match before.as_deref().map(fingerprint_of) {
+            Some(present) if present == mark => return Verdict::Unchanged,
+            Some(present) if present != self.mark => return Verdict::Kept,
+            _ => {}
+        }
+        if let Some(obstacle) = self.found.obstacle {
+            return Verdict::Refused(obstacle);
+        }
+        let mut room = before.as_deref().cloned().unwrap_or_else(|| Room {
+            id: wanted.id.clone(),
+            private: false,
+            founder: founder.clone(),
+            managers: Vec::new(),
+            members: 0,
+            members_since: Seq(0),
+            quiet: QuietRuns::default(),
+            cancelled: false,
+            created_ns,
+            profile: RoomProfile::default(),
+            settings: RoomSettings::default(),
+            mandates: Mandates::default(),
+        });
+        (room.private, room.founder) = (wanted.private, founder.clone());
+        room.profile = wanted.profile.clone();
+        if before.is_none() {
+            self.found.state.last_timestamp_ns = created_ns;
+        }
+        self.mark = mark;
+        self.set(room, founder, Status::default().with(Role::Member));
+        match before {
+            Some(_) => Verdict::Updated,
+            None => Verdict::Created,
+        }
+    }
+
+    pub(super) fn member(&mut self, account: &AccountId, roles: &[Role]) -> Verdict {
+        let Some(room) = self.found.state.room.clone() else {
+            return Verdict::Refused(Obstacle::NoRoom);
+        };
+        let row = self.found.members.get(account);
+        let present = Status {
+            standing: row.map(|row| row.standing).unwrap_or_default(),
+            is_manager: room.managers.contains(account),
+        };
+        let wanted = roles.iter().fold(present, |status, role| status.with(*role));
+        let is_founder = room.founder == *account;
+        if wanted == present || (is_founder && wanted.standing.is_member()) {
+            return Verdict::Unchanged;
+        }
+        let is_changed_here = row.is_some_and(|row| row.applied != Some(present.mark()));
+        if is_changed_here || (is_founder && fingerprint_of(&room) != self.mark) {
+            return Verdict::Kept;
+        }
+        let joins = wanted.standing.is_member() && !present.standing.is_member();
+        let verdict = match self.found.obstacle {
+            Some(obstacle) => Verdict::Refused(obstacle),
+            None if room.is_mirror() => Verdict::Refused(Obstacle::Mirror),
+            None if is_founder => Verdict::Refused(Obstacle::Founder),
+            None if joins && room.members >= self.rules.members_max => Verdict::Refused(Obstacle::RoomFull),
+            None if wanted.is_manager && room.managers.len() >= MAX_MANAGERS => {
+                Verdict::Refused(Obstacle::TooManyManagers)
+            }
+            None if row.is_some() => Verdict::Updated,
+            None => Verdict::Created,
+        };
+        if !matches!(verdict, Verdict::Refused(_)) {
+            self.set(Room::clone(&room), account, wanted);
+        }
+        verdict
+    }
+
+    /// Stores `room` with an account's new status.
+    fn set(&mut self, mut room: Room, account: &AccountId, status: Status) {
+        let state = &mut self.found.state;
+        // A new member's window covers the imported messages at the end, but nothing that was sent here before it joined.
+        let last_sent_here = self.runs.skip_back(state.head, Unread::default());
+        let row = self.found.members.entry(account.clone());
+        let row = row.or_insert_with(|| RoomMember::stranger(account.clone()));
+        match (row.standing.is_member(), status.standing.is_member()) {
+            (false, true) => {
+                let after = last_sent_here.max(row.windows.last_shown(state.head));
+                row.windows.open(after);
+                (room.members, room.members_since) = (room.members + 1, state.head);
+            }
+            (true, false) => {
+                row.windows.close(state.head);
+                (room.members, room.members_since) = (room.members.saturating_sub(1), state.head);
+            }
+            _ => {}
+        }
+        (row.standing, row.applied) = (status.standing, Some(status.mark()));
+        room.managers.retain(|manager| manager != account);
+        if status.is_manager {
+            room.managers.push(account.clone());
+            room.managers.sort();
+        }
+        // Until its first message, a room's time can go back, and a mandate from before would then end all later links.
+        if let Some(before) = state.room.as_ref().filter(|_| state.head > Seq(0)) {
+            room.update_mandates(before, state.last_timestamp_ns);
+        }
+        state.room = Some(Arc::new(room));
+        self.changed_members.insert(account.clone());
+        self.is_changed = true;
+    }
+}
