@@ -1,6 +1,7 @@
 //! Accounts. A row is found by the keyed hash of the ID, and holds the encrypted credential and profile.
 
 mod address;
+mod bulk;
 mod devices;
 mod digest;
 mod domains;

@@ -35,6 +35,7 @@ use crate::sql::state_cache::Cached;
 use crate::store::Database;
 use crate::transaction::{Backoff, Transaction};
 use events::Decided;
+pub(crate) use load::entry_by;
 use load::{Loaded, Target, at};
 
 /// After this many failures of the shared transaction, each conversation gets its own, so that one cannot block the

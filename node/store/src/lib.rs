@@ -33,6 +33,7 @@ mod heads;
 pub mod history;
 mod host;
 pub mod hosting_task;
+pub mod import;
 pub mod inbox;
 mod level;
 mod live;

@@ -4,6 +4,7 @@
 //! its range.
 
 use sea_orm::QueryResult;
+use tim_core::conversation::import::Unread;
 use tim_core::conversation::{
     ConversationState, Entry, MemberCursor, Prefix, Relations, SettledNotices, Windows, initial_cursor,
     starting_cursor,
@@ -62,6 +63,8 @@ pub struct Position {
     pub hidden_until: Seq,
     /// The messages that the account has cleared, if any. Only [`Database::reading_positions`] sets it.
     pub cleared: Option<Box<Prefix>>,
+    /// The imported messages that are marked as unread. Only [`Database::reading_positions`] sets it.
+    pub unread_import: Unread,
 }
 
 impl Position {
@@ -261,12 +264,9 @@ impl Transaction {
             }
             if with_cleared && let Some(sealed) = row.try_get_by_index::<Option<Vec<u8>>>(7).map_err(error)? {
                 let [conversation, account] = &wanted[place].keys;
-                let cleared = self
-                    .database
-                    .member_state(conversation, account, sealed)?
-                    .1
-                    .cleared;
-                position.cleared = (cleared != Prefix::default()).then(|| Box::new(cleared));
+                let (_, state) = self.database.member_state(conversation, account, sealed)?;
+                position.cleared = (state.cleared != Prefix::default()).then(|| Box::new(state.cleared));
+                position.unread_import = state.unread_import;
             }
             if row.try_get_by_index::<Option<i16>>(2).map_err(error)?.is_some() {
                 position.cursors.push(MemberCursor {

@@ -21,7 +21,7 @@ use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::replication::rows::place;
 use crate::schema::MEMBER_STATE;
-use crate::statement::{KeyRows, join, key_rows};
+use crate::statement::{Cell, KeyRows, Row, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -82,6 +82,26 @@ impl Database {
         self.member_state(conversation, account, sealed)
     }
 
+    /// Returns the row of a state, given the keys of its conversation and account.
+    pub(crate) fn member_state_row(
+        &self,
+        (id, [conversation, account]): (&MemberStateId, &[RowKey; 2]),
+        state: MemberState,
+        version: i64,
+    ) -> Result<Row, StoreError> {
+        let encoded = postcard::to_stdvec(id).map_err(|_| self.corrupt(&MEMBER_STATE, "encoding failed"))?;
+        let plain = [encoded, state.encode()].concat();
+        let sealed = self.seal(place(&MEMBER_STATE, &[conversation, account]), &plain)?;
+        Ok(vec![
+            Cell::Number(i64::from(placement::slot(&id.conversation.0).0)),
+            Cell::bytes(conversation),
+            Cell::bytes(account),
+            Cell::Number(i64::from(state.pinned.is_set)),
+            Cell::Bytes(sealed),
+            Cell::Number(version),
+        ])
+    }
+
     fn wanted_state(&self, id: &MemberStateId, epoch: Epoch) -> Wanted<2> {
         Wanted {
             slot: placement::slot(&id.conversation.0),
@@ -96,7 +116,7 @@ impl Database {
 
 impl Transaction {
     /// Selects `k.place`, `sealed` and `version` by key rows of [`BY_MEMBER`]. For writing, it locks the rows.
-    fn member_state_query(&self, keys: KeyRows, access: Access) -> Option<Query> {
+    pub(crate) fn member_state_query(&self, keys: KeyRows, access: Access) -> Option<Query> {
         let engine = self.engine();
         // MySQL locks in the order of the key rows.
         let suffix = match (access, engine) {

@@ -25,6 +25,7 @@ mod forward;
 mod founding;
 mod health;
 mod hosting_tasks;
+mod import;
 mod inbox;
 mod invitation_codes;
 mod live;

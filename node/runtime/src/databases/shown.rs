@@ -5,6 +5,7 @@
 //! they are skipped here, in pages of growing size.
 
 use crate::session::Envelope;
+use tim_core::conversation::import::Unread;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_store::{Database, EntriesAfter, Position, StandingQuery, StoreError};
@@ -62,7 +63,7 @@ impl Reader<'_> {
         prefetched: Vec<Entry>,
     ) -> Result<Next, StoreError> {
         let quiet = self.quiet_runs(database, from).await?;
-        let shown = self.shown_behind(from, &quiet);
+        let mut shown = self.shown_behind(from, &quiet);
         let mut next = Next {
             nothing_until: shown.after,
             entries: Vec::new(),
@@ -74,6 +75,11 @@ impl Reader<'_> {
             true => self.page(database, shown, limit).await?,
             false => self.visible(database, shown, prefetched).await?,
         };
+        if let Some(end) = self.end_of_import(database, &next.entries).await? {
+            shown = self.shown_behind(end.min(shown.until), &quiet);
+            next.nothing_until = shown.after;
+            next.entries = Box::pin(self.page(database, shown, limit)).await?;
+        }
         let is_gap = match next.entries.first() {
             Some(first) => first.seq > shown.after.next(),
             None => self.position.head > shown.after,
@@ -90,6 +96,33 @@ impl Reader<'_> {
         let beyond = (0..next.entries.len()).filter(is_shown).nth(limit as usize);
         next.entries.truncate(beyond.unwrap_or(next.entries.len()));
         Ok(next)
+    }
+
+    /// Returns where the imported messages that count as read end, if `entries` hold nothing else and more of them follow.
+    async fn end_of_import(&self, database: &Database, entries: &[Entry]) -> Result<Option<Seq>, StoreError> {
+        let is_read = |entry: &Entry| entry.is_imported() && !entry.shown_to(self.account);
+        let last = entries.last().map(|entry| entry.seq);
+        let Some(last) = last.filter(|last| *last < self.position.head && entries.iter().all(is_read)) else {
+            return Ok(None);
+        };
+        let runs = Box::pin(database.imported_runs(self.epoch, self.conversation)).await?;
+        let end = runs.skip_forward(last, self.position.unread_import);
+        Ok(Some(end.min(self.position.head)).filter(|end| *end > last))
+    }
+
+    /// Replaces imported messages with tombstones, except those of other accounts that the import has marked as unread.
+    async fn erase_imported(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
+        let mut unread = self.position.unread_import;
+        if unread != Unread::default() && entries.iter().any(Entry::is_imported) {
+            let runs = Box::pin(database.imported_runs(self.epoch, self.conversation)).await?;
+            unread = runs.unread(unread);
+        }
+        for entry in entries {
+            if entry.is_imported() && (!unread.contains(entry.seq) || entry.sender == *self.account) {
+                *entry = entry.erased();
+            }
+        }
+        Ok(())
     }
 
     /// Reads more pages while none of the entries is visible to the account.
@@ -212,6 +245,7 @@ impl Reader<'_> {
     ) -> Result<Vec<Entry>, StoreError> {
         entries.retain(|entry| entry.seq <= shown.until);
         self.erase_cleared(&mut entries);
+        self.erase_imported(database, &mut entries).await?;
         self.erase_answered(database, &mut entries).await?;
         self.erase_edited_later(database, &mut entries).await?;
         self.erase_if_cancelled(database, &mut entries).await?;

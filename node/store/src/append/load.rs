@@ -337,21 +337,7 @@ impl Transaction {
             KeyColumn::Bytes("wanted"),
         ];
         Query::over(keys, summary("SELECT", "tim_message"), || {
-            let within = match column == "m.message" && engine != Engine::MySql {
-                true => "m.conversation = k.conversation AND m.client_key IS NULL",
-                false => "m.conversation = k.conversation",
-            };
-            let messages = match engine {
-                // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that reads the
-                // whole index. The order rules out the primary key; with `=`, the planner would ignore it.
-                Engine::Postgres => format!(
-                    "LATERAL (SELECT * FROM tim_message m WHERE {within} \
-                     AND {column} BETWEEN k.wanted AND k.wanted ORDER BY {column} LIMIT 1) m ON true"
-                ),
-                Engine::Sqlite | Engine::MySql => {
-                    format!("tim_message m ON {within} AND {column} = k.wanted")
-                }
-            };
+            let messages = entry_by(engine, column);
             format!(
                 "SELECT k.place, {SIZED_COLUMNS} FROM {keys} {join} {messages}",
                 keys = key_rows(engine, &columns),
@@ -534,6 +520,25 @@ impl Transaction {
             }
         }
         names
+    }
+}
+
+/// Returns the join of the entry `m` in `k.conversation` whose `column` is `k.wanted`.
+pub(crate) fn entry_by(engine: Engine, column: &str) -> String {
+    let within = match column == "m.message" && engine != Engine::MySql {
+        true => "m.conversation = k.conversation AND m.client_key IS NULL",
+        false => "m.conversation = k.conversation",
+    };
+    match engine {
+        // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that reads the
+        // whole index. The order rules out the primary key; with `=`, the planner would ignore it.
+        Engine::Postgres => format!(
+            "LATERAL (SELECT * FROM tim_message m WHERE {within} \
+             AND {column} BETWEEN k.wanted AND k.wanted ORDER BY {column} LIMIT 1) m ON true"
+        ),
+        Engine::Sqlite | Engine::MySql => {
+            format!("tim_message m ON {within} AND {column} = k.wanted")
+        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Finds the position of a timestamp in a conversation by an n-ary search. Timestamps never decrease from entry to
-//! entry.
+//! Finds the position of a timestamp in a conversation by an n-ary search. Timestamps rise from entry to entry,
+//! except that imported messages can follow newer entries.
 
 use tim_core::id::Seq;
 
@@ -39,12 +39,11 @@ impl MomentSearch {
     /// others.
     pub(super) fn narrow(&mut self, places: &[Seq], times: &[(Seq, i64)]) {
         let too_new = times.iter().filter(|(_, time_ns)| *time_ns > self.moment_ns);
-        let too_new = too_new.map(|(place, _)| *place).min();
-        let last_old = places
-            .iter()
-            .filter(|place| too_new.is_none_or(|new| **place < new));
-        self.from = last_old.map(|place| place.0).max().unwrap_or(self.from);
-        self.to = too_new.map_or(self.from, |place| place.0 - 1);
+        let too_new: Vec<Seq> = too_new.map(|(place, _)| *place).collect();
+        let old = places.iter().filter(|place| !too_new.contains(place));
+        self.from = old.map(|place| place.0).max().unwrap_or(self.from);
+        let next = too_new.iter().filter(|place| place.0 > self.from).min();
+        self.to = next.map_or(self.from, |place| place.0 - 1);
     }
 
     /// Returns the entry's position, or 0 if all entries are newer.
@@ -72,6 +71,11 @@ mod tests {
             search.narrow(&places, &found);
             rounds += 1;
         }
+    }
+
+    #[test]
+    fn imported_messages_are_found_after_a_newer_entry() {
+        assert_eq!(search(&[900, 10, 20, 30, 901], 0, 25).0, 3);
     }
 
     #[test]

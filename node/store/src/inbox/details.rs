@@ -133,6 +133,15 @@ fn scan(
     }
 }
 
+/// Moves the read positions of the account, and of the peer if that is wanted, over imported messages.
+fn with_imported<P>(recent: &Recent<'_, P>, [own, peer]: [MemberState; 2]) -> [MemberState; 2] {
+    let peer = match recent.target.query.peer {
+        Some(_) => recent.scan.with_imported(peer),
+        None => peer,
+    };
+    [recent.scan.with_imported(own), peer]
+}
+
 impl Database {
     /// Loads the details of one or more pages. `reduce` turns each preview into a small value as soon as it is read, so that large
     /// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
@@ -199,7 +208,8 @@ impl Transaction {
             .map(|admitted| admitted.map(|()| None))
             .collect();
         for (index, (recent, membership)) in recents.into_iter().zip(memberships).enumerate() {
-            let ([own, peer], key, replica) = (&states[index], &recent.target.key, replicas.get(&index));
+            let [own, peer] = &with_imported(&recent, states[index]);
+            let (key, replica) = (&recent.target.key, replicas.get(&index));
             let if_late = replica.filter(|_| recent.scan.may_have_late_message());
             let invitation = self.invitation(recent.target, membership.as_ref()).await?;
             let preview_ns = recent.preview.as_ref().map_or(0, |preview| preview.timestamp_ns);

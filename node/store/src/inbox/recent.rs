@@ -3,9 +3,12 @@
 //! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of history, if it meets a
 //! large message or a long run of other entries, or if the conversation is replicated.
 
+use std::collections::BTreeMap;
+
 use sea_orm::DbErr;
+use tim_core::conversation::import::Runs;
 use tim_core::conversation::{Entry, EntryKind};
-use tim_core::id::{Mid, Seq};
+use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 
 use super::details::{Preview, Target};
@@ -156,6 +159,7 @@ impl Transaction {
         self.find_requests(recents).await?;
         for width in ROUND_WIDTHS {
             self.batched_round(recents, width).await?;
+            self.skip_imported(recents).await?;
         }
         let (mut bytes, mut finished) = (0, 0);
         while finished < recents.len() && bytes < BYTES_MAX {
@@ -163,6 +167,25 @@ impl Transaction {
             finished += 1;
         }
         recents.truncate(finished);
+        Ok(())
+    }
+
+    /// Loads the runs of imported messages for the scans that have met one. Without any, it runs no statement.
+    async fn skip_imported<P: Send + Sync>(&self, recents: &mut [Recent<'_, P>]) -> Result<(), StoreError> {
+        let (mut keys, mut conversations) = (KeyRows::new(), BTreeMap::new());
+        for (index, recent) in recents.iter_mut().enumerate() {
+            if recent.scan.needs_imported() {
+                recent.scan.skip_imported(Runs::default());
+                let system = self.database.keys().account(&AccountId::system());
+                recent.target.key_row(&mut keys, index).bytes(&system);
+                conversations.insert(index, recent.target.key);
+            }
+        }
+        if !keys.is_empty() {
+            for (index, row) in Box::pin(self.members_by(keys, |index| conversations[&index])).await? {
+                recents[index].scan.skip_imported(Runs::of(Some(&row)));
+            }
+        }
         Ok(())
     }
 
@@ -349,6 +372,7 @@ impl Transaction {
                 }
                 (None, None) => break,
             };
+            self.skip_imported(std::slice::from_mut(recent)).await?;
         }
         Ok(bytes)
     }

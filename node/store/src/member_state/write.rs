@@ -15,9 +15,8 @@ use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::read;
 use crate::replication::Subject;
-use crate::replication::rows::place;
 use crate::schema::{CONVERSATION, MEMBER_STATE};
-use crate::statement::{Cell, KeyRows, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -268,21 +267,9 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         let (mut new, mut existing, mut subjects) = (Vec::new(), Vec::new(), Vec::new());
         for (item, (state, version)) in changed {
-            let [conversation, account] = &item.wanted.keys;
-            let keys = [conversation, account];
-            let place = place(&MEMBER_STATE, &keys);
-            let id = postcard::to_stdvec(item.id);
-            let id = id.map_err(|_| self.database.corrupt(&MEMBER_STATE, "encoding failed"))?;
-            let sealed = self.database.seal(place, &[id, state.encode()].concat())?;
             let rows = if version == 0 { &mut new } else { &mut existing };
-            rows.push(vec![
-                Cell::Number(i64::from(item.wanted.slot.0)),
-                Cell::bytes(conversation),
-                Cell::bytes(account),
-                Cell::Number(i64::from(state.pinned.is_set)),
-                Cell::Bytes(sealed),
-                Cell::Number(version + 1),
-            ]);
+            let owner = (item.id, &item.wanted.keys);
+            rows.push(self.database.member_state_row(owner, state, version + 1)?);
             subjects.push(Subject::MemberState(item.id.clone()));
         }
         // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.

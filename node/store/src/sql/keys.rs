@@ -221,6 +221,16 @@ impl StorageKeys {
         self.keyed(b"attachment", &[&id.0])
     }
 
+    /// The hash from which an imported message's key derives.
+    pub(crate) fn imported_message(&self, conversation: &ConversationId, source_id: &str) -> RowKey {
+        self.keyed(b"imported message", &[&conversation.0, source_id.as_bytes()])
+    }
+
+    /// The hash from which the ID of a room derives that an import names.
+    pub(crate) fn imported_room(&self, name: &str, domain: &str) -> RowKey {
+        self.keyed(b"imported room", &[name.as_bytes(), domain.as_bytes()])
+    }
+
     /// The key of a sender's push notice in a conversation.
     pub(crate) fn push_notice(&self, conversation: &ConversationId, sender: &AccountId) -> RowKey {
         self.keyed(b"push notice", &[&conversation.0, sender.as_bytes()])

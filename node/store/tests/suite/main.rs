@@ -34,6 +34,7 @@ mod foreign;
 mod history;
 mod host;
 mod hosting_task;
+mod import;
 mod inbox;
 mod level;
 mod mailbox;

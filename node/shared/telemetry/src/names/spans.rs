@@ -60,6 +60,12 @@ spans! {
         attributes: [MESSAGING_BATCH_MESSAGE_COUNT, PARTITION_EPOCH, DATABASE_NAME, ERROR_TYPE],
     }
 
+    IMPORT_TRANSACTION = "tim.import transaction" {
+        kind: "INTERNAL",
+        description: "the changes of a bulk import's batch to the conversations in one database",
+        attributes: [MESSAGING_BATCH_MESSAGE_COUNT, DATABASE_NAME],
+    }
+
     PUSH_CHECK = "tim.push check" {
         kind: "INTERNAL",
         description: "search for the devices that have missed a batch of messages; root span",

@@ -1,0 +1,34 @@
+//! The writes of a bulk import.
+
+use super::Databases;
+use super::forward::forward;
+use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_core::conversation::import::Verdict;
+use tim_store::Account;
+use tim_store::import::{ConversationImport, ImportOptions};
+
+/// Most conversations in one transaction, which locks them all.
+const CONVERSATIONS_PER_TRANSACTION: usize = 512;
+
+forward! {
+    pub fn create_accounts(accounts: &[Account]) -> Vec<()> => each(|account| account.id.as_bytes());
+}
+
+impl Databases {
+    /// See [`tim_store::Database::import`]. After an error, some of the conversations may have changed.
+    #[crate::boxed]
+    pub async fn import(
+        &self,
+        imports: &[Arc<ConversationImport>],
+        options: ImportOptions,
+    ) -> Result<Vec<Vec<Verdict>>, Report> {
+        self.in_chunks(
+            imports,
+            CONVERSATIONS_PER_TRANSACTION,
+            |import| &import.conversation.0[..],
+            |database, imports| async move { database.import(&imports, options).await },
+        )
+        .await
+    }
+}

@@ -1,0 +1,299 @@
+//! The transaction of a bulk import: locks conversations, decides their changes and inserts their messages.
+//!
+//! It takes the locks of a group commit and raises the version, so a home that holds the conversation reloads it. It writes no
+//! outbox event and no push notice.
+
+mod load;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tim_core::conversation::import::{Change, Decision, Numbered, Rules, Runs, Verdict, decide};
+use tim_core::conversation::{ConversationState, Entry};
+use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey, Mid, Slot};
+use tim_core::placement;
+use tracing::Instrument;
+
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::member_state::MemberStateId;
+use crate::schema::{CONVERSATION, LANE, MEMBER_STATE, MESSAGE, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::statement::{Cell, KeyRows, Row};
+use crate::store::{Database, Store};
+use crate::transaction::Transaction;
+use load::Versions;
+
+/// Messages that are encrypted before other tasks get a turn.
+const MESSAGES_PER_TURN: usize = 64;
+
+/// The changes to one conversation, in order. Each account's list must already hold the conversation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConversationImport {
+    pub conversation: ConversationId,
+    pub changes: Vec<Change>,
+}
+
+/// How [`Database::import`] runs.
+#[derive(Debug, Clone, Copy)]
+pub struct ImportOptions {
+    pub rules: Rules,
+    /// Without it, nothing is locked or written.
+    pub writes: bool,
+    /// Returns a body as a reply to a message. The store does not know the format of bodies.
+    pub quote: fn(&Bytes, Mid) -> Bytes,
+}
+
+/// A conversation's changes with the parts that every attempt reuses.
+struct Prepared {
+    import: Arc<ConversationImport>,
+    slot: Slot,
+    epoch: Epoch,
+    key: RowKey,
+    /// For each change, its encrypted message. That is done before any lock is taken, unless the message is a reply.
+    sealed: Vec<Option<Vec<u8>>>,
+}
+
+impl Prepared {
+    /// Begins a key row of `place`, `slot` and `conversation`.
+    fn key_row<'k>(&self, keys: &'k mut KeyRows, place: usize) -> &'k mut KeyRows {
+        let row = keys.row().number(place as i64);
+        row.number(self.slot.0.into()).bytes(&self.key)
+    }
+}
+
+/// The rows of all conversations, grouped by statement.
+#[derive(Default)]
+struct Writes {
+    new_conversations: Vec<Row>,
+    conversations: Vec<Row>,
+    messages: Vec<Row>,
+    rooms: Vec<Row>,
+    members: Vec<Row>,
+    new_readers: Vec<Row>,
+    readers: Vec<Row>,
+}
+
+impl Store {
+    /// Returns the key of the message that has an ID in an import's source. It is the same after a key rotation or a restore.
+    #[must_use]
+    pub fn imported_key(&self, conversation: &ConversationId, source_id: &str) -> MessageKey {
+        MessageKey::imported(
+            self.shared.keys.imported_message(conversation, source_id),
+            source_id,
+        )
+    }
+
+    /// Returns the secret bytes from which the ID of a room derives that an import names.
+    #[must_use]
+    pub fn imported_room_seed(&self, name: &str, domain: &str) -> [u8; 8] {
+        let hash = self.shared.keys.imported_room(name, domain);
+        std::array::from_fn(|index| hash[index])
+    }
+}
+
+impl Database {
+    /// Decides and stores the changes of distinct conversations in one transaction. Returns one verdict per change. Safe to
+    /// repeat.
+    pub async fn import(
+        &self,
+        imports: &[(Arc<ConversationImport>, Epoch)],
+        options: ImportOptions,
+    ) -> Result<Vec<Admitted<Vec<Verdict>>>, StoreError> {
+        let mut prepared = Vec::with_capacity(imports.len());
+        let mut count = 0_usize;
+        for (import, epoch) in imports {
+            let key = self.keys().conversation(&import.conversation);
+            let mut sealed = Vec::with_capacity(import.changes.len());
+            for change in &import.changes {
+                sealed.push(match change {
+                    Change::Message {
+                        entry,
+                        reply_to: None,
+                        ..
+                    } if options.writes => Some(self.seal_decided(&key, entry, ContentHash::default())?),
+                    _ => None,
+                });
+                count += 1;
+                if count.is_multiple_of(MESSAGES_PER_TURN) {
+                    tokio::task::yield_now().await;
+                }
+            }
+            prepared.push(Prepared {
+                import: Arc::clone(import),
+                slot: placement::slot(&import.conversation.0),
+                epoch: *epoch,
+                key,
+                sealed,
+            });
+        }
+        let span = tracing::info_span!(
+            "tim.import transaction",
+            tim.database.name = self.name().as_str(),
+            messaging.batch.message_count = count,
+        );
+        let (prepared, options) = (&prepared[..], &options);
+        self.transact(options.access(), async |transaction| {
+            transaction.import(prepared, *options).await
+        })
+        .instrument(span)
+        .await
+    }
+
+    /// Returns a conversation's runs of imported messages.
+    pub async fn imported_runs(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+    ) -> Result<Runs, StoreError> {
+        self.read(async |transaction| transaction.imported_runs(epoch, conversation).await)
+            .await
+    }
+}
+
+impl ImportOptions {
+    fn access(self) -> Access {
+        if self.writes { Access::Write } else { Access::Read }
+    }
+}
+
+impl Transaction {
+    async fn imported_runs(&mut self, epoch: Epoch, id: &ConversationId) -> Result<Runs, StoreError> {
+        self.admit_one(&id.0, epoch, Access::Read).await?;
+        let conversation = self.database.keys().conversation(id);
+        let system = self.database.keys().account(&AccountId::system());
+        let mut keys = KeyRows::new();
+        let row = keys.row().number(0).number(placement::slot(&id.0).0.into());
+        row.bytes(&conversation).bytes(&system);
+        let found = self.members_by(keys, |_| conversation).await?;
+        Ok(Runs::of(found.first().map(|(_, row)| row)))
+    }
+
+    async fn import(
+        &mut self,
+        prepared: &[Prepared],
+        options: ImportOptions,
+    ) -> Result<Vec<Admitted<Vec<Verdict>>>, StoreError> {
+        let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.epoch)).collect();
+        let admitted = self.admit(&uses, options.access()).await?;
+        let mut order: Vec<usize> = (0..prepared.len())
+            .filter(|index| admitted[*index].is_ok())
+            .collect();
+        order.sort_unstable_by_key(|index| (prepared[*index].slot, prepared[*index].key));
+        let ordered: Vec<&Prepared> = order.iter().map(|index| &prepared[*index]).collect();
+        let loaded = Box::pin(self.load_imports(&ordered, options.access())).await?;
+        let mut results: Vec<Admitted<Vec<Verdict>>> = Vec::with_capacity(admitted.len());
+        results.extend(admitted.into_iter().map(|admitted| admitted.map(|()| Vec::new())));
+        let mut writes = Writes::default();
+        for (index, (found, versions)) in order.into_iter().zip(loaded) {
+            let (one, before) = (&prepared[index], found.state.clone());
+            let decision = decide(found, &one.import.changes, options.rules);
+            if options.writes {
+                writes.add(&self.database, (one, options), (&before, &versions), &decision)?;
+            }
+            results[index] = Ok(decision.verdicts);
+        }
+        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
+        self.insert_new(&CONVERSATION, writes.new_conversations).await?;
+        self.upsert(&CONVERSATION, writes.conversations).await?;
+        self.insert_new(&MESSAGE, writes.messages).await?;
+        self.upsert(&ROOM, writes.rooms).await?;
+        self.upsert(&ROOM_MEMBER, writes.members).await?;
+        self.insert_new(&MEMBER_STATE, writes.new_readers).await?;
+        self.upsert(&MEMBER_STATE, writes.readers).await?;
+        Ok(results)
+    }
+}
+
+impl Writes {
+    fn add(
+        &mut self,
+        database: &Database,
+        (one, options): (&Prepared, ImportOptions),
+        (before, versions): (&ConversationState, &Versions),
+        decision: &Decision,
+    ) -> Result<(), StoreError> {
+        for (account, state) in &decision.readers {
+            let id = MemberStateId {
+                conversation: one.import.conversation,
+                account: account.clone(),
+            };
+            let keys = [one.key, database.keys().account(account)];
+            let stored = versions.readers.get(account);
+            let row =
+                database.member_state_row((&id, &keys), *state, stored.map_or(1, |version| version + 1))?;
+            match stored {
+                Some(_) => self.readers.push(row),
+                None => self.new_readers.push(row),
+            }
+        }
+        let Some(state) = &decision.state else {
+            return Ok(());
+        };
+        let version = state.version.0.cast_signed();
+        let relations = match state.room {
+            Some(_) => ROOM_RELATIONS,
+            None => i16::from(state.relations.to_byte()),
+        };
+        let row = vec![
+            Cell::Number(i64::from(one.slot.0)),
+            Cell::bytes(&one.key),
+            Cell::Number(state.head.0.cast_signed()),
+            Cell::Number(state.last_timestamp_ns),
+            Cell::Number(i64::from(relations)),
+            Cell::Number(version),
+        ];
+        match versions.has_row {
+            true => self.conversations.push(row),
+            false => self.new_conversations.push(row),
+        }
+        if let Some(room) = state.room.as_ref().filter(|_| state.room != before.room) {
+            self.rooms
+                .push(database.room_row(one.slot, &one.key, room, version)?);
+        }
+        for member in &decision.members {
+            self.members
+                .push(database.member_row(one.slot, &one.key, member, version)?);
+        }
+        for numbered in &decision.messages {
+            if let Change::Message { entry, .. } = &one.import.changes[numbered.index] {
+                let sealed = match &one.sealed[numbered.index] {
+                    Some(sealed) => sealed.clone(),
+                    None => database.seal_decided(
+                        &one.key,
+                        &reply(entry, numbered, options),
+                        ContentHash::default(),
+                    )?,
+                };
+                self.messages
+                    .push(message_row(one, (entry, numbered), sealed, version));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A reply to a message that is not stored becomes an ordinary message.
+fn reply(entry: &Entry, numbered: &Numbered, options: ImportOptions) -> Entry {
+    let mut entry = entry.clone();
+    if let Some(seq) = numbered.quotes {
+        entry.body = (options.quote)(&entry.body, seq.into());
+    }
+    entry
+}
+
+fn message_row(one: &Prepared, (entry, numbered): (&Entry, &Numbered), sealed: Vec<u8>, version: i64) -> Row {
+    vec![
+        Cell::Number(i64::from(one.slot.0)),
+        Cell::bytes(&one.key),
+        Cell::Number(i64::from(LANE)),
+        Cell::Number(numbered.seq.0.cast_signed()),
+        Cell::bytes(&entry.key.0),
+        Cell::Nothing,
+        Cell::Number(i64::from(entry.kind.to_code())),
+        Cell::Number(numbered.timestamp_ns),
+        Cell::Bytes(sealed),
+        Cell::Number(version),
+    ]
+}

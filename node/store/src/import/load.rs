@@ -1,0 +1,231 @@
+//! The reads and locks of an import. The number of statements is independent of the number of conversations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sea_orm::{DbErr, QueryResult};
+use tim_core::conversation::ConversationState;
+use tim_core::conversation::import::{Change, Found, Obstacle};
+use tim_core::id::{AccountId, MessageKey, Seq, Version};
+
+use super::Prepared;
+use crate::admit::BY_CONVERSATION;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::projection::{Projection, Selected};
+use crate::queries::Query;
+use crate::read;
+use crate::schema::{CONVERSATION, ENCRYPTED, MESSAGE, REPLICATED, TRIMMED};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::transaction::{Transaction, summary};
+
+const STATE_COLUMNS: Projection<5> = Projection([
+    Selected::Big("k.place"),
+    Selected::Big("c.head"),
+    Selected::Big("c.version"),
+    Selected::Big("c.last_timestamp_ns"),
+    Selected::Small("c.relations"),
+]);
+
+const KNOWN_COLUMNS: Projection<3> = Projection([
+    Selected::Big("k.place"),
+    Selected::Big("m.seq"),
+    Selected::Big("m.timestamp_ns"),
+]);
+
+/// Which of a conversation's rows exist.
+#[derive(Default)]
+pub(super) struct Versions {
+    pub(super) has_row: bool,
+    /// The versions of the stored member states.
+    pub(super) readers: BTreeMap<AccountId, i64>,
+}
+
+type Loaded = (Found, Versions);
+
+fn conversation_keys(imports: &[&Prepared], places: impl IntoIterator<Item = usize>) -> KeyRows {
+    let mut keys = KeyRows::new();
+    for place in places {
+        imports[place].key_row(&mut keys, place);
+    }
+    keys
+}
+
+/// Decodes conversation rows. Returns the indexes of the rooms among them.
+fn read_states(engine: Engine, rows: &[QueryResult], loaded: &mut [Loaded]) -> Result<Vec<usize>, DbErr> {
+    let mut rooms = Vec::new();
+    for [place, head, version, last_timestamp_ns, flags] in STATE_COLUMNS.read(engine, rows)? {
+        let (place, flags): (usize, i16) = (place.number()?, flags.number()?);
+        let relations = read::decode_relations(flags)?;
+        if relations.is_none() {
+            rooms.push(place);
+        }
+        let (found, versions) = &mut loaded[place];
+        versions.has_row = true;
+        found.obstacle = match (flags & REPLICATED, flags & ENCRYPTED) {
+            (0, 0) => None,
+            (0, _) => Some(Obstacle::Encrypted),
+            _ => Some(Obstacle::Replicated),
+        };
+        found.state = ConversationState {
+            head: Seq(head.number()?),
+            version: Version(version.number()?),
+            last_timestamp_ns: last_timestamp_ns.number()?,
+            relations: relations.unwrap_or_default(),
+            ..ConversationState::default()
+        };
+    }
+    Ok(rooms)
+}
+
+impl Transaction {
+    /// Reads the rows of `imports`, which are in key order. For writing, it locks the conversations and the member states.
+    pub(super) async fn load_imports(
+        &self,
+        imports: &[&Prepared],
+        access: Access,
+    ) -> Result<Vec<Loaded>, StoreError> {
+        let engine = self.engine();
+        // MySQL locks in the order of the key rows.
+        let lock = match (access, engine) {
+            (Access::Read, _) | (_, Engine::Sqlite) => "",
+            (_, Engine::Postgres) => " ORDER BY c.slot, c.conversation FOR UPDATE OF c",
+            (_, Engine::MySql) => " FOR UPDATE",
+        };
+        let keys = conversation_keys(imports, 0..imports.len());
+        let query = Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+            format!(
+                "SELECT {columns} FROM {keys} \
+                 {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation{lock}",
+                columns = STATE_COLUMNS.list(engine),
+                keys = key_rows(engine, &BY_CONVERSATION),
+                join = join(engine),
+            )
+        });
+        let rows = self.rows_found(query).await?;
+        let mut loaded: Vec<Loaded> = imports.iter().map(|_| Loaded::default()).collect();
+        let rooms = read_states(engine, &rows, &mut loaded).map_err(|error| self.database.error(error))?;
+        let conversations: Vec<_> = imports.iter().map(|one| one.key).collect();
+        let keys = conversation_keys(imports, rooms);
+        for (place, room) in self.rooms_by(keys, |place| conversations[place]).await? {
+            loaded[place].0.state.room = Some(room.into());
+        }
+        let keys = self.imported_member_keys(imports, &loaded);
+        for (place, row) in self.members_by(keys, |place| conversations[place]).await? {
+            loaded[place].0.members.insert(row.account.clone(), row);
+        }
+        self.load_imported_messages(imports, &mut loaded).await?;
+        // After the messages, so that it covers every one that retention has deleted meanwhile.
+        self.load_trimmed(imports, &mut loaded).await?;
+        self.load_readers(imports, &mut loaded, access).await?;
+        Ok(loaded)
+    }
+
+    fn imported_member_keys(&self, imports: &[&Prepared], loaded: &[Loaded]) -> KeyRows {
+        let (mut keys, storage) = (KeyRows::new(), self.database.keys());
+        let system = storage.account(&AccountId::system());
+        for (place, one) in imports.iter().enumerate() {
+            if loaded[place].1.has_row {
+                one.key_row(&mut keys, place).bytes(&system);
+                let members: BTreeSet<_> = one.import.changes.iter().filter_map(Change::member).collect();
+                for member in members {
+                    one.key_row(&mut keys, place).bytes(&storage.account(member));
+                }
+            }
+        }
+        keys
+    }
+
+    async fn load_imported_messages(
+        &self,
+        imports: &[&Prepared],
+        loaded: &mut [Loaded],
+    ) -> Result<(), StoreError> {
+        let (mut keys, mut wanted) = (KeyRows::new(), Vec::<(usize, MessageKey)>::new());
+        for (place, one) in imports.iter().enumerate() {
+            if loaded[place].0.state.head > Seq(0) {
+                for key in one.import.changes.iter().flat_map(Change::keys).flatten() {
+                    keys.row()
+                        .number(wanted.len() as i64)
+                        .bytes(&one.key)
+                        .bytes(&key.0);
+                    wanted.push((place, key));
+                }
+            }
+        }
+        let engine = self.engine();
+        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+            let columns = [
+                KeyColumn::Number("place"),
+                KeyColumn::Bytes("conversation"),
+                KeyColumn::Bytes("wanted"),
+            ];
+            format!(
+                "SELECT {selected} FROM {keys} {join} {messages}",
+                selected = KNOWN_COLUMNS.list(engine),
+                keys = key_rows(engine, &columns),
+                join = join(engine),
+                messages = crate::append::entry_by(engine, "m.message"),
+            )
+        });
+        let rows = self.rows_found(query).await?;
+        let mut read = || -> Result<(), DbErr> {
+            for [index, seq, timestamp_ns] in KNOWN_COLUMNS.read(engine, &rows)? {
+                let (place, key) = wanted[index.number::<usize>()?];
+                let stored = (Seq(seq.number()?), timestamp_ns.number()?);
+                loaded[place].0.known.insert(key, stored);
+            }
+            Ok(())
+        };
+        read().map_err(|error| self.database.error(error))
+    }
+
+    async fn load_trimmed(&self, imports: &[&Prepared], loaded: &mut [Loaded]) -> Result<(), StoreError> {
+        let keys = conversation_keys(imports, 0..imports.len());
+        let query = Query::over(keys, summary("SELECT", TRIMMED.name), || {
+            format!(
+                "SELECT k.place, t.up_to FROM {keys} {join} tim_trimmed t \
+                 ON t.slot = k.slot AND t.conversation = k.conversation",
+                keys = key_rows(self.engine(), &BY_CONVERSATION),
+                join = join(self.engine()),
+            )
+        });
+        for row in self.rows_found(query).await? {
+            let up_to = read::number(&row, 1).map_err(|error| self.database.error(error))?;
+            loaded[self.database.index_of(&row)?].0.trimmed = Seq(up_to);
+        }
+        Ok(())
+    }
+
+    async fn load_readers(
+        &self,
+        imports: &[&Prepared],
+        loaded: &mut [Loaded],
+        access: Access,
+    ) -> Result<(), StoreError> {
+        let mut wanted = BTreeSet::new();
+        for (place, one) in imports.iter().enumerate() {
+            for change in &one.import.changes {
+                if let Change::Read { account, .. } = change {
+                    wanted.insert((place, self.database.keys().account(account)));
+                }
+            }
+        }
+        let (mut keys, wanted) = (KeyRows::new(), Vec::from_iter(wanted));
+        for (index, (place, account)) in wanted.iter().enumerate() {
+            imports[*place].key_row(&mut keys, index).bytes(account);
+        }
+        for row in self.rows_found(self.member_state_query(keys, access)).await? {
+            let (place, account) = wanted[self.database.index_of(&row)?];
+            let (id, state) = self
+                .database
+                .member_state_at(&[imports[place].key, account], &row, 1)?;
+            let version = row.try_get_by_index::<i64>(2);
+            let version = version.map_err(|error| self.database.error(error))?;
+            let (found, versions) = &mut loaded[place];
+            versions.readers.insert(id.account.clone(), version);
+            found.readers.insert(id.account, state);
+        }
+        Ok(())
+    }
+}
