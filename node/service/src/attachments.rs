@@ -6,6 +6,7 @@ mod copy;
 mod download;
 mod foreign;
 mod health;
+mod imported;
 mod listing;
 mod permits;
 mod records;
@@ -20,6 +21,7 @@ pub use replicate::Standing;
 pub use upload::{Continuation, Progress, UploadBody};
 
 pub(crate) use foreign::ENCRYPTED;
+pub(crate) use imported::ImportedFile;
 pub(crate) use records::{attachment_id, parse_id};
 
 use crate::ceiling::Ceiling;

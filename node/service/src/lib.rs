@@ -26,6 +26,8 @@ mod fields;
 mod friend_requests;
 pub mod history;
 mod history_item;
+mod import;
+mod import_state;
 mod listing;
 mod local_store;
 pub mod mailboxes;

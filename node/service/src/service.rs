@@ -7,6 +7,7 @@ use crate::budget::Budgets;
 use crate::ceiling;
 use crate::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
+use crate::import_state::Imports;
 use crate::mailboxes::Mailboxes;
 use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
@@ -45,6 +46,7 @@ pub struct Service {
     pub(crate) signals: Signals,
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
+    pub(crate) imports: Imports,
     pub(crate) streamed: Arc<OpenStreams>,
     pub(crate) search_limits: SearchLimits,
     pub(crate) open_requests: OpenRequests,
@@ -65,6 +67,7 @@ impl Service {
             send_hooks: SendHook::start_all(&runtime),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
+            imports: Imports::default(),
             streamed: Arc::default(),
             search_limits: SearchLimits::new(&runtime.config.search),
             runtime,

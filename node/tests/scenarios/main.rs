@@ -74,6 +74,7 @@ mod administration {
     mod administrators;
     mod bot_accounts;
     mod bots;
+    mod bulk_import;
     mod send_hook;
     mod server_api;
     mod system_messages;

@@ -15,6 +15,8 @@ mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod bots;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod bulk_import;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod cluster;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod conversations;
@@ -85,6 +87,8 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         accounts::register,
         accounts::find,
         import::import,
+        bulk_import::records,
+        bulk_import::file,
         invitation_codes::create,
         invitation_codes::list,
         invitation_codes::revoke,
@@ -229,6 +233,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .route("/accounts", post(accounts::register).get(accounts::find))
         .route("/accounts/{account}", delete(deletions::delete))
         .route("/accounts/import", post(import::import))
+        .route("/import", post(bulk_import::records))
         .route("/deletions", get(deletions::list))
         .route("/accounts/{account}/name", put(accounts::bind_name))
         .route("/accounts/{account}/password", put(accounts::set_password))
@@ -272,6 +277,7 @@ pub(super) fn router(state: AdminState) -> Router<AdminState> {
         .layer(middleware::from_fn_with_state(state, limits::within))
         // A streamed body has its own limits.
         .merge(streamed_messages::routes())
+        .route("/import/files", post(bulk_import::file))
         .method_not_allowed_fallback(no_such_method)
 }
 

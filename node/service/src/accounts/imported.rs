@@ -55,7 +55,7 @@ pub(super) async fn renewed(
 }
 
 /// Validates an imported hash and converts it to its stored form.
-async fn stored(text: String) -> Result<String, String> {
+pub(super) async fn stored(text: String) -> Result<String, String> {
     match StoredPassword::of(&text).map_err(|error| error.to_string())? {
         StoredPassword::Argon2id if text.contains("keyid=") => {
             Err("the hash was made with a secret key (keyid), which is not supported".to_owned())

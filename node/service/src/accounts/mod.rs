@@ -4,6 +4,7 @@ pub(crate) mod access;
 mod addresses;
 pub mod blocks;
 pub(crate) mod bots;
+pub(crate) mod bulk;
 mod callback;
 pub mod credentials;
 pub mod deletion;

@@ -7,7 +7,9 @@ mod fair_queue;
 mod hashes;
 pub(super) mod marks;
 
-pub(crate) use hashes::{Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled};
+pub(crate) use hashes::{
+    Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled, wraps_2_0,
+};
 
 use super::Requester;
 use argon2::{Block, Params};

@@ -59,7 +59,7 @@ fn add_carrier(
     Ok(key)
 }
 
-fn conflict() -> Error {
+pub(super) fn conflict() -> Error {
     Error::overloaded("the attachment is being changed by another request: try again")
 }
 

@@ -157,7 +157,7 @@ fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-fn file_name(name: &str) -> Result<String, Error> {
+pub(crate) fn file_name(name: &str) -> Result<String, Error> {
     // Bidirectional overrides can disguise a file's extension.
     let is_control = |character: char| {
         character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -171,7 +171,7 @@ fn file_name(name: &str) -> Result<String, Error> {
 }
 
 /// Returns `type/subtype` in lower case. Parameters such as `codecs` are dropped.
-fn media_type(declared: &str) -> Result<String, Error> {
+pub(crate) fn media_type(declared: &str) -> Result<String, Error> {
     let is_token = |token: &str| {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$&-^_.+".contains(&byte);
         !token.is_empty() && token.bytes().all(is_allowed)

@@ -152,4 +152,14 @@ causes! {
         remedy: "omit the domain, or use a token without a tenant",
         severity: Stays,
     }
+
+    IMPORT_WITH_DATA_CENTERS = "TIM-A129" {
+        name: "import_with_data_centers",
+        reason: "ImportWithDataCenters",
+        what: "A cluster that belongs to several data centres cannot import.",
+        why: "Replicated messages take their time from their ID, so imported ones could not keep theirs.",
+        meaning: "Nothing was imported.",
+        remedy: "import into a cluster without spec.dataCenter, then enable replication and join the other data centres",
+        severity: Stays,
+    }
 }

@@ -343,4 +343,34 @@ causes! {
         remedy: "correct or unset it, and percent-encode special characters in the password",
         severity: Stays,
     }
+
+    RECORDS_REFUSED = "TIM-L156" {
+        name: "records_refused",
+        reason: "RecordsRefused",
+        what: "Some records of the bulk import have problems.",
+        why: "They are invalid, or the cluster lacks them. The output lists each with its place and the cause.",
+        meaning: "The other records are not affected.",
+        remedy: "fix the records and rerun tim bulk-import; it skips what is already imported",
+        severity: Stays,
+    }
+
+    BULK_IMPORT_STOPPED = "TIM-L157" {
+        name: "bulk_import_stopped",
+        reason: "BulkImportStopped",
+        what: "The bulk import stopped early.",
+        why: "A request to the server failed repeatedly, or the source could not be read.",
+        meaning: "The records up to the failure may have been imported.",
+        remedy: "fix the cause and rerun tim bulk-import; it skips what is already imported",
+        severity: Stays,
+    }
+
+    OTHER_ID_RULE = "TIM-L158" {
+        name: "other_id_rule",
+        reason: "OtherIdRule",
+        what: "The cluster derives other account IDs than the tim server.",
+        why: "Its salt, its seed or accounts.ids differs, so imported users could not log in by name.",
+        meaning: "Nothing was imported.",
+        remedy: "create the cluster with the salt and seed of tim.json as accounts.salt and accounts.mask_seed (accounts.seed for tim 2.0), and with the default of accounts.ids",
+        severity: Stays,
+    }
 }

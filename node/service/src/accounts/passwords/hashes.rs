@@ -150,6 +150,15 @@ pub(crate) fn of_2_0(checksum: u64) -> Result<String, HashError> {
     Ok(format!("{CHECKSUM_2_0}{hashed}"))
 }
 
+/// Returns whether `stored` is a result of [`of_2_0`] for this checksum.
+pub(crate) fn wraps_2_0(stored: &str, checksum: u64) -> bool {
+    let hash = stored.strip_prefix(CHECKSUM_2_0).and_then(Argon2Hash::parse);
+    hash.is_some_and(|hash| {
+        let output = compute(&hash.hasher, (&checksum.to_string(), &hash.salt), &mut Vec::new());
+        output.is_ok_and(|output| output == hash.output)
+    })
+}
+
 fn compute(
     hasher: &Argon2<'_>,
     (password, salt): (&str, &[u8]),

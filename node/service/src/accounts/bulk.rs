@@ -1,0 +1,206 @@
+//! The accounts of a bulk import, and how they follow their source when it is repeated.
+//!
+//! A stored profile has no use for its `createtime`. An imported one holds its own hash there, which shows a later change.
+
+use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
+use bytes::Bytes;
+use tim_core::border::account::profile::MAX_BYTES;
+use tim_core::placement;
+use tim_import_format::Profile;
+use tim_store::Account;
+use tim_wire::{Encoding, IdScheme, StoredPassword, TimUserBean, WireStruct as _};
+
+/// What a record states about an account, in stored form. `None` leaves a value as it is.
+#[derive(Debug, Clone)]
+pub(crate) struct Wanted {
+    password_hash: Option<String>,
+    profile: Option<TimUserBean>,
+}
+
+/// The effect of a record on an existing account.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Followed {
+    pub(crate) is_changed: bool,
+    /// Why a difference stays.
+    pub(crate) kept: Option<&'static str>,
+}
+
+/// Returns the login name, or why it is invalid.
+pub(crate) fn login_name(ids: &IdScheme, name: &str, domain: &str) -> Result<LoginName, String> {
+    if name.is_empty() || name.len().max(domain.len()) > CREDENTIAL_BYTES_MAX {
+        return Err(format!(
+            "a name must have 1 to {CREDENTIAL_BYTES_MAX} bytes, and a domain at most as many"
+        ));
+    }
+    let name = LoginName::new(ids, name, Some(domain)).filter(|name| ids.is_valid(name.id.as_str()));
+    name.ok_or_else(|| {
+        "the name is used as the account ID, so it must be 1 to 64 bytes without '|' or byte 131".to_owned()
+    })
+}
+
+/// Returns the name of an account whose record states a domain beside its ID or name.
+pub(crate) fn with_domain(name: LoginName, domain: &str) -> Result<LoginName, String> {
+    if domain.len() > CREDENTIAL_BYTES_MAX {
+        return Err(format!("domain: longer than {CREDENTIAL_BYTES_MAX} bytes"));
+    }
+    let name = name.in_domain(Some(domain));
+    match name.domain().unwrap_or_default() == domain {
+        true => Ok(name),
+        false => Err("domain: a login name has its own; write it inside `account`".to_owned()),
+    }
+}
+
+fn marked(mut profile: TimUserBean) -> TimUserBean {
+    profile.create_time = None;
+    let hash = placement::hash(&profile.encode_payload(Encoding::Thrift));
+    profile.create_time = Some(hash.cast_signed());
+    profile
+}
+
+fn bean(profile: Profile) -> Result<TimUserBean, String> {
+    let extra = profile.extra.map(|extra| {
+        let entries = extra.into_iter();
+        entries.map(|(key, value)| (key, Bytes::from(value))).collect()
+    });
+    let bean = marked(TimUserBean {
+        name: profile.name,
+        nick_name: profile.nickname,
+        birthday: profile.birthday,
+        gender: profile.gender,
+        cover: profile.cover,
+        area: profile.area,
+        create_time: None,
+        photo_tid_album: profile.photos,
+        extend: profile.extend,
+        extra,
+    });
+    match bean.encode_payload(Encoding::Thrift).len() <= MAX_BYTES {
+        true => Ok(bean),
+        false => Err(format!("profile: larger than {MAX_BYTES} bytes; shorten it")),
+    }
+}
+
+/// A 2.0 checksum is stored with a random salt, so an account that has it keeps its hash.
+async fn stored_hash(text: String, existing: Option<&Account>) -> Result<String, String> {
+    let present = existing.map(|account| account.password_hash.clone());
+    let present = present.filter(|hash| passwords::is_of_2_0(hash));
+    if let (Some(hash), Ok(StoredPassword::Checksum(checksum))) = (present, StoredPassword::of(&text)) {
+        let same = tokio::task::spawn_blocking(move || passwords::wraps_2_0(&hash, checksum).then_some(hash));
+        if let Ok(Some(hash)) = same.await {
+            return Ok(hash);
+        }
+    }
+    let stored = imported::stored(text).await;
+    stored.map_err(|error| format!("passwordHash: {error}"))
+}
+
+impl Wanted {
+    /// Returns why the values are invalid, if they are.
+    pub(crate) async fn new(
+        password_hash: Option<String>,
+        profile: Option<Profile>,
+        existing: Option<&Account>,
+    ) -> Result<Self, String> {
+        let profile = profile.map(bean).transpose()?;
+        let password_hash = match password_hash {
+            Some(text) => Some(stored_hash(text, existing).await?),
+            None => None,
+        };
+        Ok(Self {
+            password_hash,
+            profile,
+        })
+    }
+
+    pub(crate) fn new_account(&self, name: &LoginName, created_ns: i64) -> Account {
+        let mut account = Account {
+            id: name.id.clone(),
+            password_hash: String::new(),
+            created_ns,
+            profile: Vec::new(),
+            revoked_ms: 0,
+            name: name.binding(),
+            domain: name.domain().map(str::to_owned),
+        };
+        self.apply(&mut account);
+        account
+    }
+
+    /// Changes the values that are absent or still as imported.
+    pub(crate) fn apply(&self, account: &mut Account) -> Followed {
+        let mut followed = Followed::default();
+        if let Some(wanted) = &self.profile {
+            let stored = Bytes::copy_from_slice(&account.profile);
+            let present = TimUserBean::decode_payload(&stored, Encoding::Thrift).unwrap_or_default();
+            let remarked = marked(present.clone());
+            if remarked != *wanted && (remarked == present || present == TimUserBean::default()) {
+                account.profile = wanted.encode_payload(Encoding::Thrift).to_vec();
+                followed.is_changed = true;
+            } else if remarked != *wanted {
+                followed.kept = Some("profile: it was set or changed in this cluster, and stays");
+            }
+        }
+        if let Some(wanted) = self
+            .password_hash
+            .as_ref()
+            .filter(|hash| **hash != account.password_hash)
+        {
+            let present = &account.password_hash;
+            // Locked hashes and those of bots begin with another character.
+            if present.is_empty() || (present.starts_with('$') && passwords::is_outdated(present)) {
+                account.password_hash.clone_from(wanted);
+                followed.is_changed = true;
+            } else {
+                followed.kept = Some("passwordHash: the password was set or used in this cluster, and stays");
+            }
+        }
+        followed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn wanted(hash: &str, nickname: &str, existing: Option<&Account>) -> Wanted {
+        let profile = Profile {
+            nickname: Some(nickname.to_owned()),
+            ..Profile::default()
+        };
+        Wanted::new(Some(hash.to_owned()), Some(profile), existing)
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn account_follows_its_source_until_it_changes_here() {
+        let name = login_name(&IdScheme::default(), "bob", "").unwrap();
+        let mut account = wanted("-8617911111022407800", "a", None)
+            .await
+            .new_account(&name, 1);
+        let same = wanted("-8617911111022407800", "a", Some(&account)).await;
+        let followed = same.apply(&mut account);
+        assert_eq!((followed.is_changed, followed.kept), (false, None));
+
+        let bcrypt = bcrypt::hash("secret", 4).unwrap();
+        let followed = wanted(&bcrypt, "b", None).await.apply(&mut account);
+        assert_eq!((followed.is_changed, followed.kept), (true, None));
+        assert_eq!(account.password_hash, bcrypt);
+
+        let mut edited =
+            TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift).unwrap();
+        assert_eq!(edited.nick_name.as_deref(), Some("b"));
+        edited.area = Some("here".to_owned());
+        account.profile = edited.encode_payload(Encoding::Thrift).to_vec();
+        account.password_hash = "$argon2id$v=19$set here".to_owned();
+        let before = account.clone();
+        assert!(
+            wanted(&bcrypt, "c", None)
+                .await
+                .apply(&mut account)
+                .kept
+                .is_some()
+        );
+        assert_eq!(account, before);
+    }
+}

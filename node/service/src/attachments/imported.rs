@@ -1,0 +1,84 @@
+//! The files of imported messages. Such a file's ID is its message's key, so a repeated import finds it.
+
+use super::records::conflict;
+use super::{Attachments, UploadBody};
+use crate::error::{AttachmentError, Error};
+use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
+use tim_node_runtime::clock;
+use tim_store::attachment::{Attachment, AttachmentState, MessageState, Quota, Replication};
+
+const UNLIMITED: Quota = Quota {
+    bytes: u64::MAX,
+    files: u64::MAX,
+    pending: u64::MAX,
+};
+
+/// The file of a message that is about to be imported.
+#[derive(Debug)]
+pub(crate) struct ImportedFile {
+    pub(crate) sender: AccountId,
+    pub(crate) conversation: ConversationId,
+    pub(crate) key: MessageKey,
+    pub(crate) name: String,
+    pub(crate) media_type: String,
+}
+
+impl Attachments {
+    /// Stores a file in place of any earlier attempt, whatever the sender's quota. Does nothing if its message is stored.
+    #[crate::boxed]
+    pub(crate) async fn receive_imported(
+        &self,
+        file: ImportedFile,
+        size: u64,
+        body: &mut UploadBody,
+    ) -> Result<(), Error> {
+        self.blobs().await?;
+        let (limit, databases) = (self.config().file_bytes_max, &self.runtime.databases);
+        if size > limit {
+            return Err(AttachmentError::TooLarge { size, limit }.into());
+        }
+        if let Some(earlier) = databases.find_attachment(&file.sender, file.key).await? {
+            if self.message_state(&earlier).await? != MessageState::Absent {
+                return Ok(());
+            }
+            if !Box::pin(self.delete(earlier)).await? {
+                return Err(conflict());
+            }
+        }
+        let attachment = Attachment {
+            owner: file.sender,
+            id: file.key,
+            conversation: file.conversation,
+            name: file.name,
+            media_type: file.media_type,
+            size,
+            expires_ms: self.deadline_ms(),
+            state: AttachmentState::Reserved,
+            version: 0,
+            replication: Replication::default(),
+        };
+        let space = self.ceiling.reserve_soon(&self.runtime, size).await?;
+        if databases
+            .reserve_attachment(&attachment, UNLIMITED)
+            .await?
+            .is_ok()
+        {
+            space.keep();
+        }
+        Box::pin(self.receive((&attachment.owner, attachment.id), None, body)).await?;
+        let stored = self.find(&attachment.owner, attachment.id).await?;
+        Box::pin(self.bind(stored, None, ContentHash::default())).await?;
+        Ok(())
+    }
+
+    /// Returns the record of a file that waits for its imported message.
+    #[crate::boxed]
+    pub(crate) async fn find_imported(&self, file: &ImportedFile) -> Result<Option<Attachment>, Error> {
+        let found = self
+            .runtime
+            .databases
+            .find_attachment(&file.sender, file.key)
+            .await?;
+        Ok(found.filter(|found| !found.carriers().is_empty() && found.expires_ms > clock::wall_ms()))
+    }
+}

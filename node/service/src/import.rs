@@ -1,0 +1,120 @@
+//! The bulk import: checks a batch of records in order, then writes accounts, list entries and conversations.
+//!
+//! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md` has the design.
+
+mod batch;
+mod directory;
+mod messages;
+
+use crate::attachments::UploadBody;
+use crate::error::Error;
+use crate::service::Service;
+use batch::Batch;
+use directory::{Directory, References, Stop};
+use std::sync::Arc;
+use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
+use tim_core::feature::Feature;
+use tim_import_format::{BatchResult, Mode, Outcome, Record};
+use tim_wire::ErrorCode;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Maximum lines per batch.
+const LINES_MAX: usize = 10_000;
+/// Records that are handled before other tasks get a turn.
+const RECORDS_PER_TURN: usize = 64;
+
+impl Service {
+    /// Returns the permit for one batch, or why this node cannot import it now.
+    pub fn admit_import(&self) -> Result<OwnedSemaphorePermit, Error> {
+        self.require_import()?;
+        let permit = Arc::clone(&self.imports.permits).try_acquire_owned();
+        permit.map_err(|_| Error::overloaded("too many concurrent import batches; send the batch again"))
+    }
+
+    fn require_import(&self) -> Result<(), Error> {
+        if self.runtime.data_centers.is_some() || self.runtime.databases.store().topology().is_some() {
+            let detail = "this cluster is configured as one of several data centres";
+            return Err(Error::refused(
+                ErrorCode::Interface,
+                &IMPORT_WITH_DATA_CENTERS,
+                detail,
+            ));
+        }
+        // The unread range of an import follows these fields in a member state.
+        self.require_feature(Feature::PersonalViews)
+    }
+
+    /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].
+    #[crate::boxed]
+    pub async fn import(&self, body: &[u8], mode: Mode) -> Result<BatchResult, Error> {
+        let lines = lines(body)?;
+        let (mut records, mut invalid) = (Vec::with_capacity(lines.len()), Vec::new());
+        for (index, line) in lines.iter().enumerate() {
+            match Record::from_line(line) {
+                Ok(record) => records.extend(record.map(|record| (index, record))),
+                Err(reason) => invalid.push((index, reason)),
+            }
+        }
+        let directory = Directory::load(self, &records, mode).await?;
+        let mut batch = Batch::new(self, directory, mode, lines.len());
+        for (index, reason) in invalid {
+            batch.note(index, Outcome::Refused, reason);
+        }
+        for (index, record) in records {
+            batch.add(index, record).await?;
+            if index.is_multiple_of(RECORDS_PER_TURN) {
+                tokio::task::yield_now().await;
+            }
+        }
+        Box::pin(batch.finish()).await
+    }
+
+    /// Stores the file of the message in `line`, which a later batch imports. The future must not be dropped, or a failed
+    /// upload is left to the sweep.
+    #[crate::boxed]
+    pub async fn import_file(
+        &self,
+        line: &[u8],
+        size: u64,
+        body: &mut UploadBody,
+    ) -> Result<BatchResult, Error> {
+        self.require_import()?;
+        let records = match Record::from_line(line) {
+            Ok(record) => Vec::from_iter(record.map(|record| (0, record))),
+            Err(reason) => return Err(Error::Invalid(format!("body: {reason}"))),
+        };
+        let no_file = || Error::Invalid("body: the record is not a message with a file".to_owned());
+        let Some((_, Record::Message(message))) = records.first() else {
+            return Err(no_file());
+        };
+        let directory = Directory::load(self, &records, Mode::Apply).await?;
+        let addressed = messages::address(self, &directory, &mut References::default(), message);
+        let mut batch = Batch::new(self, directory, Mode::Apply, 1);
+        let stored = match addressed {
+            Ok(addressed) => {
+                let file = addressed.file.ok_or_else(no_file)?;
+                match self.attachments.receive_imported(file, size, body).await {
+                    Err(Error::Attachment(error)) => Err(Stop::Refused(format!("file: {error}"))),
+                    stored => Ok(stored?),
+                }
+            }
+            Err(stop) => Err(stop),
+        };
+        batch.settle(0, stored.map(|()| Outcome::Created))?;
+        Box::pin(batch.finish()).await
+    }
+}
+
+fn lines(mut body: &[u8]) -> Result<Vec<&[u8]>, Error> {
+    let mut lines = Vec::new();
+    while !body.is_empty() {
+        if lines.len() == LINES_MAX {
+            let detail = format!("body: more than {LINES_MAX} lines; send them in several batches");
+            return Err(Error::Invalid(detail));
+        }
+        let (line, rest) = tim_import_format::split_line(body);
+        lines.push(line);
+        body = rest;
+    }
+    Ok(lines)
+}

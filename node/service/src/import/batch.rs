@@ -1,0 +1,488 @@
+//! Collects the changes of a batch's records, and writes them.
+
+use super::directory::{Directory, Known, References, Stop};
+use super::messages::{self, binaries, past};
+use crate::accounts::bulk::{self, Wanted};
+use crate::error::Error;
+use crate::service::Service;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::conversation::import::{Change, Obstacle, Role, Rules, Verdict, WantedRelation};
+use tim_core::conversation::{MAX_PROFILE_BYTES, RoomBody as _, RoomCreation, RoomProfile};
+use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_core::placement;
+use tim_core::tenant::Tenant;
+use tim_import_format::{
+    self as format, Assumption, BatchResult, Definition, FriendshipState, Id, MemberRole, Mode, Note,
+    Outcome, Record,
+};
+use tim_node_runtime::clock;
+use tim_store::import::{ConversationImport, ImportOptions};
+use tim_store::{Account, Listed, ListedConversation, Listing};
+
+/// The changes to one conversation.
+#[derive(Default)]
+struct Group {
+    changes: Vec<Change>,
+    /// The index of each change's line. `None` is the stand-in for a room that is assumed to exist.
+    lines: Vec<Option<usize>>,
+    /// The accounts whose lists need the conversation. A deletion finds an account's messages through its list.
+    listed: BTreeMap<AccountId, Listed>,
+}
+
+impl Group {
+    fn push(&mut self, line: Option<usize>, change: Change) {
+        self.lines.push(line);
+        self.changes.push(change);
+    }
+
+    fn list_direct(&mut self, one: &AccountId, other: &AccountId) {
+        if self.listed.is_empty() {
+            self.listed.insert(one.clone(), Listed::Direct(other.clone()));
+            self.listed.insert(other.clone(), Listed::Direct(one.clone()));
+        }
+    }
+
+    fn list_room(&mut self, account: &AccountId, room: &RoomId) {
+        self.listed.insert(account.clone(), Listed::Room(room.clone()));
+    }
+}
+
+pub(super) struct Batch<'a> {
+    service: &'a Service,
+    directory: Directory,
+    mode: Mode,
+    new_accounts: Vec<Account>,
+    changed_accounts: Vec<(AccountId, Wanted)>,
+    groups: BTreeMap<ConversationId, Group>,
+    result: BatchResult,
+}
+
+fn domain_of(tenant: Option<&Tenant>) -> Option<String> {
+    tenant.map(|tenant| tenant.as_str().to_owned())
+}
+
+fn created_ns(time: Option<format::Time>) -> Result<i64, String> {
+    time.map_or_else(|| Ok(clock::wall_ns()), |time| past("createdAt", time))
+}
+
+impl<'a> Batch<'a> {
+    pub(super) fn new(service: &'a Service, directory: Directory, mode: Mode, lines: usize) -> Self {
+        let attachments = &service.runtime.config.attachments;
+        Self {
+            service,
+            directory,
+            mode,
+            new_accounts: Vec::new(),
+            changed_accounts: Vec::new(),
+            groups: BTreeMap::new(),
+            result: BatchResult {
+                outcomes: vec![Outcome::Ignored; lines],
+                file_bytes_max: if attachments.is_enabled() {
+                    attachments.file_bytes_max
+                } else {
+                    0
+                },
+                ..BatchResult::default()
+            },
+        }
+    }
+
+    pub(super) fn note(&mut self, index: usize, outcome: Outcome, reason: String) {
+        self.result.outcomes[index] = outcome;
+        self.result.notes.push(Note {
+            line: index + 1,
+            reason,
+        });
+    }
+
+    pub(super) fn settle(&mut self, index: usize, outcome: Result<Outcome, Stop>) -> Result<(), Error> {
+        match outcome {
+            Ok(outcome) => self.result.outcomes[index] = outcome,
+            Err(Stop::Refused(reason)) => self.note(index, Outcome::Refused, reason),
+            Err(Stop::Skipped(reason)) => self.note(index, Outcome::Skipped, reason),
+            Err(Stop::Failed(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Checks the record of a line. An account gets its outcome at once, and the others in [`Self::finish`].
+    pub(super) async fn add(&mut self, index: usize, record: Record) -> Result<(), Error> {
+        let mut references = References::default();
+        let line = (index, &mut references);
+        let added = match record {
+            Record::Account(account) => Box::pin(self.account(index, *account)).await,
+            Record::Friendship(friendship) => {
+                let wanted = match friendship.state {
+                    FriendshipState::Friends => WantedRelation::Friends,
+                    FriendshipState::Requested => WantedRelation::Requested,
+                    FriendshipState::None => WantedRelation::None,
+                };
+                self.relation(line, (&friendship.account, &friendship.peer), wanted)
+            }
+            Record::Block(block) => {
+                self.relation(line, (&block.account, &block.peer), WantedRelation::Blocked)
+            }
+            Record::Room(room) => self.room(line, *room),
+            Record::Member(member) => self.member(line, &member),
+            Record::Message(message) => self.message(line, message).await,
+            Record::Read(read) => self.read(line, &read),
+        };
+        if let Err(stop) = added {
+            return self.settle(index, Err(stop));
+        }
+        if !references.assumed.is_empty() {
+            self.result.assumptions.push(Assumption {
+                line: index + 1,
+                tenant: domain_of(references.tenant.as_ref()),
+                references: references.assumed,
+            });
+        }
+        Ok(())
+    }
+
+    fn define(&mut self, index: usize, subject: String, tenant: Option<&Tenant>) {
+        if self.mode == Mode::Validate {
+            let (line, tenant) = (index + 1, domain_of(tenant));
+            self.result.definitions.push(Definition {
+                line,
+                subject,
+                tenant,
+            });
+        }
+    }
+
+    async fn account(&mut self, index: usize, record: format::Account) -> Result<(), Stop> {
+        let users = self.service.accounts.users.refuse_changes();
+        users.map_err(|error| format!("{error}; leave the account's record out"))?;
+        let (name, known) = self.directory.name("account", &record.account)?;
+        let name = match &record.domain {
+            Some(domain) => bulk::with_domain(name.clone(), domain)?,
+            None => name.clone(),
+        };
+        let has_tenants = self.service.runtime.config.tenants.enabled;
+        let stated = Tenant::new(name.domain().filter(|_| has_tenants).unwrap_or_default());
+        let tenant = known
+            .and_then(|known| known.tenant.clone())
+            .unwrap_or_else(|| stated.clone());
+        if tenant != stated && name.domain().is_some() {
+            let reason =
+                "account: it exists in another tenant; move it with PUT /api/v1/accounts/{account}/name";
+            return Err(reason.to_owned().into());
+        }
+        let existing = known.and_then(|known| known.account.clone());
+        let created_ns = created_ns(record.created_at)?;
+        let wanted = Wanted::new(record.password_hash, record.profile, existing.as_ref()).await?;
+        let (account, outcome) = match existing {
+            None => {
+                let account = wanted.new_account(&name, created_ns);
+                self.new_accounts.push(account.clone());
+                (account, Outcome::Created)
+            }
+            Some(mut account) => {
+                let followed = wanted.apply(&mut account);
+                let outcome = match (followed.is_changed, followed.kept) {
+                    (true, _) => {
+                        self.changed_accounts.push((name.id.clone(), wanted));
+                        Outcome::Updated
+                    }
+                    (false, Some(reason)) => {
+                        self.note(index, Outcome::Kept, reason.to_owned());
+                        Outcome::Kept
+                    }
+                    (false, None) => Outcome::Unchanged,
+                };
+                (account, outcome)
+            }
+        };
+        self.result.outcomes[index] = outcome;
+        self.define(index, format!("account:{}", name.id), Some(&tenant));
+        let known = Known {
+            account: Some(account),
+            tenant: Some(tenant),
+        };
+        self.directory.accounts.insert(name.id, known);
+        Ok(())
+    }
+
+    fn relation(
+        &mut self,
+        (index, references): (usize, &mut References),
+        (account, peer): (&Id, &Id),
+        wanted: WantedRelation,
+    ) -> Result<(), Stop> {
+        let account = self.directory.account(references, "account", account)?;
+        let peer = self.directory.account(references, "peer", peer)?;
+        if account == peer {
+            return Err("peer: it is the account itself; leave the record out"
+                .to_owned()
+                .into());
+        }
+        let conversation = placement::direct_conversation(&account, &peer);
+        let group = self.groups.entry(conversation).or_default();
+        if wanted != WantedRelation::None {
+            group.list_direct(&account, &peer);
+        }
+        let change = Change::Relation {
+            account,
+            peer,
+            wanted,
+            since_ns: references.created_ns,
+        };
+        group.push(Some(index), change);
+        Ok(())
+    }
+
+    fn room(
+        &mut self,
+        (index, references): (usize, &mut References),
+        record: format::Room,
+    ) -> Result<(), Stop> {
+        let id = self.directory.any_room(references, &record.room)?;
+        let founder = self.directory.account(references, "founder", &record.founder)?;
+        let created_ns = created_ns(record.created_at)?;
+        let profile = RoomProfile {
+            topic: record.topic,
+            cover: record.cover,
+            label: record.label,
+            kind: record.kind,
+            extend: record.extend,
+            extra: binaries(record.extra),
+        };
+        if profile.to_body().len() > MAX_PROFILE_BYTES {
+            return Err(format!("the room's details exceed {MAX_PROFILE_BYTES} bytes; shorten them").into());
+        }
+        self.define(index, format!("room:{id}"), references.tenant.as_ref());
+        self.directory.rooms.insert(id.clone(), references.tenant.clone());
+        let group = self.groups.entry(placement::room_conversation(&id)).or_default();
+        group.list_room(&founder, &id);
+        let private = record.private;
+        let change = Change::Room {
+            room: Box::new(RoomCreation { id, private, profile }),
+            founder,
+            created_ns,
+        };
+        group.push(Some(index), change);
+        Ok(())
+    }
+
+    /// Returns a room's group. For a room that is only assumed to exist, it begins with a stand-in.
+    fn room_group(&mut self, room: &RoomId) -> &mut Group {
+        let group = self.groups.entry(placement::room_conversation(room)).or_default();
+        if group.changes.is_empty() && !self.directory.rooms.contains_key(room) {
+            let room = Box::new(RoomCreation {
+                id: room.clone(),
+                private: false,
+                profile: RoomProfile::default(),
+            });
+            let stand_in = Change::Room {
+                room,
+                founder: AccountId::vacant(),
+                created_ns: 0,
+            };
+            group.push(None, stand_in);
+        }
+        group
+    }
+
+    fn member(
+        &mut self,
+        (index, references): (usize, &mut References),
+        record: &format::Member,
+    ) -> Result<(), Stop> {
+        let room = self.directory.room(references, &record.room)?;
+        let account = self.directory.account(references, "account", &record.account)?;
+        let role = match record.role {
+            MemberRole::Member => Role::Member,
+            MemberRole::Manager => Role::Manager,
+            MemberRole::Applicant => Role::Applicant,
+            MemberRole::Banned => Role::Banned,
+            MemberRole::Blocked => Role::Blocked,
+            MemberRole::None => Role::None,
+        };
+        let group = self.room_group(&room);
+        if role != Role::None {
+            group.list_room(&account, &room);
+        }
+        group.push(Some(index), Change::Member { account, role });
+        Ok(())
+    }
+
+    async fn message(
+        &mut self,
+        (index, references): (usize, &mut References),
+        record: Box<format::Message>,
+    ) -> Result<(), Stop> {
+        let service = self.service;
+        let addressed = messages::address(service, &self.directory, references, &record)?;
+        let sent_ns = past("sentAt", record.sent_at)?;
+        let (mut upload, mut lacks_file) = (None, false);
+        if let (Some(file), Mode::Apply) = (&addressed.file, self.mode) {
+            upload = service
+                .attachments
+                .find_imported(file)
+                .await
+                .map_err(Stop::Failed)?;
+            lacks_file = upload.is_none();
+        }
+        let store = service.runtime.databases.store();
+        let quoted = record.reply_to.as_deref();
+        let reply_to = quoted.map(|id| store.imported_key(&addressed.conversation, id));
+        let body = match self.mode {
+            Mode::Apply | Mode::Validate => addressed.body(*record, upload.as_ref())?,
+            Mode::Compare => Bytes::new(),
+        };
+        let change = Change::Message {
+            entry: addressed.entry(sent_ns, body),
+            reply_to,
+            lacks_file,
+        };
+        match (&addressed.to, &addressed.room) {
+            (None, Some(room)) => {
+                let group = self.room_group(room);
+                group.list_room(&addressed.sender, room);
+                group.push(Some(index), change);
+            }
+            (to, _) => {
+                let group = self.groups.entry(addressed.conversation).or_default();
+                group.list_direct(&addressed.sender, to.as_ref().unwrap_or(&addressed.sender));
+                group.push(Some(index), change);
+            }
+        }
+        Ok(())
+    }
+
+    fn read(
+        &mut self,
+        (index, references): (usize, &mut References),
+        record: &format::ReadPosition,
+    ) -> Result<(), Stop> {
+        let account = self.directory.account(references, "account", &record.account)?;
+        let conversation = match (&record.room, &record.peer) {
+            (Some(room), _) => placement::room_conversation(&self.directory.room(references, room)?),
+            (None, peer) => {
+                let peer = peer.as_ref().unwrap_or(&record.account);
+                placement::direct_conversation(&account, &self.directory.account(references, "peer", peer)?)
+            }
+        };
+        let store = self.service.runtime.databases.store();
+        let first_unread = record.first_unread.as_deref();
+        let first_unread = first_unread.map(|id| store.imported_key(&conversation, id));
+        let group = self.groups.entry(conversation).or_default();
+        group.push(
+            Some(index),
+            Change::Read {
+                account,
+                first_unread,
+            },
+        );
+        Ok(())
+    }
+
+    pub(super) async fn finish(mut self) -> Result<BatchResult, Error> {
+        let runtime = &self.service.runtime;
+        let writes = self.mode == Mode::Apply;
+        if writes {
+            runtime.databases.create_accounts(&self.new_accounts).await?;
+            for (id, wanted) in &self.changed_accounts {
+                let change = |account: &mut Account| wanted.apply(account).is_changed;
+                runtime.databases.change_account(id, &change).await?;
+            }
+            list(self.service, list_entries(&self.groups)).await?;
+        }
+        let (mut imports, mut lines) = (Vec::new(), Vec::new());
+        for (conversation, group) in std::mem::take(&mut self.groups) {
+            let changes = group.changes;
+            imports.push(Arc::new(ConversationImport {
+                conversation,
+                changes,
+            }));
+            lines.extend(group.lines);
+        }
+        let options = ImportOptions {
+            rules: Rules {
+                members_max: runtime.config.limits.room_members_max,
+                is_comparison: self.mode == Mode::Compare,
+            },
+            writes,
+            quote: messages::quote,
+        };
+        let verdicts = runtime.databases.import(&imports, options).await?;
+        for (line, verdict) in lines.into_iter().zip(verdicts.into_iter().flatten()) {
+            if let Some(index) = line {
+                self.record(index, verdict);
+            }
+        }
+        self.result.notes.sort_by_key(|note| note.line);
+        Ok(self.result)
+    }
+
+    fn record(&mut self, index: usize, verdict: Verdict) {
+        let (outcome, reason) = match verdict {
+            Verdict::Created => (Outcome::Created, None),
+            Verdict::Updated => (Outcome::Updated, None),
+            Verdict::Unchanged => (Outcome::Unchanged, None),
+            // Earlier batches have not stored their messages.
+            Verdict::Refused(Obstacle::NoMessage) if self.mode == Mode::Validate => (Outcome::Created, None),
+            Verdict::Kept => (
+                Outcome::Kept,
+                Some("it was set or changed in this cluster, and stays".to_owned()),
+            ),
+            Verdict::Expired => (
+                Outcome::Skipped,
+                Some("retention has deleted the messages of this time".to_owned()),
+            ),
+            Verdict::Cancelled => (
+                Outcome::Skipped,
+                Some("room: it was cancelled in this cluster".to_owned()),
+            ),
+            Verdict::Refused(obstacle) => (Outcome::Refused, Some(obstacle.to_string())),
+        };
+        match reason {
+            Some(reason) => self.note(index, outcome, reason),
+            None => self.result.outcomes[index] = outcome,
+        }
+    }
+}
+
+/// An entry of an account's list, with its hash.
+type ListEntry = (u64, (AccountId, ListedConversation));
+
+fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
+    let mut entries = Vec::new();
+    for (conversation, group) in groups {
+        let seed = placement::hash(&conversation.0).rotate_left(32);
+        for (account, what) in &group.listed {
+            let listed = ListedConversation {
+                conversation: *conversation,
+                what: what.clone(),
+            };
+            entries.push((
+                seed ^ placement::hash(account.as_bytes()),
+                (account.clone(), listed),
+            ));
+        }
+    }
+    entries
+}
+
+/// Makes the list entries durable before their conversations change.
+async fn list(service: &Service, mut entries: Vec<ListEntry>) -> Result<(), Error> {
+    let databases = &service.runtime.databases;
+    let rewind_epoch = databases.store().rewind_epoch();
+    // The ID of a deleted external user can return, with an empty list.
+    if !service.accounts.users.are_external() {
+        service.imports.retain_unlisted(rewind_epoch, &mut entries);
+    }
+    let (hashes, entries): (Vec<u64>, Vec<(AccountId, ListedConversation)>) = entries.into_iter().unzip();
+    if databases.list_all(&entries).await?.contains(&Listing::Deleted) {
+        return Err(Error::overloaded(
+            "an account of the batch has just been deleted; send the batch again",
+        ));
+    }
+    if !service.accounts.users.are_external() {
+        service.imports.note_listed(rewind_epoch, hashes);
+    }
+    Ok(())
+}

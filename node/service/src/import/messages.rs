@@ -1,0 +1,189 @@
+//! Turns a message's record into its entry.
+
+use super::directory::{Directory, References, Stop};
+use crate::attachments::ImportedFile;
+use crate::command::Body;
+use crate::messenger::attachments::{file_name, media_type};
+use crate::service::Service;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
+use tim_core::placement;
+use tim_import_format::{Attachment, Message, Time};
+use tim_node_runtime::clock;
+use tim_node_runtime::session::Envelope;
+use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, REPLY_TO};
+use tim_wire::structs::{message_kind, operation};
+use tim_wire::{Tid, TimMessage};
+
+/// How far a record's time may be ahead. Later messages of its conversation would be dated after it.
+const CLOCK_SKEW_NS: i64 = 300_000_000_000;
+/// Leaves room for the `mid` that a reply quotes.
+const BODY_BYTES_MAX: usize = tim_store::MAX_BODY_BYTES - 64;
+
+/// Where a message belongs.
+#[derive(Debug)]
+pub(super) struct Addressed {
+    pub(super) conversation: ConversationId,
+    pub(super) key: MessageKey,
+    pub(super) sender: AccountId,
+    /// `None` for a message to a whole room.
+    pub(super) to: Option<AccountId>,
+    pub(super) room: Option<RoomId>,
+    pub(super) file: Option<ImportedFile>,
+}
+
+/// Returns a time in Unix nanoseconds, unless it cannot be that of a past event.
+pub(super) fn past(field: &str, Time(nanoseconds): Time) -> Result<i64, String> {
+    match nanoseconds {
+        ..=0 => Err(format!("{field}: not after 1970; correct the time")),
+        _ if nanoseconds - CLOCK_SKEW_NS > clock::wall_ns() => {
+            Err(format!("{field}: in the future; correct the time or its offset"))
+        }
+        _ => Ok(nanoseconds),
+    }
+}
+
+pub(super) fn binaries(extra: Option<BTreeMap<String, Vec<u8>>>) -> Option<BTreeMap<String, Bytes>> {
+    let entries = extra?.into_iter();
+    Some(entries.map(|(key, value)| (key, Bytes::from(value))).collect())
+}
+
+/// Returns a file's name and media type.
+fn description(file: &Attachment) -> Result<(String, String), String> {
+    let last_part = file.path.rsplit(['/', '\\']).next();
+    let name = file_name(file.name.as_deref().or(last_part).unwrap_or_default());
+    let both = name.and_then(|name| Ok((name, media_type(file.media_type.as_deref().unwrap_or_default())?)));
+    both.map_err(|error| format!("file.{error}"))
+}
+
+pub(super) fn address(
+    service: &Service,
+    directory: &Directory,
+    references: &mut References,
+    message: &Message,
+) -> Result<Addressed, Stop> {
+    let sender = directory.account(references, "from", &message.from)?;
+    let to = message
+        .to
+        .as_ref()
+        .map(|to| directory.account(references, "to", to));
+    let to = to.transpose()?;
+    // A private message is part of the direct conversation, and outlasts its room.
+    let room = message.room.as_ref().map(|room| match to {
+        Some(_) => directory.any_room(references, room),
+        None => directory.room(references, room),
+    });
+    let room = room.transpose()?;
+    let conversation = match &room {
+        Some(room) if to.is_none() => placement::room_conversation(room),
+        _ => placement::direct_conversation(&sender, to.as_ref().unwrap_or(&sender)),
+    };
+    let key = service
+        .runtime
+        .databases
+        .store()
+        .imported_key(&conversation, &message.id);
+    let file = message.file.as_ref().map(description).transpose()?;
+    let file = file.map(|(name, media_type)| ImportedFile {
+        sender: sender.clone(),
+        conversation,
+        key,
+        name,
+        media_type,
+    });
+    Ok(Addressed {
+        conversation,
+        key,
+        sender,
+        to,
+        room,
+        file,
+    })
+}
+
+impl Addressed {
+    /// Returns the entry without a position.
+    pub(super) fn entry(&self, timestamp_ns: i64, body: Bytes) -> Entry {
+        Entry {
+            seq: Seq(0),
+            mid: None,
+            kind: match self.to {
+                Some(_) => EntryKind::Message,
+                None => EntryKind::RoomMessage,
+            },
+            key: self.key,
+            sender: self.sender.clone(),
+            sender_class: DeviceClass(0),
+            client_id: None,
+            timestamp_ns,
+            audience: Vec::new(),
+            body,
+        }
+    }
+
+    /// Encodes the message as its sender's node would have. `upload` is its stored file.
+    pub(super) fn body(
+        &self,
+        record: Message,
+        upload: Option<&tim_store::attachment::Attachment>,
+    ) -> Result<Bytes, String> {
+        let has = |key: &str| {
+            record
+                .extend
+                .as_ref()
+                .is_some_and(|extend| extend.contains_key(key))
+        };
+        if has(ATTACHMENT) || has(REPLY_TO) {
+            return Err(format!(
+                "extend: {ATTACHMENT} and {REPLY_TO} are set by the import; use `file` and `replyTo`"
+            ));
+        }
+        let given = TimMessage {
+            ms_type: match self.to {
+                Some(_) => message_kind::DIRECT,
+                None => message_kind::ROOM,
+            },
+            od_type: operation::NORMAL,
+            data_string: record.text,
+            data_binary: record.data.map(Bytes::from),
+            udtype: record.udtype,
+            udshow: record.udshow,
+            extend: record.extend,
+            extra: binaries(record.extra),
+            ..TimMessage::default()
+        };
+        let validated = Body::validated(given, self.room.as_ref());
+        let mut message = *validated.map_err(|error| error.to_string())?.0;
+        if let Some(upload) = upload {
+            let keys = [
+                (ATTACHMENT, upload.id.to_string()),
+                (ATTACHMENT_NAME, upload.name.clone()),
+                (ATTACHMENT_TYPE, upload.media_type.clone()),
+                (ATTACHMENT_SIZE, upload.size.to_string()),
+            ];
+            let extend = message.extend.get_or_insert_default();
+            extend.extend(keys.map(|(key, value)| (key.to_owned(), value)));
+        }
+        let to = self.to.as_ref().map(|to| Tid::of(to.as_str()));
+        let (body, _) = Envelope::seal(message, &Tid::of(self.sender.as_str()), to, None);
+        match body.len() <= BODY_BYTES_MAX {
+            true => Ok(body),
+            false => Err(format!(
+                "the message exceeds {BODY_BYTES_MAX} bytes; attach its content as a file"
+            )),
+        }
+    }
+}
+
+/// Returns a body from [`Addressed::body`] as a reply to `quoted`.
+pub(super) fn quote(body: &Bytes, quoted: Mid) -> Bytes {
+    let reply = Envelope::open(body).and_then(|envelope| {
+        let mut message = envelope.clone().message()?;
+        let extend = message.extend.get_or_insert_default();
+        extend.insert(REPLY_TO.to_owned(), quoted.to_string());
+        Ok(envelope.with_content(message))
+    });
+    reply.unwrap_or_else(|_| body.clone())
+}
