@@ -138,13 +138,22 @@ impl Endpoint {
     /// # Errors
     /// The reason for the last failure.
     pub(crate) async fn retrying<T: DeserializeOwned>(&self, call: &Call<'_>) -> Result<T, String> {
+        self.retrying_up_to(ATTEMPTS, call).await
+    }
+
+    /// [`Self::retrying`] with another number of attempts.
+    pub(crate) async fn retrying_up_to<T: DeserializeOwned>(
+        &self,
+        attempts: u32,
+        call: &Call<'_>,
+    ) -> Result<T, String> {
         let mut attempt = 1;
         loop {
             let failed = match self.within_limit(call).await {
                 Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };
-            if !failed.passes || attempt == ATTEMPTS {
+            if !failed.passes || attempt >= attempts {
                 return Err(failed.reason);
             }
             attempt += 1;

@@ -4,6 +4,7 @@
 mod admin;
 mod backup;
 mod bench;
+mod bulk_import;
 mod chat;
 mod network;
 mod repartition;
@@ -18,6 +19,7 @@ pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,
 };
 pub use bench::{BenchArguments, BenchClients, BenchLoad, BenchSyncBurst};
+pub use bulk_import::BulkImportArguments;
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};
 pub use repartition::{

@@ -6,6 +6,7 @@ use crate::status::StatusDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::backup::list::BackupListDocument;
 use crate::verbs::bots::BotDocument;
+use crate::verbs::bulk_import::BulkImportDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
 use crate::verbs::repartition::RepartitionDocument;
@@ -21,6 +22,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
         ("backups.schema.json", schemars::schema_for!(BackupListDocument)),
         ("bench.schema.json", schemars::schema_for!(BenchDocument)),
         ("bot.schema.json", schemars::schema_for!(BotDocument)),
+        (
+            "bulk-import.schema.json",
+            schemars::schema_for!(BulkImportDocument),
+        ),
         ("crossings.schema.json", schemars::schema_for!(CrossingsDocument)),
         ("inference.schema.json", schemars::schema_for!(InferenceDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),

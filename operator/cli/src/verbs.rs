@@ -4,6 +4,7 @@ pub mod accounts;
 pub mod backup;
 pub mod backup_kubernetes;
 pub mod bots;
+pub mod bulk_import;
 pub mod completion;
 pub mod database;
 pub mod down;

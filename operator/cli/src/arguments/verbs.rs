@@ -3,6 +3,7 @@
 use super::admin::{AdminOptions, BotsArguments, InvitationsArguments};
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
+use super::bulk_import::BulkImportArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::network::NetworkArguments;
 use super::repartition::{
@@ -210,6 +211,15 @@ Examples
   tim bots create helper               print BOT_ACCOUNT and BOT_TOKEN of a new bot
   tim bots create helper --webhook http://127.0.0.1:8000/    also print BOT_SECRET")]
     Bots(BotsArguments),
+    /// Import a service's accounts, relations, rooms and history
+    #[command(before_help = "\
+Examples
+  tim bulk-import export.jsonl --dry-run    report problems, and change nothing
+  tim bulk-import export.jsonl              import into the local cluster, then compare
+  tim bulk-import users.csv friends.csv     import tables
+  tim bulk-import --tim-config tim.json --url https://chat.example:5082 --token-file admin.token
+Run it again to resume, or to catch up with the source.")]
+    BulkImport(BulkImportArguments),
     /// Create, list and revoke the invitation codes with which users register
     #[command(before_help = "\
 Examples

@@ -92,6 +92,7 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
         Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),
         Verb::Accounts(accounts) if !accounts.dry_run => without_admin_url("tim accounts", &accounts.admin),
         Verb::Bots(bots) => without_admin_url("tim bots", bots.action.admin()),
+        Verb::BulkImport(import) => without_admin_url("tim bulk-import", &import.admin),
         Verb::Invitations(invitations) => without_admin_url("tim invitations", invitations.action.admin()),
         Verb::Tenants(tenants) => without_admin_url("tim tenants", tenants.action.admin()),
         _ => None,

@@ -86,6 +86,7 @@ const CALLS: [&[&str]; 55] = [
     &["export", "--as", "alice", "alice.jsonl"],
     &["import", "--as", "alice", "missing.jsonl"],
     &["bots", "create", "helper"],
+    &["bulk-import", "missing.jsonl"],
     &["invitations", "list"],
     &["tenants", "check"],
     &["url"],

@@ -3,6 +3,7 @@
 mod accounts;
 mod another_server;
 mod backup;
+mod bulk_import;
 mod cluster;
 mod cluster_key;
 mod common;

@@ -1,0 +1,212 @@
+//! The result of `tim bulk-import`, as a document and as tables.
+
+use super::window::Kind;
+use crate::terminal::Terminal;
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use tim_import_format::Outcome;
+
+const SCHEMA_VERSION: u32 = 1;
+
+/// The output of `tim bulk-import`.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BulkImportDocument {
+    /// Schema version of this document.
+    pub schema_version: u32,
+    /// Whether the input was only validated. `records` then shows what an import would do.
+    pub dry_run: bool,
+    /// The outcomes by record type. Omitted with `--compare`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records: Option<BTreeMap<String, Counts>>,
+    /// The comparison of source and cluster by record type. Omitted with `--dry-run`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<BTreeMap<String, Comparison>>,
+    /// Number of lines or rows that are not valid records.
+    pub invalid: u64,
+    /// Number of problems.
+    pub problem_count: u64,
+    /// The first 1,000 problems.
+    pub problems: Vec<Finding>,
+    /// The first 1,000 records that were kept or skipped.
+    pub notes: Vec<Finding>,
+}
+
+/// The outcomes of the records of one type.
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+pub struct Counts {
+    /// Records in the source.
+    pub source: u64,
+    /// Records that were new.
+    pub created: u64,
+    /// Records that have changed in the source since an earlier import.
+    pub updated: u64,
+    /// Records that the cluster already had.
+    pub unchanged: u64,
+    /// Records whose subject was changed in the cluster, and stays so.
+    pub kept: u64,
+    /// Records of deleted accounts, cancelled rooms and expired messages.
+    pub skipped: u64,
+    /// Records with a problem.
+    pub refused: u64,
+}
+
+/// The comparison of the records of one type.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Comparison {
+    /// Records in the source.
+    pub source: u64,
+    /// Records that the cluster has.
+    pub verified: u64,
+    /// Records whose subject was changed in the cluster.
+    pub kept: u64,
+    /// Records of deleted accounts, cancelled rooms and expired messages.
+    pub skipped: u64,
+    /// Records for which the cluster has another value from an import.
+    pub different: u64,
+    /// Records that the cluster lacks.
+    pub missing: u64,
+}
+
+/// A remark on one place of an input.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Finding {
+    /// The input's file.
+    pub input: String,
+    /// The line, or the table and row. Empty for the whole input.
+    pub place: String,
+    /// The cause and the remedy.
+    pub reason: String,
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, outcome: Outcome) {
+        self.source += 1;
+        match outcome {
+            Outcome::Created => self.created += 1,
+            Outcome::Updated => self.updated += 1,
+            Outcome::Unchanged => self.unchanged += 1,
+            Outcome::Kept => self.kept += 1,
+            Outcome::Skipped | Outcome::Ignored => self.skipped += 1,
+            Outcome::Refused => self.refused += 1,
+        }
+    }
+}
+
+impl Comparison {
+    fn of(counts: Counts) -> Self {
+        Self {
+            source: counts.source,
+            verified: counts.unchanged,
+            kept: counts.kept,
+            skipped: counts.skipped,
+            different: counts.updated,
+            missing: counts.created + counts.refused,
+        }
+    }
+}
+
+fn by_type<T>(counts: &[Counts], convert: fn(Counts) -> T) -> BTreeMap<String, T> {
+    let named = Kind::NAMES.into_iter().zip(counts);
+    let present = named.filter(|(_, counts)| counts.source > 0);
+    present
+        .map(|(name, counts)| (name.to_owned(), convert(*counts)))
+        .collect()
+}
+
+fn print_table<T, const N: usize>(
+    terminal: &Terminal,
+    (title, columns): (&str, [&str; N]),
+    rows: &BTreeMap<String, T>,
+    cells: fn(&T) -> [u64; N],
+) {
+    terminal.result(format!(
+        "{title:<12}{}",
+        columns.map(|column| format!("{column:>11}")).concat()
+    ));
+    for name in Kind::NAMES {
+        if let Some(row) = rows.get(name) {
+            terminal.result(format!(
+                "{name:<12}{}",
+                cells(row).map(|cell| format!("{cell:>11}")).concat()
+            ));
+        }
+    }
+}
+
+impl BulkImportDocument {
+    pub(super) fn new(dry_run: bool) -> Self {
+        Self {
+            schema_version: SCHEMA_VERSION,
+            dry_run,
+            ..Self::default()
+        }
+    }
+
+    /// Both have one item per [`Kind`].
+    pub(super) fn with_counts(self, imported: Option<&[Counts]>, compared: Option<&[Counts]>) -> Self {
+        Self {
+            records: imported.map(|counts| by_type(counts, |counts| counts)),
+            comparison: compared.map(|counts| by_type(counts, Comparison::of)),
+            ..self
+        }
+    }
+
+    pub(super) fn print(&self, terminal: &Terminal) {
+        if let Some(records) = &self.records {
+            let title = if self.dry_run { "DRY RUN" } else { "IMPORT" };
+            let columns = [
+                "SOURCE",
+                "CREATED",
+                "UPDATED",
+                "UNCHANGED",
+                "KEPT",
+                "SKIPPED",
+                "REFUSED",
+            ];
+            print_table(terminal, (title, columns), records, |row: &Counts| {
+                [
+                    row.source,
+                    row.created,
+                    row.updated,
+                    row.unchanged,
+                    row.kept,
+                    row.skipped,
+                    row.refused,
+                ]
+            });
+        }
+        if let Some(comparison) = &self.comparison {
+            let columns = ["SOURCE", "VERIFIED", "KEPT", "SKIPPED", "DIFFERENT", "MISSING"];
+            print_table(
+                terminal,
+                ("COMPARISON", columns),
+                comparison,
+                |row: &Comparison| {
+                    [
+                        row.source,
+                        row.verified,
+                        row.kept,
+                        row.skipped,
+                        row.different,
+                        row.missing,
+                    ]
+                },
+            );
+        }
+    }
+
+    /// Returns what is wrong, if anything is.
+    pub(super) fn failure(&self) -> Option<String> {
+        let compared = self.comparison.iter().flat_map(BTreeMap::values);
+        let differences: u64 = compared.map(|row| row.different + row.missing).sum();
+        match (self.problem_count, differences) {
+            (0, 0) => None,
+            (problems, 0) => Some(format!("problems found: {problems}")),
+            (problems, _) => Some(format!(
+                "problems found: {problems}; records missing or different in the cluster: {differences}"
+            )),
+        }
+    }
+}
