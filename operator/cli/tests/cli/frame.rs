@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 55] = [
+const CALLS: [&[&str]; 56] = [
     &[],
     &["--help"],
     &["--version"],
