@@ -162,8 +162,12 @@ mod tests {
         assert_eq!(known(&config), Credentials::default(), "missing");
         let token = "chosen-by-somebody-0123456789";
         std::fs::write(&path, format!("{token}\n")).unwrap();
-        let caller = known(&config).by_token(token);
-        assert_eq!(caller, Some((FIRST_ADMINISTRATOR.to_owned(), Role::Admin)));
+        let credentials = known(&config);
+        let caller = credentials.by_token(token).unwrap();
+        assert_eq!(
+            (caller.name.as_str(), caller.role, &caller.tenant),
+            (FIRST_ADMINISTRATOR, Role::Admin, &None)
+        );
         std::fs::write(&path, "\n").unwrap();
         assert_eq!(
             known(&config),
