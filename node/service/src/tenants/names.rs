@@ -47,6 +47,11 @@ fn named_account(account: &AccountId) -> Named {
     (Chat::Peer(account.clone()), Error::NoSuchAccount)
 }
 
+/// Upstream tim refuses a message to another domain like one to a non-friend.
+fn recipient(account: &AccountId) -> Named {
+    (Chat::Peer(account.clone()), Refusal::NotFriends.into())
+}
+
 fn named_room(room: &RoomId, operation: Option<RoomOperation>) -> Named {
     (Chat::Room(room.clone()), Error::NoSuchRoom(operation))
 }
@@ -79,7 +84,7 @@ pub(super) fn of_command(command: &Command) -> Vec<Named> {
             operation,
             body: _,
         } => {
-            named.push(named_account(to));
+            named.push(recipient(to));
             // An erasure gets the room of its target, whichever it names.
             let within = within.as_ref().filter(|_| operation.erases().is_none());
             named.extend(within.map(joined_room));
@@ -95,7 +100,7 @@ pub(super) fn of_command(command: &Command) -> Vec<Named> {
             content: _,
         } => {
             named.push(match to {
-                Receiver::Account(account) => named_account(account),
+                Receiver::Account(account) => recipient(account),
                 Receiver::Room(room) => named_room(room, None),
             });
             named.extend(within.as_ref().map(joined_room));

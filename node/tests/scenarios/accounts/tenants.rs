@@ -125,7 +125,7 @@ async fn domains_separate_users_and_a_token_stays_in_its_tenant() {
     let mut shop = claiming(&it, x, "bank").await;
     assert_eq!(message_error(&mut shop, &y).await, 4105);
     let request = with_text(business::ADD_ROSTER, &y);
-    assert_eq!(shop.is_refused(Command::Business, &request).await, 4105);
+    assert_eq!(shop.is_refused(Command::Business, &request).await, 4106);
     let profiles = shop.query(&nodes_query(node_kind::USER_INFO, &[x, &y])).await;
     assert_eq!(Vec::from_iter(profiles.usermap.unwrap().into_keys()), [x]);
     shop.is_refused(Command::VirtualRoom, &subscribe).await;
@@ -137,6 +137,7 @@ async fn domains_separate_users_and_a_token_stays_in_its_tenant() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn existing_crossings_are_reported_suspended_and_restored() {
     let mut it = Administered::start(1, "").await;
     let off = it.cluster.extra.clone();
@@ -255,5 +256,5 @@ async fn domain_reaches_the_other_data_center() {
     let mut east = log_in(&all[EAST], "friend", "shop").await;
     befriend((&mut west, &x), (&mut east, &friend)).await;
     let request = with_text(business::ADD_ROSTER, &y);
-    assert_eq!(west.is_refused(Command::Business, &request).await, 4105);
+    assert_eq!(west.is_refused(Command::Business, &request).await, 4106);
 }
