@@ -266,6 +266,7 @@ impl Service {
         target: &Chat,
     ) -> Result<TimAttachment, Error> {
         self.require_feature(Feature::Credentials)?;
+        self.admit_chat(principal, source).await?;
         let (owner, scope) = (&principal.account, Scope::from(source));
         let permit = self.attachments.admit_download(owner)?;
         let source = Box::pin(self.locate(owner, &scope, mid)).await?;

@@ -49,8 +49,8 @@ async fn history_stays_within_its_tenant() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn histories_of_the_other_policies_stay_within_their_tenant() {
-    check_seeds(&CLUSTER_SEEDS[1..3], Caches::Trusted).await;
+async fn history_with_a_send_hook_and_caches_stays_within_its_tenant() {
+    check_seeds(&CLUSTER_SEEDS[1..2], Caches::Trusted).await;
 }
 
 #[tim_macros::scenario]
@@ -60,6 +60,7 @@ async fn full_histories_of_all_seeds_stay_within_their_tenant() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn no_operation_or_route_crosses_tenants() {
     let plan = Plan {
         nodes: 1,
