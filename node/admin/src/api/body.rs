@@ -175,6 +175,13 @@ fn at(path: &str, error: &impl std::fmt::Display) -> Problem {
 /// Deserialises a parameter's text as the type of its field.
 struct Param(String);
 
+impl Param {
+    fn number<T: FromStr>(&self) -> Result<T, serde::de::value::Error> {
+        let invalid = |_| serde::de::Error::custom(format!("{:?} is not a number", self.0));
+        self.0.parse().map_err(invalid)
+    }
+}
+
 impl<'de> serde::de::IntoDeserializer<'de, serde::de::value::Error> for Param {
     type Deserializer = Self;
 
@@ -195,9 +202,11 @@ impl<'de> serde::Deserializer<'de> for Param {
     }
 
     fn deserialize_u32<V: serde::de::Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
-        let number = self.0.parse();
-        visitor
-            .visit_u32(number.map_err(|_| serde::de::Error::custom(format!("{:?} is not a number", self.0)))?)
+        visitor.visit_u32(self.number()?)
+    }
+
+    fn deserialize_u64<V: serde::de::Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        visitor.visit_u64(self.number()?)
     }
 
     fn deserialize_bool<V: serde::de::Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
@@ -215,7 +224,7 @@ impl<'de> serde::Deserializer<'de> for Param {
     }
 
     serde::forward_to_deserialize_any! {
-        i8 i16 i32 i64 i128 u8 u16 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        i8 i16 i32 i64 i128 u8 u16 u128 f32 f64 char str string bytes byte_buf unit unit_struct
         newtype_struct seq tuple tuple_struct map struct identifier ignored_any
     }
 }
