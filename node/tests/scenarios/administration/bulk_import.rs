@@ -3,15 +3,18 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 
-use crate::support::administered::Administered;
+use crate::support::administered::{Administered, make_token};
+use crate::support::datacenters::{Deployment, EAST};
 use crate::support::person::{DIRECT_HISTORY, Person, ROOM_HISTORY, history};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
-use crate::support::{TestCluster, eventually, http};
+use crate::support::repartition::{self, await_control_group, split_request};
+use crate::support::{TestCluster, eventually, http, operator};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::IdScheme;
 
 const START_MS: i64 = 1_600_000_000_000;
@@ -120,6 +123,7 @@ async fn send(it: &Administered, node: usize, path: &str, body: &str) -> Value {
 async fn import(it: &Administered, mode: &str, records: &[Value]) -> Vec<String> {
     let mut outcomes = Vec::new();
     for (node, batch) in records.chunks(100).enumerate() {
+        let node = node % it.cluster.nodes.len();
         let body: String = batch.iter().map(|record| format!("{record}\n")).collect();
         let result = send(it, node, &format!("/import?mode={mode}"), &body).await;
         let found = result["outcomes"].as_array().unwrap().iter();
@@ -309,4 +313,57 @@ async fn files_are_imported_and_tenants_and_deletions_are_respected() {
     assert!(status < 300, "{status}");
     let outcomes = import(&it, "apply", &[records[0].clone(), message]).await;
     assert_eq!(outcomes, ["skipped", "skipped"]);
+}
+
+#[tim_macros::scenario]
+async fn import_during_a_split_loses_and_repeats_nothing() {
+    let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    let it = start(TestCluster::prepare(1, &["d0", "d1"]), layout).await;
+    let mut source = Source {
+        random: StdRng::seed_from_u64(9),
+        password_hash: bcrypt::hash("secret", 4).unwrap(),
+        messages: Vec::new(),
+    };
+    source.talk(60);
+    let before = source.records();
+    import(&it, "apply", &before).await;
+    await_control_group(&it.cluster).await;
+    let mut control = operator::connect(&it.cluster, 0).await;
+    let split = split_request("split", 1, 10_000);
+    assert_eq!(repartition::start(&mut control, split).await, None);
+    let mut during = 0;
+    for _ in 0..200 {
+        let phase = repartition::find(&mut control, "split").await.unwrap().phase();
+        if phase == RepartitionPhase::Succeeded {
+            break;
+        }
+        let known = source.messages.len();
+        source.talk(3);
+        let mut records = source.records();
+        records.retain(|record| record["type"] == "message");
+        assert_eq!(import(&it, "apply", &records[known..]).await, ["created"; 3]);
+        during += 1;
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    assert!(during > 1, "the split ended before the import");
+    repartition::until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    let outcomes = import(&it, "apply", &source.records()).await;
+    assert_eq!(outcomes[..before.len() - 2], vec!["unchanged"; before.len() - 2]);
+    let mut bob = it.cluster.person_with_id(0, "bob", &id("bob")).await;
+    let direct = (DIRECT_HISTORY, &*id("alice"));
+    has_history(&mut bob, direct, 0, &source.of(Some("bob"))).await;
+    has_history(&mut bob, (ROOM_HISTORY, &room()), 0, &source.of(None)).await;
+}
+
+#[tim_macros::scenario]
+async fn data_center_refuses_an_import() {
+    let mut all = Deployment::prepare(&[1, 1]);
+    let (token, lines) = make_token("admin", "admin");
+    all[EAST].extra = lines.replace("[[tokens]]", "[[admin.tokens]]");
+    all.run_all().await;
+    let account = json!({"type": "account", "account": id("alice")});
+    let (_, problem) = all[EAST]
+        .admin_call(0, &token, ("POST", "/import"), account)
+        .await;
+    assert_eq!(problem["code"], "TIM-A129", "{problem}");
 }
