@@ -181,7 +181,7 @@ impl Link {
             }
         }
         Err(Error::invalid(
-            "the server may have stored this message; check the history, and send it anew if not",
+            "the server may have stored this message; check the history, and send it again if it is missing",
         ))
     }
 
