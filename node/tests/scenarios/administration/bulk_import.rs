@@ -8,13 +8,13 @@ use crate::support::datacenters::{Deployment, EAST};
 use crate::support::person::{DIRECT_HISTORY, Person, ROOM_HISTORY, history};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
-use crate::support::repartition::{self, await_control_group, split_request};
+use crate::support::repartition::{self, await_control_group, split_request, until_phase};
 use crate::support::{TestCluster, eventually, http, operator};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use tim_proto::control::v1::RepartitionPhase;
+use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
 use tim_wire::IdScheme;
 
 const START_MS: i64 = 1_600_000_000_000;
@@ -325,30 +325,34 @@ async fn import_during_a_split_loses_and_repeats_nothing() {
         messages: Vec::new(),
     };
     source.talk(60);
-    let before = source.records();
-    import(&it, "apply", &before).await;
-    await_control_group(&it.cluster).await;
-    let mut control = operator::connect(&it.cluster, 0).await;
-    let split = split_request("split", 1, 10_000);
-    assert_eq!(repartition::start(&mut control, split).await, None);
-    let mut during = 0;
-    for _ in 0..200 {
-        let phase = repartition::find(&mut control, "split").await.unwrap().phase();
-        if phase == RepartitionPhase::Succeeded {
-            break;
-        }
-        let known = source.messages.len();
-        source.talk(3);
+    import(&it, "apply", &source.records()).await;
+    let mut catch_up = async || {
+        source.talk(30);
         let mut records = source.records();
         records.retain(|record| record["type"] == "message");
-        assert_eq!(import(&it, "apply", &records[known..]).await, ["created"; 3]);
-        during += 1;
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
-    assert!(during > 1, "the split ended before the import");
-    repartition::until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
-    let outcomes = import(&it, "apply", &source.records()).await;
-    assert_eq!(outcomes[..before.len() - 2], vec!["unchanged"; before.len() - 2]);
+        let outcomes = import(&it, "apply", &records).await;
+        let counts = ["created", "unchanged"].map(|outcome| count(&outcomes, outcome));
+        assert_eq!(counts, [30, records.len() - 30]);
+    };
+    await_control_group(&it.cluster).await;
+    let mut control = operator::connect(&it.cluster, 0).await;
+    let split = StartRepartitionRequest {
+        manual_cutover: true,
+        ..split_request("split", 1, 10_000)
+    };
+    assert_eq!(repartition::start(&mut control, split).await, None);
+    catch_up().await;
+    until_phase(&mut control, "split", RepartitionPhase::ReadyToCutOver).await;
+    catch_up().await;
+    let approval = UpdateRepartitionRequest {
+        operation_id: "split".to_owned(),
+        approved: true,
+        ..Default::default()
+    };
+    control.update_repartition(approval).await.unwrap();
+    catch_up().await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    catch_up().await;
     let mut bob = it.cluster.person_with_id(0, "bob", &id("bob")).await;
     let direct = (DIRECT_HISTORY, &*id("alice"));
     has_history(&mut bob, direct, 0, &source.of(Some("bob"))).await;
