@@ -154,7 +154,7 @@ impl BulkImportDocument {
     }
 
     pub(super) fn print(&self, terminal: &Terminal) {
-        if let Some(records) = &self.records {
+        if let Some(records) = self.records.as_ref().filter(|rows| !rows.is_empty()) {
             let title = if self.dry_run { "DRY RUN" } else { "IMPORT" };
             let columns = [
                 "SOURCE",
@@ -177,7 +177,7 @@ impl BulkImportDocument {
                 ]
             });
         }
-        if let Some(comparison) = &self.comparison {
+        if let Some(comparison) = self.comparison.as_ref().filter(|rows| !rows.is_empty()) {
             let columns = ["SOURCE", "VERIFIED", "KEPT", "SKIPPED", "DIFFERENT", "MISSING"];
             print_table(
                 terminal,
