@@ -70,6 +70,8 @@ pub(crate) struct Endpoint {
 struct Failed {
     reason: String,
     passes: bool,
+    /// Whether the node itself said that the subject does not exist.
+    is_not_found: bool,
     /// The node's error, if it has a known code.
     report: Option<Report>,
 }
@@ -78,6 +80,7 @@ fn fails(reason: String, passes: bool) -> Failed {
     Failed {
         reason,
         passes,
+        is_not_found: false,
         report: None,
     }
 }
@@ -147,6 +150,23 @@ impl Endpoint {
         attempts: u32,
         call: &Call<'_>,
     ) -> Result<T, String> {
+        self.attempt(attempts, call).await.map_err(|failed| failed.reason)
+    }
+
+    /// [`Self::retrying_up_to`] for a subject that need not exist.
+    pub(crate) async fn retrying_if_found<T: DeserializeOwned>(
+        &self,
+        attempts: u32,
+        call: &Call<'_>,
+    ) -> Result<Option<T>, String> {
+        match self.attempt(attempts, call).await {
+            Ok(response) => Ok(Some(response)),
+            Err(failed) if failed.is_not_found => Ok(None),
+            Err(failed) => Err(failed.reason),
+        }
+    }
+
+    async fn attempt<T: DeserializeOwned>(&self, attempts: u32, call: &Call<'_>) -> Result<T, Failed> {
         let mut attempt = 1;
         loop {
             let failed = match self.within_limit(call).await {
@@ -154,7 +174,7 @@ impl Endpoint {
                 Err(failed) => failed,
             };
             if !failed.passes || attempt >= attempts {
-                return Err(failed.reason);
+                return Err(failed);
             }
             attempt += 1;
             tokio::time::sleep(PAUSE).await;
@@ -211,6 +231,7 @@ impl Endpoint {
         Err(Failed {
             reason,
             passes,
+            is_not_found: status == StatusCode::NOT_FOUND && cause.is_some(),
             report: cause.map(|cause| Report::new(cause, problem.detail).with_remedy(problem.remedy)),
         })
     }

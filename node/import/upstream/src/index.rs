@@ -14,7 +14,8 @@ const SCHEMA: &str = "
     CREATE TABLE hash (hash INTEGER PRIMARY KEY, party INTEGER, domain);
     CREATE TABLE clue (account INTEGER, weight, hash INTEGER, PRIMARY KEY (account, weight, hash)) WITHOUT ROWID;
     CREATE TABLE side (
-        one INTEGER, other INTEGER, stance, has_messages, place, unread_row, unread_id, PRIMARY KEY (one, other)
+        one INTEGER, other INTEGER, stance, has_messages, place, unread_row, unread_id, held DEFAULT 0,
+        PRIMARY KEY (one, other)
     ) WITHOUT ROWID;";
 
 /// Holds all statements of this file.
@@ -25,7 +26,7 @@ const CACHED_STATEMENTS: usize = 32;
 pub(crate) enum Kind {
     Account = 0,
     Room = 1,
-    /// A room that is closed or cannot be decoded.
+    /// A room that is closed, or that cannot be decoded and so has no founder.
     OmittedRoom = 2,
 }
 
@@ -67,6 +68,14 @@ pub(crate) enum Weight {
     Acted = 2,
 }
 
+/// How the cluster lists one party for another.
+#[derive(Clone, Copy)]
+pub(crate) enum Held {
+    /// As a friend or member.
+    Listed = 1,
+    Blocked = 2,
+}
+
 /// The relation of an account or room to an account.
 pub(crate) struct Relation {
     pub(crate) one: i64,
@@ -74,6 +83,8 @@ pub(crate) struct Relation {
     pub(crate) stances: (Stance, Stance),
     /// Whether `other` is a manager of the room `one`.
     pub(crate) is_manager: bool,
+    /// Whether the cluster has a block or ban between them that tim lacks.
+    pub(crate) has_lifted_block: bool,
     pub(crate) place: String,
 }
 
@@ -141,6 +152,16 @@ impl Index {
         self.each("SELECT id FROM party", (), |row| visit(row.get(0)?))
     }
 
+    /// Visits the accounts, or the rooms that can be decoded.
+    pub(crate) fn each_owner(
+        &self,
+        of_accounts: bool,
+        mut visit: impl FnMut(i64) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let sql = "SELECT id FROM party WHERE CASE WHEN ?1 THEN kind = 0 ELSE founder IS NOT NULL END";
+        self.each(sql, (of_accounts,), |row| visit(row.get(0)?))
+    }
+
     pub(crate) fn add_manager(&self, room: i64, account: i64) -> Result<(), Error> {
         self.run("INSERT OR IGNORE INTO manager VALUES (?1, ?2)", (room, account))
     }
@@ -206,6 +227,14 @@ impl Index {
         )
     }
 
+    /// Notes a relation that the cluster has. `place` applies if tim has no trace of it.
+    pub(crate) fn hold(&self, (one, other): (i64, i64), held: Held, place: &str) -> Result<(), Error> {
+        let sql = "INSERT INTO side (one, other, held, place, stance, has_messages)
+            VALUES (?1, ?2, ?3, ?4, 0, 0), (?2, ?1, 0, ?4, 0, 0)
+            ON CONFLICT DO UPDATE SET held = MAX(held, excluded.held)";
+        self.run(sql, (one, other, held as i64, place))
+    }
+
     pub(crate) fn set_has_messages(&self, room: i64) -> Result<(), Error> {
         self.run("UPDATE party SET has_messages = 1 WHERE id = ?1", (room,))
     }
@@ -218,19 +247,21 @@ impl Index {
     }
 
     /// Visits the relations of all accounts or of all rooms, except a room's to its founder. Two accounts are visited in
-    /// both orders.
+    /// both orders. Of the omitted rooms, it visits the relations that the cluster has to a closed one.
     pub(crate) fn each_relation(
         &self,
         kind: Kind,
         mut visit: impl FnMut(Relation) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let sql = "SELECT side.one, side.other, side.stance, back.stance, side.place,
-                EXISTS (SELECT 1 FROM manager WHERE room = side.one AND account = side.other)
+                EXISTS (SELECT 1 FROM manager WHERE room = side.one AND account = side.other),
+                (side.held = 2 AND side.stance != 2) OR (back.held = 2 AND back.stance != 2)
             FROM side
             JOIN side AS back ON back.one = side.other AND back.other = side.one
             JOIN party AS a ON a.id = side.one
             JOIN party AS b ON b.id = side.other
-            WHERE a.kind = ?1 AND b.kind = 0 AND a.founder IS NOT b.id";
+            WHERE a.kind = ?1 AND b.kind = 0 AND a.founder IS NOT b.id
+                AND (a.kind != 2 OR (a.founder IS NOT NULL AND side.held + back.held > 0))";
         self.each(sql, (kind as i64,), |row| {
             visit(Relation {
                 one: row.get(0)?,
@@ -238,6 +269,7 @@ impl Index {
                 stances: (Stance::of(row.get(2)?), Stance::of(row.get(3)?)),
                 place: row.get(4)?,
                 is_manager: row.get(5)?,
+                has_lifted_block: row.get(6)?,
             })
         })
     }

@@ -1,7 +1,7 @@
 //! Reads the SQL tables of upstream tim 2.1 as the records of a bulk import, while tim keeps running.
 //!
 //! ```text
-//! tim.json -> config -> tables -> survey -> index (a temporary file)
+//! tim.json -> config -> tables -> survey -> index (a temporary file) <- cluster
 //!                          |                  |
 //!                          +----> records <---+
 //! ```
@@ -9,6 +9,7 @@
 //! tim stores no domain with an account, keys its relations by hashes, and deletes a relation that ends. So a survey
 //! first works these out, and a second pass sends the records. Both run on a blocking thread, which keeps a row cheap.
 
+mod cluster;
 mod config;
 mod connection;
 mod dsn;
@@ -28,10 +29,12 @@ use tim_import_format::Item;
 use tokio::sync::mpsc::Sender;
 use tokio::task::spawn_blocking;
 
+use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::output::Output;
 use crate::tables::Tables;
 
+pub use cluster::{List, Page, Query, Question};
 pub use error::Error;
 
 const SAMPLE_NAME: &str = "sample";
@@ -59,6 +62,7 @@ pub struct IdRule {
 pub struct Source {
     config: Arc<Config>,
     domains: Vec<String>,
+    cluster: Option<Sender<Question>>,
 }
 
 /// Omits the salt and the passwords.
@@ -82,7 +86,11 @@ pub async fn open(options: &Options) -> Result<Source, Error> {
         if 2 * invalid > ids.len() {
             return Err(Error::OtherSeed);
         }
-        Ok(Source { config, domains })
+        Ok(Source {
+            config,
+            domains,
+            cluster: None,
+        })
     })
     .await?
 }
@@ -107,6 +115,12 @@ impl Source {
         spawn_blocking(move || Tables::connect(&config.extents)?.count()).await?
     }
 
+    /// Makes [`Self::send`] first ask `cluster` for the relations among tim's accounts and rooms, and end those that tim lacks.
+    #[must_use]
+    pub fn against(self, cluster: Option<Sender<Question>>) -> Self {
+        Self { cluster, ..self }
+    }
+
     /// Sends the accounts, friendships and blocks, rooms, members, messages and read positions, in this order. Rows that
     /// tim adds meanwhile are left for the next run. It ends early, without an error, if the receiver closes.
     ///
@@ -122,8 +136,16 @@ impl Source {
     fn read(&self, output: &Output) -> Result<(), Error> {
         let scheme = &self.config.scheme;
         let tables = Tables::connect(&self.config.extents)?;
-        let index = survey::run(scheme, &tables, &self.domains, output)?;
-        records::send(scheme, &tables, &index, output)
+        let (index, is_complete) = survey::run(scheme, &tables, &self.domains, output)?;
+        if is_complete && let Some(questions) = &self.cluster {
+            let cluster = Cluster {
+                questions,
+                scheme,
+                index: &index,
+            };
+            cluster.survey()?;
+        }
+        records::send(scheme, &tables, &index, is_complete, output)
     }
 }
 

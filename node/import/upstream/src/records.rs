@@ -21,7 +21,14 @@ use crate::tables::{Table, Tables, column, message_id};
 /// `timgroup.gtype` of a room that anyone may join.
 const OPEN: i64 = 2;
 
-pub(crate) fn send(scheme: &Scheme, tables: &Tables, index: &Index, output: &Output) -> Result<(), Error> {
+/// Without `may_end`, it leaves out the records that end a relation.
+pub(crate) fn send(
+    scheme: &Scheme,
+    tables: &Tables,
+    index: &Index,
+    may_end: bool,
+    output: &Output,
+) -> Result<(), Error> {
     let misplaced = tables.each(Table::Accounts, |database, row| {
         let place = Table::Accounts.place(database, row);
         let profile = match profile(scheme, row) {
@@ -36,9 +43,16 @@ pub(crate) fn send(scheme: &Scheme, tables: &Tables, index: &Index, output: &Out
     })?;
     output.report_misplaced(Table::Accounts.name(), misplaced)?;
 
-    index.each_relation(Kind::Account, |relation| match friendship(&relation) {
-        Some(record) => output.send(relation.place, Ok(record)),
-        None => Ok(()),
+    index.each_relation(Kind::Account, |relation| {
+        let end = Record::Friendship(Friendship {
+            account: Id::Number(relation.one),
+            peer: Id::Number(relation.other),
+            state: FriendshipState::None,
+        });
+        match friendship(&relation) {
+            Some(record) => send_relation(relation, (record, end), may_end, output),
+            None => Ok(()),
+        }
     })?;
 
     let misplaced = tables.each(Table::Rooms, |database, row| {
@@ -53,8 +67,15 @@ pub(crate) fn send(scheme: &Scheme, tables: &Tables, index: &Index, output: &Out
     output.report_misplaced(Table::Rooms.name(), misplaced)?;
 
     index.each_relation(Kind::Room, |relation| {
-        let record = member(&relation);
-        output.send(relation.place, Ok(record))
+        let (record, end) = (
+            member(&relation, role(&relation)),
+            member(&relation, MemberRole::None),
+        );
+        send_relation(relation, (record, end), may_end, output)
+    })?;
+    index.each_relation(Kind::OmittedRoom, |relation| {
+        let end = member(&relation, MemberRole::None);
+        output.send(relation.place, Ok(end))
     })?;
 
     send_messages(scheme, tables, index, output)?;
@@ -68,6 +89,25 @@ pub(crate) fn send(scheme: &Scheme, tables: &Tables, index: &Index, output: &Out
         };
         output.send(reader.place, Ok(Record::Read(position)))
     })
+}
+
+/// `end` is the record that would end the relation.
+fn send_relation(
+    relation: Relation,
+    (record, end): (Record, Record),
+    may_end: bool,
+    output: &Output,
+) -> Result<(), Error> {
+    if record == end && !may_end {
+        return Ok(());
+    }
+    // A block's record leaves the other side's block as it is.
+    if relation.has_lifted_block
+        && (relation.stances.0 == Stance::Blocks || relation.stances.1 == Stance::Blocks)
+    {
+        output.send(relation.place.clone(), Ok(end))?;
+    }
+    output.send(relation.place, Ok(record))
 }
 
 fn send_messages(scheme: &Scheme, tables: &Tables, index: &Index, output: &Output) -> Result<(), Error> {
@@ -156,19 +196,23 @@ fn room(scheme: &Scheme, row: &Row) -> Result<Record, String> {
     })))
 }
 
-fn member(relation: &Relation) -> Record {
+fn member(relation: &Relation, role: MemberRole) -> Record {
     Record::Member(Member {
         room: Id::Number(relation.one),
         account: Id::Number(relation.other),
-        role: match relation.stances {
-            (Stance::Blocks, _) => MemberRole::Banned,
-            (_, Stance::Blocks) => MemberRole::Blocked,
-            (Stance::Agrees, Stance::Agrees) if relation.is_manager => MemberRole::Manager,
-            (Stance::Agrees, Stance::Agrees) => MemberRole::Member,
-            (Stance::Neutral, Stance::Agrees) => MemberRole::Applicant,
-            (_, Stance::Neutral) => MemberRole::None,
-        },
+        role,
     })
+}
+
+fn role(relation: &Relation) -> MemberRole {
+    match relation.stances {
+        (Stance::Blocks, _) => MemberRole::Banned,
+        (_, Stance::Blocks) => MemberRole::Blocked,
+        (Stance::Agrees, Stance::Agrees) if relation.is_manager => MemberRole::Manager,
+        (Stance::Agrees, Stance::Agrees) => MemberRole::Member,
+        (Stance::Neutral, Stance::Agrees) => MemberRole::Applicant,
+        (_, Stance::Neutral) => MemberRole::None,
+    }
 }
 
 fn message(scheme: &Scheme, row: &Row) -> Result<Box<Message>, String> {

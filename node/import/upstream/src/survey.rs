@@ -3,6 +3,7 @@
 //! A relation's key consists of two hashes, each of an ID and a domain. The survey reverses them by hashing every ID with
 //! every known domain. An ended relation has no row, so it is inferred from the messages and notices that it left.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tim_wire::structs::{message_kind, operation};
@@ -23,6 +24,8 @@ const DOMAINS_MAX: usize = 1_000;
 
 const UNKNOWN_DOMAIN: &str = "the relation matches no account in any known domain; pass its domain with --domain, and check salt in tim.json";
 
+const INCOMPLETE: &str = "some rows were not read, so no friendship, block, membership or ban is ended or looked for in the cluster; correct this table's problems and repeat the command";
+
 /// The accounts that wait for a message, by its database and row ID.
 type Waiting = BTreeMap<usize, BTreeMap<i64, Vec<i64>>>;
 
@@ -31,6 +34,7 @@ struct Survey<'a> {
     tables: &'a Tables,
     output: &'a Output,
     index: Index,
+    is_complete: Cell<bool>,
 }
 
 /// The sender of a message, and its recipient or room.
@@ -40,17 +44,19 @@ struct Ends {
     is_room: bool,
 }
 
+/// Also returns whether every relation's row was understood. Only then does a missing row show that a relation has ended.
 pub(crate) fn run(
     scheme: &Scheme,
     tables: &Tables,
     domains: &[String],
     output: &Output,
-) -> Result<Index, Error> {
+) -> Result<(Index, bool), Error> {
     let survey = Survey {
         scheme,
         tables,
         output,
         index: Index::new()?,
+        is_complete: Cell::new(true),
     };
     let mut domains: BTreeSet<String> = domains.iter().cloned().collect();
     domains.insert(String::new());
@@ -60,7 +66,12 @@ pub(crate) fn run(
     survey.explain_hashes(&domains)?;
     let misplaced = survey.each(Table::Relations, |database, row| survey.relation(database, row))?;
     output.report_misplaced(Table::Relations.name(), misplaced)?;
-    Ok(survey.index)
+    let is_complete = survey.is_complete.get() && misplaced == 0;
+    if !is_complete {
+        let place = format!("table {}", Table::Relations.name());
+        output.send(place, Err(INCOMPLETE.to_owned()))?;
+    }
+    Ok((survey.index, is_complete))
 }
 
 impl Survey<'_> {
@@ -85,7 +96,7 @@ impl Survey<'_> {
             let details: TimRoomBean = self.scheme.decode(row.bytes(column::CONTENT)).unwrap_or_default();
             let founder = details.founder.as_deref().and_then(|id| self.scheme.number(id));
             if founder.is_none() || row.integer(column::ROOM_STATUS) == CLOSED {
-                return self.index.add_party(room, Kind::OmittedRoom, None);
+                return self.index.add_party(room, Kind::OmittedRoom, founder);
             }
             for manager in details
                 .managers
@@ -244,22 +255,32 @@ impl Survey<'_> {
         })
     }
 
+    fn refuse_relation(&self, place: String, problem: &str) -> Result<(), Error> {
+        self.is_complete.set(false);
+        self.output.send(place, Err(problem.to_owned()))
+    }
+
     fn relation(&self, database: usize, row: &Row) -> Result<(), Error> {
         let place = Table::Relations.place(database, row);
         let Some([hash, other_hash]) = scheme::hashes(row.bytes(column::KEY)) else {
-            let problem = "uuid does not have 16 bytes; delete the row".to_owned();
-            return self.output.send(place, Err(problem));
+            return self.refuse_relation(place, "uuid does not have 16 bytes; delete the row");
         };
+        let status = row.integer(column::CONTENT);
+        if !matches!((status >> 4, status & 0xf), (0..=2, 0..=2)) {
+            return self.refuse_relation(
+                place,
+                "status is not one that tim writes; correct or delete the row",
+            );
+        }
         let mut parties = match (self.index.party_of(hash)?, self.index.party_of(other_hash)?) {
             (Some(one), Some(other)) => [one, other],
-            (None, None) => return self.output.send(place, Err(UNKNOWN_DOMAIN.to_owned())),
+            (None, None) => return self.refuse_relation(place, UNKNOWN_DOMAIN),
             // tim lets an account block an ID that does not exist.
             _ => return Ok(()),
         };
         // The status has the room's or the higher ID's stance in its upper four bits.
         parties.sort_by_key(|&(id, kind)| (kind != Kind::Account, id.cast_unsigned()));
         let [(lower, _), (upper, kind)] = parties;
-        let status = row.integer(column::CONTENT);
         let sides = [
             (lower, Stance::of(status & 0xf)),
             (upper, Stance::of(status >> 4)),

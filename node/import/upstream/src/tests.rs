@@ -343,6 +343,7 @@ async fn damaged_rows_and_an_unknown_domain_are_reported_and_the_rest_is_read() 
     let reading = tim.read(&[]).await;
     let expected = [
         "pass its domain with --domain",
+        "table timrelate: some rows were not read",
         "cannot decode the profile",
         "table timmessage of database 1, row 1: cannot decode the message",
     ];
@@ -350,8 +351,10 @@ async fn damaged_rows_and_an_unknown_domain_are_reported_and_the_rest_is_read() 
     for (problem, part) in reading.problems.iter().zip(expected) {
         assert!(problem.contains(part), "{problem}");
     }
-    // Only a friendship and a message are missing.
-    assert_eq!(reading.lines.len(), CONTENT.lines().count() - 2);
+    // Only a friendship, a message and the four records that end a relation are missing.
+    assert_eq!(reading.lines.len(), CONTENT.lines().count() - 6);
+    let mut ended = reading.lines.iter().filter(|(_, value)| value == "None");
+    assert!(ended.all(|(key, _)| key.starts_with("account")));
     assert!(reading.content().contains("account grace@bank: None"));
 }
 

@@ -9,6 +9,7 @@
 mod document;
 mod files;
 mod input;
+mod listing;
 mod progress;
 mod sender;
 mod tally;
@@ -28,6 +29,8 @@ use sender::{Sender, stopped};
 use tally::Tally;
 use tim_catalogue::command_line;
 use tim_import_format::Mode;
+use tim_import_upstream::Question;
+use tokio::sync::mpsc;
 use window::Window;
 
 /// Imports, validates or compares a source.
@@ -60,11 +63,17 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
             _ => first.push((input, vec![mode])),
         }
     }
+    // The comparison after a first import lists nothing, because no relation is left from an earlier one.
+    let mut lists = true;
     for (mode, inputs) in [(mode, first), (Mode::Compare, second)] {
         let total: Option<u64> = inputs.iter().map(|(input, _)| input.records).sum();
         let progress = Progress::new(terminal, mode, total);
         for (input, modes) in inputs {
-            Box::pin(pass(&sender, (input, &modes[..]), &progress, &mut tally)).await?;
+            let (cluster, questions) = mpsc::channel(1);
+            let cluster = lists.then_some(cluster);
+            let passing = Box::pin(pass(&sender, (input, &modes[..]), cluster, &progress, &mut tally));
+            let answering = Box::pin(listing::answer(&sender, questions, &progress));
+            lists = futures::future::try_join(passing, answering).await?.1;
         }
     }
     let document = tally.into_document();
@@ -83,12 +92,13 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
 async fn pass(
     sender: &Sender,
     (input, modes): (&Input, &[Mode]),
+    cluster: Option<mpsc::Sender<Question>>,
     progress: &Progress<'_>,
     tally: &mut Tally,
 ) -> Outcome<()> {
     let read =
         |mut items: input::Items| tokio::task::spawn_blocking(move || (Window::read(&mut items), items));
-    let mut reading = read(input.items().await?);
+    let mut reading = read(input.items(cluster).await?);
     let mut is_empty = true;
     loop {
         let (window, items) = reading.await.map_err(|error| Failure::unexpected(&error))?;

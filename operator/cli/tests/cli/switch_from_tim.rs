@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::common::{PATIENCE, Place, ensure_node_program};
+use serde_json::Value;
 use std::path::Path;
 use tim_client::wire::{TimMessage, TimNodes};
 use tim_client::{Client, Credentials, Event, Events, Options};
+use tokio::runtime::Runtime;
 
 fn copy_fixture(to: &Path) {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/upstream-tim/sqlite");
@@ -15,6 +17,30 @@ fn copy_fixture(to: &Path) {
         let database = rusqlite::Connection::open(to.join(format!("{name}.db"))).unwrap();
         database.execute_batch(&format!("BEGIN; {dump} COMMIT;")).unwrap();
     }
+}
+
+/// Changes the rows as tim does when relations end. None of them leaves a message or a notice.
+fn end_relations(directory: &Path) {
+    // The friendship of grace and heidi, alice in the lobby, and one of the blocks of dave and erin.
+    let high = "DELETE FROM timrelate WHERE id IN (2, 8);
+        UPDATE timrelate SET status = 2 WHERE id = 3;
+        DELETE FROM timroster WHERE id = 6;
+        DELETE FROM timmucroster WHERE id IN (2, 4, 5);";
+    // alice's block of dave, and the room Orders, which is closed after its member has left.
+    let low = "DELETE FROM timrelate WHERE id IN (1, 10);
+        UPDATE timgroup SET status = 2 WHERE id = 3;
+        DELETE FROM timroster WHERE id = 4;
+        DELETE FROM timmucroster WHERE id IN (10, 16, 17);";
+    for (name, sql) in [("high.db", high), ("low.db", low)] {
+        let database = rusqlite::Connection::open(directory.join(name)).unwrap();
+        database.execute_batch(sql).unwrap();
+    }
+}
+
+fn wait<T>(runtime: &Runtime, work: impl Future<Output = T>) -> T {
+    let work = Box::pin(work);
+    let limited = async { tokio::time::timeout(PATIENCE, work).await };
+    runtime.block_on(limited).unwrap()
 }
 
 async fn log_in(url: &str, name: &str, domain: &str) -> (Client, Events) {
@@ -55,6 +81,10 @@ async fn nodes(events: &mut Events) -> TimNodes {
 async fn check(url: &str) {
     let (alice, mut events) = log_in(url, "alice", "").await;
     assert_eq!(offline(&alice, &mut events).await, [""; 0]);
+    // The IDs that tim gave the two rooms.
+    let (team, lobby) = ("3XMJsv9mswy", "RJ137VDCFK9");
+    alice.request_rooms().await.unwrap();
+    assert_eq!(nodes(&mut events).await.nodelist.unwrap(), [team]);
     let (bob, mut events) = log_in(url, "bob", "").await;
     let unread = ["are you there?", "call me", "meeting at ten"];
     assert_eq!(offline(&bob, &mut events).await, unread);
@@ -73,8 +103,6 @@ async fn check(url: &str) {
     // The time at which tim stored it.
     assert_eq!(history.last().unwrap().timestamp, Some(1_798_617_396_837_688_788));
 
-    // The IDs that tim gave the two rooms.
-    let (team, lobby) = ("3XMJsv9mswy", "RJ137VDCFK9");
     bob.request_rooms().await.unwrap();
     let mut rooms = nodes(&mut events).await.nodelist.unwrap();
     rooms.sort();
@@ -113,11 +141,35 @@ fn users_of_a_real_tim_keep_their_passwords_friends_rooms_and_history() {
     for _ in 0..2 {
         succeeds(&import);
     }
-    succeeds(&[&import[..], &["--compare"][..]].concat());
+    let compare = [&import[..], &["--compare", "--output", "json"][..]].concat();
+    succeeds(&compare);
 
     let url = succeeds(&["url", "--output", "name"]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let checked = async { tokio::time::timeout(PATIENCE, Box::pin(check(url.trim()))).await };
-    runtime.block_on(checked).unwrap();
+    let (url, runtime) = (url.trim(), Runtime::new().unwrap());
+    let (ivan, _ivan_events) = wait(&runtime, log_in(url, "ivan", ""));
+    let (grace, mut events) = wait(&runtime, log_in(url, "grace", "bank"));
+    wait(&runtime, async {
+        ivan.add_friend(grace.node(), "").await.unwrap();
+        grace.add_friend(ivan.node(), "").await.unwrap();
+        while !events.next().await.unwrap().is_friendship() {}
+    });
+
+    end_relations(place.folder.path());
+    let output = place.run(&compare);
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let counts = &document["comparison"];
+    assert_eq!(counts["friendship"]["different"], 3, "{document:#}");
+    assert_eq!(counts["friendship"]["kept"], 1, "{document:#}");
+    assert_eq!(counts["member"]["different"], 2, "{document:#}");
+    // It ends with a comparison.
+    succeeds(&import);
+    let friends = wait(&runtime, async {
+        grace.request_roster().await.unwrap();
+        nodes(&mut events).await.nodelist.unwrap()
+    });
+    assert_eq!(friends, [ivan.node()]);
+
+    wait(&runtime, check(url));
     assert_eq!(place.exit_code(&["down"]), 0);
 }

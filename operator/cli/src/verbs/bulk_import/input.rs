@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tim_config::text::WideEncoding;
 use tim_import_format::{Item, Lines, Record};
 use tim_import_tables as tables;
-use tim_import_upstream::{self as upstream, IdRule};
+use tim_import_upstream::{self as upstream, IdRule, Question};
 use tokio::sync::{mpsc, oneshot};
 
 /// The bytes that show a file's format.
@@ -115,7 +115,10 @@ impl Input {
         let start = File::open(path).and_then(|mut file| head(&mut file));
         if is_json_lines(path, &start.map_err(unreadable)?) {
             input.origin = Origin::Lines(path.to_owned());
-            let first = input.origin.read().and_then(|mut items| items.next().transpose());
+            let first = input
+                .origin
+                .read(None)
+                .and_then(|mut items| items.next().transpose());
             let first: Option<Record> = first.map_err(unreadable)?.and_then(|item| item.record.ok());
             input.first = first.as_ref().map_or(Kind::Message, Kind::of);
             input.records = Some(count_lines(path).map_err(unreadable)?);
@@ -162,14 +165,18 @@ impl Input {
         !matches!(self.origin, Origin::Pipe(_))
     }
 
+    pub(super) fn is_tim(&self) -> bool {
+        matches!(self.origin, Origin::Tim(_))
+    }
+
     fn is_table(&self) -> bool {
         matches!(self.origin, Origin::Table(..))
     }
 
-    /// Starts reading it from the beginning.
-    pub(super) async fn items(&self) -> Outcome<Items> {
+    /// Starts reading it from the beginning. Only tim's reader asks `cluster`.
+    pub(super) async fn items(&self, cluster: Option<mpsc::Sender<Question>>) -> Outcome<Items> {
         let origin = self.origin.clone();
-        let opened = tokio::task::spawn_blocking(move || origin.read()).await;
+        let opened = tokio::task::spawn_blocking(move || origin.read(cluster)).await;
         let opened = opened.map_err(|error| Failure::unexpected(&error))?;
         opened.map_err(|error| stopped(format!("cannot read {}: {error}", self.name)))
     }
@@ -177,7 +184,7 @@ impl Input {
 
 impl Origin {
     /// Must run on a blocking thread of the runtime.
-    fn read(&self) -> io::Result<Items> {
+    fn read(&self, cluster: Option<mpsc::Sender<Question>>) -> io::Result<Items> {
         match self {
             Self::Lines(path) | Self::Pipe(Some(path)) => lines(Box::new(File::open(path)?)),
             Self::Pipe(None) => lines(Box::new(io::stdin())),
@@ -185,16 +192,22 @@ impl Origin {
                 let table = tables::open(path, options).map_err(|error| io::Error::other(chain(&error)))?;
                 Ok(Box::new(table.map(Ok::<Item, io::Error>)))
             }
-            Self::Tim(options) => Ok(read_tim(options.clone())),
+            Self::Tim(options) => Ok(read_tim(options.clone(), cluster)),
         }
     }
 }
 
-fn read_tim(options: upstream::Options) -> Items {
+fn read_tim(options: upstream::Options, cluster: Option<mpsc::Sender<Question>>) -> Items {
     let (sender, mut receiver) = mpsc::channel(QUEUED_MAX);
     let (end_sender, end) = oneshot::channel();
     tokio::spawn(async move {
-        let sent = async { upstream::open(&options).await?.send(sender).await };
+        let sent = async {
+            upstream::open(&options)
+                .await?
+                .against(cluster)
+                .send(sender)
+                .await
+        };
         // The import may have stopped.
         let _ = end_sender.send(sent.await.map_err(|error: upstream::Error| chain(&error)));
     });

@@ -3,12 +3,13 @@
 use super::files;
 use super::input::Input;
 use super::progress::Progress;
-use super::window::{Line, Window};
+use super::window::{Kind, Line, Window};
 use crate::admin_api::{Call, Endpoint};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::terminal::{Terminal, sanitize};
 use hyper::Method;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -49,6 +50,18 @@ fn post<'a>(path: &'a str, content_type: &'a str, body: &'a [u8]) -> Call<'a> {
     }
 }
 
+/// Returns the line of an account's record that states nothing about it.
+fn bare_account(account: Id) -> Vec<u8> {
+    let record = Record::Account(Box::new(Account {
+        account,
+        domain: None,
+        password_hash: None,
+        created_at: None,
+        profile: None,
+    }));
+    record.to_line()
+}
+
 impl Sender {
     /// Fails unless the node accepts imports from this token.
     pub(super) async fn connect(endpoint: Endpoint) -> Outcome<Self> {
@@ -62,20 +75,11 @@ impl Sender {
 
     /// Fails if the cluster derives other IDs from login names than the source.
     pub(super) async fn check_id_rule(&self, terminal: &Terminal, rule: &IdRule) -> Outcome<()> {
-        let sample = Record::Account(Box::new(Account {
-            account: Id::Name {
-                name: rule.sample_name.clone(),
-                domain: String::new(),
-            },
-            domain: None,
-            password_hash: None,
-            created_at: None,
-            profile: None,
-        }));
-        let result = self
-            .lines(Mode::Validate, &sample.to_line(), 1)
-            .await
-            .map_err(stopped)?;
+        let sample = bare_account(Id::Name {
+            name: rule.sample_name.clone(),
+            domain: String::new(),
+        });
+        let result = self.lines(Mode::Validate, &sample, 1).await.map_err(stopped)?;
         match result.definitions.first() {
             Some(found) if found.subject.strip_prefix("account:") == Some(rule.sample_id.as_str()) => Ok(()),
             Some(_) => {
@@ -90,6 +94,33 @@ impl Sender {
                 Ok(())
             }
         }
+    }
+
+    /// Returns those of `accounts` that the cluster has.
+    pub(super) async fn existing(&self, accounts: Vec<String>) -> Result<Vec<String>, String> {
+        let mut body = Vec::new();
+        for id in &accounts {
+            body.extend(bare_account(Id::Text(id.clone())));
+        }
+        let result = self.lines(Mode::Compare, &body, accounts.len()).await?;
+        let existing = accounts.into_iter().zip(result.outcomes).filter(|(_, outcome)| {
+            matches!(
+                outcome,
+                format::Outcome::Unchanged | format::Outcome::Updated | format::Outcome::Kept
+            )
+        });
+        Ok(existing.map(|(id, _)| id).collect())
+    }
+
+    /// Reads a resource, unless it does not exist.
+    pub(super) async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, String> {
+        let call = Call {
+            method: Method::GET,
+            path,
+            content_type: "application/json",
+            body: b"",
+        };
+        self.endpoint.retrying_if_found(ATTEMPTS, &call).await
     }
 
     /// Sends all batches of a window, and returns their results in the window's order.
@@ -144,6 +175,14 @@ impl Sender {
         for line in lines {
             body.extend_from_slice(&line.bytes);
         }
+        // A comparison lets a block satisfy any friendship's record, in case the block's own record follows. tim's records
+        // state each pair once, so that would only hide a block that tim has lifted.
+        let is_strict = input.is_tim() && lines.iter().any(|line| line.kind == Kind::Friendship);
+        let mode = if mode == Mode::Compare && is_strict {
+            Mode::Validate
+        } else {
+            mode
+        };
         Ok((self.lines(mode, &body, lines.len()).await?, unusable))
     }
 
