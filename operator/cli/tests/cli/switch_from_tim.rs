@@ -22,16 +22,16 @@ fn copy_fixture(to: &Path) {
 /// Changes the rows as tim does when relations end. None of them leaves a message or a notice.
 fn end_relations(directory: &Path) {
     // The friendship of grace and heidi, alice in the lobby, and one of the blocks of dave and erin.
-    let high = "DELETE FROM timrelate WHERE id IN (2, 8);
+    let low = "DELETE FROM timrelate WHERE id IN (2, 8);
         UPDATE timrelate SET status = 2 WHERE id = 3;
         DELETE FROM timroster WHERE id = 6;
         DELETE FROM timmucroster WHERE id IN (2, 4, 5);";
     // alice's block of dave, and the room Orders, which is closed after its member has left.
-    let low = "DELETE FROM timrelate WHERE id IN (1, 10);
+    let high = "DELETE FROM timrelate WHERE id IN (1, 10);
         UPDATE timgroup SET status = 2 WHERE id = 3;
         DELETE FROM timroster WHERE id = 4;
         DELETE FROM timmucroster WHERE id IN (10, 16, 17);";
-    for (name, sql) in [("high.db", high), ("low.db", low)] {
+    for (name, sql) in [("low.db", low), ("high.db", high)] {
         let database = rusqlite::Connection::open(directory.join(name)).unwrap();
         database.execute_batch(sql).unwrap();
     }
