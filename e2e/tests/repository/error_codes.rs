@@ -57,7 +57,12 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 47] = [
+const NEED_NONE: [(&str, &str, &str); 48] = [
+    (
+        "operator/cli/src/admin_api.rs",
+        "StatusCode::NOT_FOUND",
+        "reads a node's response",
+    ),
     (
         "node/edge/src/attachments/tus.rs",
         "StatusCode::",
