@@ -128,7 +128,7 @@ clippy_warnings() {
 
 # Builds nothing. The tier `bindings` checks the types of the files that import the wheel.
 bindings_style() {
-    local crate=node/client/bindings
+    local crate=node/clients/bindings
     cargo fmt --check --manifest-path $crate/Cargo.toml && shellcheck $crate/build e2e/bindings/check &&
         ruff check --no-cache --target-version py310 $crate e2e/bindings examples/python &&
         mypy --strict --cache-dir /dev/null --python-version 3.10 $crate/write_stub.py &&
@@ -163,7 +163,7 @@ processes_tier() {
     [ -z "${TIM_TEST_FULL:-}" ] || profile=full
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
     step "scenarios with processes, the CLI and the browser" nextest --profile "$profile"
-    step "TypeScript SDK" npm test --silent --prefix node/sdk
+    step "TypeScript SDK" npm test --silent --prefix node/clients/typescript
     [ -z "${TIM_TEST_FULL:-}" ] || step "TypeScript SDK in Expo" e2e/expo/check
 }
 
@@ -190,11 +190,11 @@ style_tier() {
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
     step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
     step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
-    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/edge/chat
+    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/clients/web
     step "minified chat page" node e2e/browser/generate_page.mjs --check
-    step "WebAssembly module" node/client/e2ee/wasm/generate --check
-    step "chat page's vendored files" node node/edge/chat/vendor/generate.mjs --check
-    step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/sdk --noEmit
+    step "WebAssembly module" node/clients/e2ee/wasm/generate --check
+    step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
+    step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/clients/typescript --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources

@@ -74,7 +74,7 @@ jobs:
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
       - name: Build the packages
-        run: node/client/bindings/build "$RUNNER_TEMP/packages" ${{ matrix.packages }}
+        run: node/clients/bindings/build "$RUNNER_TEMP/packages" ${{ matrix.packages }}
       - name: Install the wheel, and open a store
         run: |
           python3 -m venv "$RUNNER_TEMP/python"

@@ -1,7 +1,7 @@
 // Markdown, mentions, pickers, voice messages and thumbnails.
 
 import { createHash } from "node:crypto";
-import type { Client } from "../../../node/sdk/src/index.ts";
+import type { Client } from "../../../node/clients/typescript/src/index.ts";
 import { test as base, memoryStore, record } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";

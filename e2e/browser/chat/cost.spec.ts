@@ -2,7 +2,7 @@
 
 import { expect, test } from "@playwright/test";
 
-const load = (name: string) => import(new URL(`../../../node/edge/chat/${name}`, import.meta.url).href);
+const load = (name: string) => import(new URL(`../../../node/clients/web/${name}`, import.meta.url).href);
 const { attachments, messageView } = await load("message_view.js");
 const { markup } = await load("formatting.js");
 const { textView } = await load("text_view.js");

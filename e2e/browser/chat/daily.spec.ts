@@ -1,7 +1,7 @@
 // One page, with SDK clients as the other users.
 
 import { readFile } from "node:fs/promises";
-import type { Client } from "../../../node/sdk/src/index.ts";
+import type { Client } from "../../../node/clients/typescript/src/index.ts";
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";

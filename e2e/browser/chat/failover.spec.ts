@@ -1,4 +1,4 @@
-import { requestToken } from "../../../node/sdk/src/index.ts";
+import { requestToken } from "../../../node/clients/typescript/src/index.ts";
 import { expect, test } from "../support/fixtures.ts";
 import { choose, hasReceipt, LOGIN, register, say } from "./steps.ts";
 

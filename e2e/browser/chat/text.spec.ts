@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "@playwright/test";
 
-const directory = new URL("../../../node/edge/chat/", import.meta.url);
+const directory = new URL("../../../node/clients/web/", import.meta.url);
 const read = (name: string) => readFileSync(new URL(name, directory), "utf8");
 const { default: chinese } = await import(new URL("zh.js", directory).href);
 const { flatten, format, markup, mentionedNames, parse } = await import(new URL("formatting.js", directory).href);

@@ -1,9 +1,9 @@
 // The thread model has no DOM or I/O, so these tests need neither a browser nor a cluster. The SDK's timeline, which it
-// extends, has its own in node/sdk/test.
+// extends, has its own in node/clients/typescript/test.
 
 import { expect, test } from "@playwright/test";
 
-const { Thread } = await import(new URL("../../../node/edge/chat/thread.js", import.meta.url).href);
+const { Thread } = await import(new URL("../../../node/clients/web/thread.js", import.meta.url).href);
 
 const message = (mid: number) => ({
   mid,

@@ -8,8 +8,8 @@ import {
   peek,
   type Timeline,
   type TimelineItem,
-} from "../../../node/sdk/src/app/index.ts";
-import type { Client, Conversation, HistoryMessage } from "../../../node/sdk/src/index.ts";
+} from "../../../node/clients/typescript/src/app/index.ts";
+import type { Client, Conversation, HistoryMessage } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { snapshot } from "../support/rewind.ts";
 import { befriend, memoryStore, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";

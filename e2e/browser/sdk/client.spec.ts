@@ -2,7 +2,7 @@ import { createHmac } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Client, Code, register, requestToken } from "../../../node/sdk/src/index.ts";
+import { type Client, Code, register, requestToken } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, record, test, texts, webSocketUrl } from "./steps.ts";
 

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { type Client, type Conversation, newMessageId } from "../../../node/sdk/src/index.ts";
+import { type Client, type Conversation, newMessageId } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, memoryStore, NodeWebSocket, record, test, texts } from "./steps.ts";
 

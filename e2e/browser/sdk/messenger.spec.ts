@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { type Client, Code, type Conversation, conversationId } from "../../../node/sdk/src/index.ts";
+import { type Client, Code, type Conversation, conversationId } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, NodeWebSocket, record, test } from "./steps.ts";
 

@@ -26,7 +26,7 @@ test.use({ clusterOptions: { attachments: true, config: "[sessions]\nlogin_inter
 test.beforeAll(async () => {
   app = await mkdtemp(join(tmpdir(), "tim-sdk-"));
   await writeFile(join(app, "package.json"), "{}");
-  const tarball = await run("npm", "pack", "--silent", "--offline", inCheckout("node/sdk"));
+  const tarball = await run("npm", "pack", "--silent", "--offline", inCheckout("node/clients/typescript"));
   await run("npm", "install", "--offline", "--no-audit", "--no-fund", `./${tarball.trim()}`);
 });
 
@@ -62,7 +62,7 @@ test("a page of another origin chats in Chromium, without a bundler", async ({ c
   await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
   const results = await page.evaluate(
     async ({ url, module }) => {
-      const { Client, register }: typeof import("../../../node/sdk/src/index.ts") = await import(module);
+      const { Client, register }: typeof import("../../../node/clients/typescript/src/index.ts") = await import(module);
       const credentials = { name: "alice", password: "secret" };
       await register(url, credentials);
       const client = new Client({ url, credentials });

@@ -1,4 +1,4 @@
-import type { Client } from "../../../node/sdk/src/index.ts";
+import type { Client } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { memoryStore, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";
 

@@ -1,7 +1,7 @@
 // Steps that the SDK's tests share.
 
 import { createRequire } from "node:module";
-import { sameBytes } from "../../../node/sdk/src/device_store.ts";
+import { sameBytes } from "../../../node/clients/typescript/src/device_store.ts";
 import {
   Client,
   type ClientOptions,
@@ -9,7 +9,7 @@ import {
   type Events,
   register,
   type Socket,
-} from "../../../node/sdk/src/index.ts";
+} from "../../../node/clients/typescript/src/index.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { test as base } from "../support/fixtures.ts";
 

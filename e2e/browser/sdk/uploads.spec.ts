@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { Client } from "../../../node/sdk/src/index.ts";
+import { Client } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, memoryStore, NodeWebSocket, test } from "./steps.ts";
 

@@ -50,8 +50,8 @@ struct File {
     content: &'static [u8],
 }
 
-/// The page's files, minified. `npm run generate --prefix node/edge/chat` writes the list.
-const FILES: &[File] = include!("../chat/dist/files.rs");
+/// The page's files, minified. `npm run generate --prefix node/clients/web` writes the list.
+const FILES: &[File] = include!("../../clients/web/dist/files.rs");
 
 /// A hash of all files. A page that was loaded before an upgrade uses it to detect the new version.
 static VERSION: LazyLock<String> = LazyLock::new(|| version(FILES));

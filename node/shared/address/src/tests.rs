@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// `node/sdk/test/address.test.mjs` has the same vector.
+/// `node/clients/typescript/test/address.test.mjs` has the same vector.
 #[test]
 fn forms_of_a_known_key() {
     let key = b"0123456789abcdefghijklmnopqrstuv";

@@ -1,6 +1,6 @@
 //! The app layer on real nodes. Its crate holds the generator and the checks.
 
-#[path = "../../../client/app/tests/histories/mod.rs"]
+#[path = "../../../clients/app/tests/histories/mod.rs"]
 mod histories;
 
 use crate::support::TestCluster;

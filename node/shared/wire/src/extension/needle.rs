@@ -1,6 +1,6 @@
 //! The rule by which `search` matches a message. Clients apply it to encrypted conversations.
 //!
-//! The TypeScript SDK has the same rule. Both must pass `node/sdk/test/search_vectors.json`.
+//! The TypeScript SDK has the same rule. Both must pass `node/clients/vectors/search.json`.
 
 use unicode_normalization::char::decompose_compatible;
 
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn search_vectors_hold() {
-        let vectors = include_str!("../../../../sdk/test/search_vectors.json");
+        let vectors = include_str!("../../../../clients/vectors/search.json");
         let vectors: Vec<(String, String, Option<String>, bool)> = serde_json::from_str(vectors).unwrap();
         for (query, text, name, is_found) in vectors {
             let message = message(text, name);

@@ -16,7 +16,7 @@ use tim_e2ee::{
 static VECTORS: LazyLock<Value> = LazyLock::new(|| {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../client/e2ee/tests/vectors.json"
+        "/../../clients/e2ee/tests/vectors.json"
     );
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 });

@@ -1,0 +1,236 @@
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::{Value, json};
+
+use super::*;
+
+type Stored = BTreeMap<i64, Item>;
+
+fn number(value: &Value) -> Option<i64> {
+    value.as_str().map(|text| text.parse().unwrap())
+}
+
+fn reaction(value: &Value) -> Reaction {
+    Reaction {
+        account: value["account"].as_str().unwrap().to_owned(),
+        text: value["text"].as_str().unwrap().to_owned(),
+        timestamp: number(&value["timestamp"]).unwrap(),
+    }
+}
+
+fn item(value: &Value) -> Item {
+    let mut item = Item {
+        sender: value["from"].as_str().unwrap_or_default().to_owned(),
+        id: number(&value["id"]).unwrap_or(0),
+        mid: number(&value["mid"]),
+        timestamp: number(&value["timestamp"]).unwrap_or(0),
+        text: value["text"].as_str().map(str::to_owned),
+        reply_to: number(&value["replyTo"]),
+        edited_at: number(&value["editedAt"]),
+        ..Item::default()
+    };
+    for entry in value["reactions"].as_array().into_iter().flatten() {
+        react(&mut item, reaction(entry));
+    }
+    item
+}
+
+fn message(value: &Value) -> Message {
+    Message {
+        mid: number(&value["mid"]).unwrap(),
+        item: item(value),
+        is_hidden: value["hidden"] == true,
+    }
+}
+
+fn input(name: &str, step: &Value) -> Input {
+    let (mid, item) = (number(&step["mid"]).unwrap_or(0), item(step));
+    match name {
+        "message" => Input::Message(message(step)),
+        "edit" => Input::Edit(mid, item),
+        "reaction" => Input::Reaction(mid, reaction(step)),
+        "erase" => Input::Erase(mid),
+        "request" => Input::Request,
+        "page" => Input::Page(Page {
+            before: number(&step["before"]),
+            after: number(&step["after"]),
+            more: step["more"] == true,
+            messages: step["messages"].as_array().unwrap().iter().map(message).collect(),
+        }),
+        "stale" => Input::Stale(number(&step["after"]).unwrap()),
+        "floor" => Input::Floor(mid),
+        "reset" => Input::Reset,
+        "rewind" => Input::Rewind,
+        "queue" => Input::Queue(Box::new(Unsent {
+            item,
+            ..Unsent::default()
+        })),
+        "fail" => Input::Fail(item.id, String::new()),
+        "cancel" => Input::Cancel(item.id),
+        "grow" => Input::Grow(Item {
+            state: ItemState::Growing,
+            ..item
+        }),
+        "discard" => Input::Discard(item.sender, item.id),
+        other => panic!("unknown input {other}"),
+    }
+}
+
+fn describe(item: &Item) -> Value {
+    let decimal = |number: Option<i64>| number.map(|number| number.to_string());
+    let reactions: BTreeMap<_, _> = item.reactions.iter().map(|it| (&it.account, &it.text)).collect();
+    let state = format!("{:?}", item.state).to_lowercase();
+    let mut value = json!({
+        "state": state.split(' ').next(), "from": item.sender, "id": item.id.to_string(), "mid": decimal(item.mid),
+        "text": item.text, "replyTo": decimal(item.reply_to), "editedAt": decimal(item.edited_at),
+        "reactions": Some(reactions).filter(|reactions| !reactions.is_empty()),
+    });
+    value.as_object_mut().unwrap().retain(|_, field| !field.is_null());
+    value
+}
+
+#[test]
+fn shared_vectors_hold() {
+    let vectors: Value =
+        serde_json::from_str(include_str!("../../../vectors/timeline.json")).unwrap();
+    for case in vectors["cases"].as_array().unwrap() {
+        let (mut state, mut stored) = (TimelineState::default(), Stored::new());
+        for (index, step) in case["steps"].as_array().unwrap().iter().enumerate() {
+            if let Some(name) = step["input"].as_str() {
+                state.apply(&mut stored, input(name, step)).unwrap();
+                continue;
+            }
+            let items: Value = state
+                .items(stored.values().cloned().collect())
+                .iter()
+                .map(describe)
+                .collect();
+            assert_eq!(items, step["items"], "{}, step {index}", case["name"]);
+            if let Some(gaps) = step["gaps"].as_array() {
+                let gap = |gap: &Value| (number(&gap[0]).unwrap(), number(&gap[1]).unwrap_or(END));
+                assert_eq!(
+                    state.gaps,
+                    gaps.iter().map(gap).collect::<Vec<_>>(),
+                    "{}, step {index}",
+                    case["name"]
+                );
+            }
+        }
+    }
+}
+
+/// Applies a random change to the server's history, and returns its delivery.
+fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -> Option<Input> {
+    let (mid, text) = (random.random_range(1..=now), Some(now.to_string()));
+    let new = Item {
+        id: now,
+        timestamp: now,
+        text,
+        ..Item::default()
+    };
+    match (random.random_range(0..4), history.get_mut(&mid)) {
+        (0, Some(item)) => {
+            (item.text, item.edited_at) = (new.text.clone(), Some(now));
+            Some(Input::Edit(mid, new))
+        }
+        (1, Some(item)) => {
+            item.reactions = vec![reaction_of(&new)];
+            Some(Input::Reaction(mid, reaction_of(&new)))
+        }
+        (2, Some(_)) => history.remove(&mid).map(|_| Input::Erase(mid)),
+        _ => {
+            let item = Item {
+                mid: Some(now),
+                ..new
+            };
+            history.insert(now, item.clone());
+            Some(Input::Message(Message {
+                mid: now,
+                item,
+                is_hidden: false,
+            }))
+        }
+    }
+}
+
+/// Pages and deliveries overtake each other, and a disconnect loses both.
+#[test]
+fn timeline_without_gaps_equals_the_history() {
+    for seed in 0..300 {
+        let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
+        let (mut state, mut stored, mut history) = (TimelineState::default(), Stored::new(), Stored::new());
+        let (mut deliveries, mut response) = (VecDeque::new(), None);
+        for now in 1.. {
+            let is_calm = now > 100;
+            if is_calm && deliveries.is_empty() && state.gaps.is_empty() {
+                break;
+            }
+            let input = match random.random_range(0..20) {
+                0 if !is_calm => {
+                    deliveries.clear();
+                    Some(Input::Stale(0))
+                }
+                1..7 if !is_calm => {
+                    deliveries.extend(change_history(&mut history, &mut random, now));
+                    None
+                }
+                7..13 => deliveries.pop_front(),
+                _ => response.take().or_else(|| {
+                    let end = state.gaps.last()?.1;
+                    let items = Messages::range(&history, 1..=end, 3).unwrap();
+                    let more = history.range(..=end).count() > items.len();
+                    let message = |item: Item| Message {
+                        mid: item.id,
+                        item,
+                        is_hidden: false,
+                    };
+                    let (before, messages) = (end.checked_add(1), items.into_iter().map(message).collect());
+                    response = Some(Input::Page(Page {
+                        before,
+                        after: None,
+                        more,
+                        messages,
+                    }));
+                    Some(Input::Request)
+                }),
+            };
+            input
+                .into_iter()
+                .for_each(|input| state.apply(&mut stored, input).unwrap());
+        }
+        stored.retain(|_, item| item.state == ItemState::Sent);
+        assert_eq!(stored, history, "seed {seed}");
+    }
+}
+
+#[test]
+fn queued_changes_are_shown_at_once_and_fail_after_a_rewind() {
+    let (mut state, mut stored) = (TimelineState::default(), Stored::new());
+    let mut inputs = vec![Input::Message(message(
+        &json!({"mid": "1", "id": "1", "from": "a", "text": "old"}),
+    ))];
+    for (id, action) in [(2, Action::Edit(1)), (3, Action::React(1))] {
+        let item = item(&json!({"id": id.to_string(), "from": "a", "text": "new"}));
+        inputs.push(Input::Queue(Box::new(Unsent {
+            action,
+            item,
+            ..Unsent::default()
+        })));
+    }
+    inputs
+        .into_iter()
+        .for_each(|input| state.apply(&mut stored, input).unwrap());
+    let [shown] = &state.items(stored.values().cloned().collect())[..] else {
+        panic!("a change is shown as an item");
+    };
+    assert_eq!((shown.text.as_deref(), shown.reactions.len()), (Some("new"), 1));
+    state.apply(&mut stored, Input::Rewind).unwrap();
+    assert!(
+        state
+            .unsent
+            .iter()
+            .all(|unsent| unsent.item.state != ItemState::Sending)
+    );
+    assert_eq!(state.unsent[0].action, Action::Message);
+}

@@ -1,0 +1,125 @@
+// Merges the server's search results with those from encrypted conversations, whose history is scanned here.
+
+import type { HistoryMessage, HistoryPage } from "./extension.ts";
+import type { Conversation } from "./model.ts";
+import { clock, toUtf8 } from "./platform.ts";
+
+/** One call ends after this many requests, or with the first response after this time. */
+const REQUESTS_MAX = 10;
+const BUDGET_MS = 500;
+const TEXT_BYTES_MAX = 256;
+
+/** An encrypted conversation, or the server if it names none. */
+interface Source {
+  conversation?: Conversation;
+  /** The server's token, or the `mid` that the next page of history ends before. */
+  position?: string | number;
+  /** No match that is still to be fetched is newer. */
+  newest: number;
+  matches: HistoryMessage[];
+  isExhausted?: boolean;
+}
+
+/** Continues a search with the same text and conversation. It holds messages, and its fields are not part of the API. */
+export interface SearchCursor {
+  readonly sources: readonly Source[];
+}
+
+export interface SearchOptions {
+  /** Default: all of the account's conversations. */
+  conversation?: Conversation;
+  cursor?: SearchCursor;
+  /** The maximum number of messages in the page, at most 100. Default: 50. */
+  limit?: number;
+}
+
+export interface SearchPage {
+  /** Newest first. It can be short or empty before the last page. */
+  messages: HistoryMessage[];
+  /** Absent on the last page. */
+  cursor?: SearchCursor;
+}
+
+interface Host {
+  server(token: string | undefined): Promise<HistoryPage & { token?: string }>;
+  /** Returns decrypted messages, newest first. */
+  history(conversation: Conversation, before: number | undefined): Promise<HistoryPage>;
+}
+
+/** Further words are ignored, because each costs a pass over the text. */
+const WORDS_MAX = 16;
+
+/** Accents, the optional vowel points of Hebrew and Arabic, invisible characters and variation selectors. */
+const IGNORED =
+  /[\u0300-\u036f\u0591-\u05bd\u05bf\u05c1\u05c2\u05c7\u064b-\u065f\u0670]|[\ufe00-\ufe0f]|[\u0640\xad\u200b-\u200f\u2060\ufeff]/g;
+const LETTERS: Record<string, string> = { ß: "ss", æ: "ae", œ: "oe", ς: "σ", ı: "i", ø: "o", ł: "l", đ: "d" };
+
+/** Decomposes each character by itself, except two ligatures that are whole phrases. */
+const fold = (text: string) =>
+  text
+    .replace(/[\xa0-\ufdf9\ufdfc-\u{10ffff}]/gu, (character) => character.normalize("NFKD"))
+    .toLowerCase()
+    .replace(IGNORED, "")
+    .replace(/[\u2018-\u201b\u02bc]/g, "'")
+    .replace(/[\u201c-\u201f]/g, '"')
+    .replace(/[\u2010-\u2015\u2212]/g, "-")
+    .replace(/[ßæœςıøłđ]/g, (letter) => LETTERS[letter] ?? letter);
+
+/**
+ * Returns whether a message has each word of `query` in its text or its file's name. Without words, it matches literally.
+ * The server has the same rule, and both must pass node/clients/vectors/search.json.
+ */
+function matcher(query: string): (message: { text?: string; attachment?: { name: string } }) => boolean {
+  const words = (fold(query).match(/[^ \t\n\f\r]+/g) ?? []).slice(0, WORDS_MAX);
+  return ({ text = "", attachment }) => {
+    const texts = [text, attachment?.name ?? ""];
+    if (words.length === 0) return texts.some((one) => one.includes(query));
+    const folded = texts.map(fold);
+    return words.every((word) => folded.some((one) => one.includes(word)));
+  };
+}
+
+const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;
+
+export function checkSearch(text: string, limit: number): void {
+  if (!text || toUtf8(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
+    throw new RangeError(`a search needs a text of 1 to ${TEXT_BYTES_MAX} bytes, and a limit of at least 1`);
+  }
+}
+
+/** Each source has the time of its newest message, if that is known. */
+export const startSearch = (sources: { conversation?: Conversation; timestamp?: number }[]): SearchCursor => ({
+  sources: sources.map(({ conversation, timestamp = Infinity }) => ({ conversation, newest: timestamp, matches: [] })),
+});
+
+/** Leaves `cursor` unchanged, so that a failed call can be repeated. */
+export async function searchPage(host: Host, text: string, cursor: SearchCursor, limit: number): Promise<SearchPage> {
+  let sources = cursor.sources.map((source) => ({ ...source, matches: [...source.matches] }));
+  const [messages, deadline] = [[] as HistoryMessage[], clock() + BUDGET_MS];
+  for (let requests = 0; sources.length > 0 && messages.length < limit; ) {
+    const source = sources.reduce((first, other) => (upperBound(other) > upperBound(first) ? other : first));
+    if (source.matches.length > 0) messages.push(...source.matches.splice(0, 1));
+    else if (requests++ < REQUESTS_MAX && clock() < deadline) await advance(host, text, source);
+    else break;
+    sources = sources.filter(({ matches, isExhausted }) => matches.length > 0 || !isExhausted);
+  }
+  return sources.length > 0 ? { messages, cursor: { sources } } : { messages };
+}
+
+async function advance(host: Host, text: string, source: Source): Promise<void> {
+  const { conversation, position } = source;
+  if (conversation) {
+    const { messages, more } = await host.history(conversation, position as number | undefined);
+    const oldest = messages.at(-1);
+    source.matches = messages.filter(matcher(text));
+    source.isExhausted = !more || !oldest || oldest.mid >= Number(position ?? Infinity);
+    source.position = oldest?.mid;
+    source.newest = oldest?.timestamp ?? source.newest;
+  } else {
+    const { messages, more, token } = await host.server(position as string | undefined);
+    source.matches = messages;
+    source.isExhausted = !more;
+    source.position = token;
+    source.newest = messages.at(-1)?.timestamp ?? source.newest;
+  }
+}

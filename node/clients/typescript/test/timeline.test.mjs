@@ -1,0 +1,56 @@
+// Runs the vectors that the Rust app layer also runs.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { TimelineState } from "../dist/timeline_state.js";
+
+const { cases } = JSON.parse(readFileSync(new URL("../../vectors/timeline.json", import.meta.url), "utf8"), (key, value) =>
+  ["mid", "replyTo", "before", "after"].includes(key) ? Number(value) : value,
+);
+
+const stamped = ({ timestamp = "0", ...rest }) => ({ ...rest, timestamp: timestamp / 1e6, timestampNs: timestamp });
+const message = ({ hidden, editedAt, reactions = [], ...rest }) => ({
+  ...stamped(rest),
+  odType: hidden ? 31 : 1,
+  editedAtNs: editedAt,
+  reactions: reactions.map(stamped),
+});
+const unsent = (timeline, id) => timeline.items.filter((item) => item.id === id && !item.mid && item.state !== "growing");
+
+const INPUTS = {
+  message: (timeline, fields) => timeline.add(message(fields)),
+  edit: (timeline, fields) => timeline.edit(stamped(fields)),
+  reaction: (timeline, fields) => timeline.react(stamped(fields)),
+  erase: (timeline, { mid }) => timeline.erase(mid),
+  request: (timeline) => timeline.beginPage(),
+  page: (timeline, page) => timeline.endPage({ ...page, messages: page.messages.map(message) }),
+  stale: (timeline, { after }) => timeline.stale(after),
+  floor: (timeline, { mid }) => timeline.clearUpTo(mid),
+  reset: (timeline) => timeline.reset(),
+  rewind: (timeline) => timeline.rewound(),
+  queue: (timeline, fields) => timeline.queue(fields),
+  fail: (timeline, { id }) => unsent(timeline, id).map((item) => timeline.fail(item, "")),
+  cancel: (timeline, { id }) => unsent(timeline, id).map((item) => timeline.discard(item)),
+  grow: (timeline, { from, id, text }) => timeline.grow(from, id, text),
+  discard: (timeline, { from, id }) => timeline.stopGrowing(from, id),
+};
+
+function shown({ state, from, id, mid, text, replyTo, editedAtNs, reactions }) {
+  const texts = [...reactions].flatMap(([account, { text }]) => (text ? [[account, text]] : []));
+  const fields = { state, from, id, mid, text, replyTo, editedAt: editedAtNs };
+  const all = { ...fields, reactions: texts.length > 0 && Object.fromEntries(texts) };
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value));
+}
+
+for (const { name, steps } of cases) {
+  test(name, () => {
+    const timeline = new TimelineState();
+    for (const { input, items, gaps, ...fields } of steps) {
+      if (input) INPUTS[input](timeline, fields);
+      else assert.deepEqual(timeline.items.map(shown), items);
+      const ranges = gaps?.map(([low, high]) => [Number(low), Number(high ?? Infinity)]);
+      if (ranges) assert.deepEqual(timeline.gaps, ranges);
+    }
+  });
+}
