@@ -35,10 +35,10 @@ pub fn wall_ns() -> i64 {
     i64::try_from(unix_time().as_nanos()).unwrap_or(0) + test_offset_ns()
 }
 
-/// Lets a process test run a node with a wrong clock. Always 0 without debug assertions.
+/// Lets a process test run a node with a wrong clock. Always 0 without test hooks.
 fn test_offset_ns() -> i64 {
     static OFFSET: OnceLock<i64> = OnceLock::new();
-    if !cfg!(debug_assertions) {
+    if !tim_environment::HAS_TEST_HOOKS {
         return 0;
     }
     *OFFSET.get_or_init(|| {

@@ -150,13 +150,10 @@ impl Driver {
         }
     }
 
-    #[cfg_attr(
-        not(debug_assertions),
-        expect(clippy::unused_async, reason = "only the fail point waits")
-    )]
     async fn handle(&self, coordinator: &mut Coordinator, event: Event) -> Vec<Effect> {
-        #[cfg(debug_assertions)]
-        if let Some(progress) = coordinator.progress() {
+        if tim_environment::HAS_TEST_HOOKS
+            && let Some(progress) = coordinator.progress()
+        {
             super::fail_point::hold(&progress.phase, &event).await;
         }
         let mut effects = Vec::new();

@@ -1,4 +1,4 @@
-//! Lets a process test crash the coordinator in a phase that lasts only milliseconds. Compiled only with debug assertions.
+//! Lets a process test crash the coordinator in a phase that lasts only milliseconds.
 
 use std::path::Path;
 use tim_core::repartition::{Done, Event, Phase};

@@ -4,7 +4,6 @@
 //! control group stores the progress, so that the next leader can continue.
 
 mod driver;
-#[cfg(debug_assertions)]
 mod fail_point;
 mod measurements;
 mod planning;

@@ -126,7 +126,6 @@ mod operation {
     mod network_partition;
     mod presence_store;
     mod proxies;
-    #[cfg(debug_assertions)]
     mod repartition_crashes;
     mod repartitions;
     mod scale_out;

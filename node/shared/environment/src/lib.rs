@@ -7,3 +7,6 @@
 
 pub mod clock;
 pub mod transport;
+
+/// Whether process tests can set a node's fail points and clock offset. False in every build that is installed or shipped.
+pub const HAS_TEST_HOOKS: bool = cfg!(debug_assertions);

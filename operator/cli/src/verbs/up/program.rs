@@ -50,11 +50,8 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
         command.args(["--package", "tim-cli", "--features", "tim-cli/build-node"]);
     }
     if cfg!(feature = "test-features") {
-        // The settings of the alias `tim` in .cargo/config.toml.
+        // The features of the alias `tim` in .cargo/config.toml.
         command.args(["--features", "tim-cli/test-features"]);
-        for setting in ["debug-assertions", "overflow-checks"] {
-            command.args(["--config", &format!("profile.dev.{setting}=false")]);
-        }
     }
     let status = command.status().map_err(|error| Failure::unexpected(&error))?;
     if status.success() {
