@@ -184,17 +184,17 @@ kubernetes_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,client/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
-    step "TypeScript types" e2e/browser/node_modules/.bin/tsc --project e2e/browser
-    step "console types" e2e/browser/node_modules/.bin/tsc --project node/admin/console
-    step "chat page types" e2e/browser/node_modules/.bin/tsc --project node/clients/web
-    step "minified chat page" node e2e/browser/generate_page.mjs --check
+    step "TypeScript types" node/clients/node_modules/.bin/tsc --project e2e/browser
+    step "console types" node/clients/node_modules/.bin/tsc --project node/admin/console
+    step "chat page types" node/clients/node_modules/.bin/tsc --project node/clients/web
+    step "minified chat page" node node/clients/generate_page.mjs --check
     step "WebAssembly module" node/clients/e2ee/wasm/generate --check
     step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
-    step "SDK types" e2e/browser/node_modules/.bin/tsc --project node/clients/typescript --noEmit
+    step "SDK types" node/clients/node_modules/.bin/tsc --project node/clients/typescript --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
     step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources

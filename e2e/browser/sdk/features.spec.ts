@@ -1,4 +1,10 @@
-import { type Client, Code, type Conversation, conversationId, type SearchPage } from "../../../node/clients/typescript/src/index.ts";
+import {
+  type Client,
+  Code,
+  type Conversation,
+  conversationId,
+  type SearchPage,
+} from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { befriend, memoryStore, NodeWebSocket, record, test } from "./steps.ts";
 

@@ -16,6 +16,7 @@ import { expect, test } from "../support/fixtures.ts";
 import { WS_PACKAGE, webSocketUrl } from "./steps.ts";
 
 const inCheckout = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const TSC = inCheckout("node/clients/node_modules/.bin/tsc");
 let app: string;
 const run = async (file: string, ...args: string[]) => (await promisify(execFile)(file, args, { cwd: app })).stdout;
 
@@ -44,9 +45,8 @@ test("the README links only to its own headings, and names only existing files o
 
 test("the example compiles and runs", async ({ cluster }) => {
   await copyFile(inCheckout("examples/clients/typescript/chat.mts"), join(app, "chat.mts"));
-  const tools = inCheckout("e2e/browser/node_modules");
   const flags = "--strict --module nodenext --target es2022 --skipLibCheck --types node --typeRoots".split(" ");
-  await run(`${tools}/.bin/tsc`, ...flags, `${tools}/@types`, "chat.mts");
+  await run(TSC, ...flags, inCheckout("e2e/browser/node_modules/@types"), "chat.mts");
   await writeFile(join(app, "ws.cjs"), `globalThis.WebSocket ??= require(${JSON.stringify(WS_PACKAGE)});`);
   const output = await run(process.execPath, "--require", "./ws.cjs", "chat.mjs", webSocketUrl(cluster));
   expect(output).toBe("1 unread: Hello, Bob\nfile: milk\n");
@@ -119,7 +119,7 @@ test("the React example builds, and chats across a restart without a network", a
   const example = join(app, "react");
   await cp(inCheckout("examples/react"), example, { recursive: true, verbatimSymlinks: true });
   await rm(join(example, "node_modules/@timcluster"), { recursive: true, force: true });
-  await run(inCheckout("e2e/browser/node_modules/.bin/tsc"), "--project", example);
+  await run(TSC, "--project", example);
   await run("npm", "run", "build", "--prefix", example);
   const server = createServer(async ({ url = "" }, response) => {
     const [file, type] = url === "/dist/app.js" ? [url, "text/javascript"] : ["index.html", "text/html"];
