@@ -22,10 +22,16 @@ use tokio_rustls::TlsAcceptor;
 struct Untouched(std::net::TcpListener);
 
 impl Untouched {
-    fn bind(address: &str) -> Self {
+    fn bind(address: impl std::net::ToSocketAddrs) -> Self {
         let listener = std::net::TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
         Self(listener)
+    }
+
+    /// Listens on a loopback address other than 127.0.0.1. macOS has only `::1`, which some containers lack.
+    fn on_another_address() -> Self {
+        let candidates: [SocketAddr; 2] = ["[::1]:0", "127.0.0.2:0"].map(|text| text.parse().unwrap());
+        Self::bind(candidates.as_slice())
     }
 
     fn address(&self) -> SocketAddr {
@@ -132,7 +138,7 @@ async fn forbidden_endpoints_cause_no_connection() {
 async fn each_connection_checks_its_own_dns_answer_and_certificate() {
     let fixture = Fixture::start().await;
     let public = https_server(&fixture).await;
-    let internal = Untouched::bind("127.0.0.2:0");
+    let internal = Untouched::on_another_address();
     let answers = vec![
         vec![public],
         vec![internal.address()],
@@ -182,7 +188,7 @@ async fn guard_and_certificate_check_apply_behind_a_proxy() {
     let fixture = Fixture::start().await;
     let public = https_server(&fixture).await;
     let (address, requests) = proxy(public).await;
-    let internal = Untouched::bind("127.0.0.2:0");
+    let internal = Untouched::on_another_address();
     let proxies = Proxies::from_variables(&|name| match name {
         "HTTPS_PROXY" => Some(format!("http://user:p%40ss@{address}")),
         "NO_PROXY" => Some("direct.push.test".to_owned()),
