@@ -81,6 +81,7 @@ struct Bench<'a> {
 /// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
     AppOptions::validate(arguments)?;
+    tim_environment::open_files::raise_limit();
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
     terminal.message(format!("{} · {}", place.shown, describe(arguments)));

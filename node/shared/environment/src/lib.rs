@@ -1,11 +1,12 @@
-//! The clock and the peer network that a node runs on.
+//! The clock, the peer network and the limit of open files that a node runs on.
 //!
-//! Both are the system's unless a test replaces them. A replacement applies to one thread, like Tokio's own clock, so several
+//! The first two are the system's unless a test replaces them. A replacement applies to one thread, like Tokio's own clock, so several
 //! nodes can share a process if each has a single-threaded runtime.
 
 #![allow(missing_docs, reason = "internal crate")]
 
 pub mod clock;
+pub mod open_files;
 pub mod transport;
 
 /// Whether process tests can set a node's fail points and clock offset. False in every build that is installed or shipped.
