@@ -3,8 +3,9 @@
 use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::status::{Status, causes};
-use axum::extract::{Query, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::Html;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -62,7 +63,14 @@ pub(crate) fn router(state: Probes, apis: tim_node_admin::AdminState) -> Router 
                 "Known: / /console /healthz /readyz /status /metrics /api/v1/openapi.json\n",
             )
         })
+        .layer(middleware::from_fn(keep_connection))
         .with_state(state)
+}
+
+/// Makes a full port evict its idle connections before those with a request in progress.
+async fn keep_connection(Extension(arrival): Extension<Arrival>, request: Request, next: Next) -> Response {
+    let _busy = arrival.busy();
+    next.run(request).await
 }
 
 fn index(node: &Layers) -> Html<String> {

@@ -38,7 +38,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     );
     observe_u64(
         &names::SESSION_LIMIT,
-        of(|node| plain(u64::from(node.config.limits.connections_max))),
+        of(|node| plain(node.edge.admission.limit().0 as u64)),
     );
     observe_u64(
         &names::SESSION_UNREGISTERED_COUNT,

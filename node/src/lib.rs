@@ -10,6 +10,7 @@
 mod admin_port;
 mod backup;
 mod backup_commands;
+mod capacity;
 mod command_line;
 mod data_centers;
 mod drain;
@@ -32,6 +33,7 @@ mod status;
 mod storage_key;
 mod watchers;
 
+pub use capacity::SystemLimits;
 pub use command_line::main;
 pub use reload::ConfigSource;
 pub use start::{Environment, Node, telemetry_settings};

@@ -116,6 +116,7 @@ impl Control {
             storage_key: Some(status.storage_key.into()),
             rewind: status.rewind.map(Rewind::reply),
             missing_ranges_from: status.partitions.missing_from,
+            capacity: status.capacity.into_iter().map(Into::into).collect(),
             zone: status.zone.clone(),
             node: status.node,
             cluster_id: status.cluster_id,

@@ -1,5 +1,6 @@
 //! Runs a node as a process: the Tokio runtime, global telemetry and signals.
 
+use crate::capacity::SystemLimits;
 use crate::reload::ConfigSource;
 use crate::start::{Environment, Node, telemetry_settings};
 use anyhow::Context;
@@ -16,6 +17,7 @@ const TELEMETRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// # Errors
 /// Those of [`Node::start`] and [`Node::ended`].
 pub(crate) fn run(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()> {
+    let system = SystemLimits::claim();
     // The exporters need it before the node starts. Fails only if a provider is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -30,6 +32,7 @@ pub(crate) fn run(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()
             transport: None,
             metrics: Arc::new(telemetry.scrape()),
             source,
+            system,
         };
         let outcome = Box::pin(run_until_signal(config, environment)).await;
         telemetry.shutdown(TELEMETRY_TIMEOUT).await;

@@ -15,6 +15,7 @@ pub use derived::telemetry_settings;
 pub(crate) use derived::{guessed_map, id_scheme};
 
 use crate::admin_port::{self, Probes};
+use crate::capacity::SystemLimits;
 use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::overview::Collector;
@@ -24,7 +25,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 use tim_catalogue::{Report, node as causes};
-use tim_config::NodeConfig;
+use tim_config::{ListenerName, NodeConfig};
 use tim_environment::clock::{self, Clock};
 use tim_environment::transport::{self, Transport};
 use tim_node_admin::{Access, AdminState, server_api};
@@ -56,6 +57,7 @@ pub struct Environment {
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
     /// Where to look for changes of the configuration.
     pub source: ConfigSource,
+    pub system: SystemLimits,
 }
 
 /// A running node. Its tasks belong to the runtime that started it, so dropping that runtime acts as a crash.
@@ -123,17 +125,14 @@ async fn serve(
     mut shutdown: mpsc::Receiver<()>,
     ready: watch::Sender<Option<Arc<Service>>>,
 ) -> anyhow::Result<()> {
+    let basis = build::Basis::new(config, environment.system);
     let mut supervisor = Supervisor::default();
     let health = starting();
     supervisor.run("start", warn_of_a_long_start(Arc::clone(&health)));
     let shown: Arc<OnceLock<Arc<Layers>>> = Arc::default();
-    let access = administrators(&config, &health, &mut supervisor);
-    let tls = listener::ListenersTls::new(&config.listeners);
-    let admin_door = listener::ListenerOptions {
-        proxies: listener::Proxies::of(&config.listeners, tim_config::ListenerName::Admin),
-        tls: shown_by(&tls.admin),
-        limited_by: None,
-    };
+    let access = administrators(&basis.config, &health, &mut supervisor);
+    let tls = listener::ListenersTls::new(&basis.config.listeners);
+    let admin_door = admin_options(&basis, &tls);
     let apis = AdminState {
         service: Arc::default(),
         overview: Arc::default(),
@@ -159,7 +158,7 @@ async fn serve(
         listening: sockets.listening,
     };
     let node = tokio::select! {
-        built = Box::pin(build::build(config, parts, Arc::clone(&health), (&tls, &mut supervisor))) => built?,
+        built = Box::pin(build::build(basis, parts, Arc::clone(&health), (&tls, &mut supervisor))) => built?,
         _ = shutdown.recv() => return Ok(()),
     };
     let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
@@ -190,6 +189,16 @@ async fn serve(
     node.databases.store().close().await;
     tracing::info!("ended");
     outcome
+}
+
+fn admin_options(basis: &build::Basis, tls: &listener::ListenersTls) -> listener::ListenerOptions {
+    listener::ListenerOptions {
+        proxies: listener::Proxies::of(&basis.config.listeners, ListenerName::Admin),
+        tls: shown_by(&tls.admin),
+        name: ListenerName::Admin,
+        admission: Arc::new(listener::Admission::new(basis.descriptors.admin)),
+        metrics: Arc::clone(&basis.metrics),
+    }
 }
 
 /// Creates the admin credentials, and starts reloading their file.
@@ -250,9 +259,11 @@ async fn go(
         }
     }
     let door = listener::ListenerOptions {
-        proxies: listener::Proxies::of(&node.config.listeners, tim_config::ListenerName::Client),
+        proxies: listener::Proxies::of(&node.config.listeners, ListenerName::Client),
         tls: shown_by(&node.tls.client),
-        limited_by: Some((Arc::clone(&node.edge.admission), Arc::clone(&node.metrics))),
+        name: ListenerName::Client,
+        admission: Arc::clone(&node.edge.admission),
+        metrics: Arc::clone(&node.metrics),
     };
     let stop = supervisor.stop();
     supervisor.run(

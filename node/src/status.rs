@@ -1,5 +1,6 @@
 //! The node's status, served as JSON at `/status` and to the operator over gRPC.
 
+mod capacity;
 mod rewind;
 mod security;
 
@@ -46,6 +47,8 @@ pub(crate) struct Status {
     pub(crate) sessions: u64,
     /// Connections, logged in or not.
     pub(crate) connections: u64,
+    /// The limits that have refused clients, or are lower than configured. They do not affect health.
+    pub(crate) capacity: Vec<capacity::Notice>,
     /// Acknowledged messages per second, over the last ten seconds.
     pub(crate) messages_per_second: f64,
     /// Their p99 acknowledgement latency; null if there were none.
@@ -288,6 +291,7 @@ impl Status {
             config_hash: node.config_hash.clone(),
             sessions: node.sessions.count() as u64,
             connections: node.edge.admission.taken() as u64,
+            capacity: capacity::notices(node),
             messages_per_second: recent.per_second,
             ack_p99_milliseconds: recent.p99_milliseconds,
             messages_stored: node.metrics.stored.load(Ordering::Relaxed),

@@ -30,7 +30,11 @@ const SVG: &str = "image/svg+xml";
 const FILES: [(&str, &str, &str); 6] = [
     ("/console", HTML, include_str!("../console/index.html")),
     ("/console/style.css", CSS, include_str!("../console/style.css")),
-    ("/console/icon.svg", SVG, include_str!("../../clients/web/icon.svg")),
+    (
+        "/console/icon.svg",
+        SVG,
+        include_str!("../../clients/web/icon.svg"),
+    ),
     ("/console/main.js", SCRIPT, include_str!("../console/main.js")),
     ("/console/dom.js", SCRIPT, include_str!("../console/dom.js")),
     ("/console/view.js", SCRIPT, include_str!("../console/view.js")),

@@ -49,7 +49,7 @@ impl Edge {
         let runtime = Arc::clone(&service.runtime);
         let (config, limits) = (&runtime.config, &runtime.config.limits);
         Ok(Self {
-            admission: Arc::new(Admission::new(limits)),
+            admission: Arc::new(Admission::new(runtime.descriptors.client)),
             session_config: Arc::new(session_config(config)),
             wheel: Arc::default(),
             submitted: Arc::new(Backlog::new(limits.submitted_bytes_per_node_max as usize)),

@@ -26,9 +26,6 @@ const READ_BUFFER_BYTES: usize = 128;
 /// Smaller frames are buffered before they are written.
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
-/// The error at the connection limit.
-const FULL: &str = "this node has reached its connection limit (limits.connections_max)";
-
 /// Timeout for reading a request body.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
@@ -89,19 +86,19 @@ async fn upgrade_or_page(
 }
 
 fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
-    let place = edge.admission.connection();
-    let is_full = place.is_none();
-    if is_full {
-        edge.runtime.metrics.limit_reached("limits.connections_max");
-        edge.runtime.metrics.logins.count(true);
-    }
-    // timgo never reconnects after a refused upgrade, but does after a close.
-    let Some(place) = place.or_else(|| edge.admission.turned_away()) else {
-        let told = format!(
-            "{}\n",
-            Report::new(&OVERLOADED, FULL).with_remedy("connect to another node")
-        );
-        return (StatusCode::SERVICE_UNAVAILABLE, told).into_response();
+    let (place, refusal) = match edge.admission.connection() {
+        Ok(place) => (place, None),
+        Err(constraint) => {
+            edge.runtime.metrics.limit_reached(constraint.name());
+            edge.runtime.metrics.logins.count(true);
+            // timgo never reconnects after a refused upgrade, but does after a close.
+            let Some(place) = edge.admission.turned_away() else {
+                let full = Report::new(&OVERLOADED, constraint.text()).with_remedy("connect to another node");
+                let told = format!("{full}\n");
+                return (StatusCode::SERVICE_UNAVAILABLE, told).into_response();
+            };
+            (place, Some(Refusal::overloaded(constraint.text())))
+        }
     };
     let frame_bytes_max = edge.runtime.config.limits.frame_bytes_max as usize;
     // Enforced below the WebSocket library, where the limit can be lifted at login.
@@ -109,8 +106,8 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     arrival.flow.begin_frames(frame_bytes_max, login_bytes_max);
     let mut connection = Box::new(Connection::new(edge, arrival, place));
     connection.is_tomcat = upgrade.is_tomcat;
-    if is_full {
-        connection.turn_away(Refusal::overloaded(FULL).text());
+    if let Some(refusal) = refusal {
+        connection.turn_away(refusal.text());
     }
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)

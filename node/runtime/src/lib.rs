@@ -5,6 +5,7 @@
 
 pub mod backlog;
 mod batcher;
+pub mod capacity;
 pub mod change_feed;
 pub mod clock;
 pub mod coalescing;

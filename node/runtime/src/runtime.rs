@@ -7,6 +7,7 @@ mod tenants;
 
 pub use lookups::Sessions;
 
+use crate::capacity::DescriptorBudget;
 use crate::databases::Databases;
 use crate::datacenters::DataCenters;
 use crate::engine::Engine;
@@ -68,7 +69,9 @@ impl Deref for Runtime {
 
 /// The fields of a [`Runtime`].
 pub struct Handles {
+    /// With the limits that `descriptors` has lowered.
     pub config: NodeConfig,
+    pub descriptors: DescriptorBudget,
     pub name: NodeName,
     pub addresses: Addresses,
     pub ids: IdScheme,

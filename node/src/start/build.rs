@@ -3,6 +3,7 @@
 use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_scheme};
 use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
+use crate::capacity::SystemLimits;
 use crate::drain;
 use crate::layers::Layers;
 use crate::repartition;
@@ -27,10 +28,12 @@ use tim_node_border::federation::Federation;
 use tim_node_border::link::BorderLink;
 use tim_node_edge::Edge;
 use tim_node_network::{Listening, Network};
+use tim_node_runtime::capacity::{Cgroups, DescriptorBudget};
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::{DataCenters, Phase};
 use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::listener::ListenersTls;
+use tim_node_runtime::metrics::Metrics;
 use tim_node_runtime::peers::Peers;
 use tim_node_runtime::session::{LocalAccounts, SessionTable};
 use tim_node_runtime::supervisor::Supervisor;
@@ -46,6 +49,30 @@ use tokio::time::Instant;
 
 /// Wait before retrying a prerequisite that is missing at startup.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
+
+/// The configuration within the system's limits, and what the admin port shares with the node before that is built.
+pub(super) struct Basis {
+    pub(super) config: NodeConfig,
+    /// Of the configuration as it was loaded, so that it does not depend on the machine.
+    config_hash: String,
+    pub(super) descriptors: DescriptorBudget,
+    cgroups: Option<Cgroups>,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+impl Basis {
+    pub(super) fn new(mut config: NodeConfig, system: SystemLimits) -> Self {
+        let config_hash = config_hash(&config);
+        let descriptors = system.fit(&mut config);
+        Self {
+            config,
+            config_hash,
+            descriptors,
+            cgroups: system.cgroups,
+            metrics: Arc::default(),
+        }
+    }
+}
 
 /// The bound sockets that the components need.
 pub(super) struct Sockets {
@@ -85,11 +112,12 @@ async fn begin_trust(
 
 /// Builds all components that do not depend on a reachable database or peer.
 pub(super) async fn build(
-    config: NodeConfig,
+    basis: Basis,
     sockets: Sockets,
     health: Arc<HealthRegistry>,
     (tls, supervisor): (&ListenersTls, &mut Supervisor),
 ) -> anyhow::Result<Arc<Layers>> {
+    let config = basis.config;
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let (trust, ring, keys) = begin_trust(&config, &name, &health, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
@@ -107,17 +135,13 @@ pub(super) async fn build(
     let control = open_control(&config, &name, &links, &membership).await?;
     let (runtime, inputs, stream_inputs) = runtime(
         (config, name, addresses),
-        health,
+        (health, basis.metrics, basis.descriptors),
         databases,
         data_centers,
         (&links, members),
     );
-    let service = service(
-        &runtime,
-        Accounts::new(&runtime, password_tags)?,
-        sockets.listening,
-    )
-    .await?;
+    let accounts = Accounts::new(&runtime, password_tags)?;
+    let service = service(&runtime, accounts, sockets.listening).await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config));
     let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
@@ -125,7 +149,7 @@ pub(super) async fn build(
         edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?),
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),
-        config_hash: config_hash(&runtime.config),
+        config_hash: basis.config_hash,
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
         backups: backups(&runtime, &service),
@@ -154,6 +178,7 @@ pub(super) async fn build(
         peer: sockets.peer,
         border: sockets.border,
         presence_keys: Arc::new(presence_keys),
+        cgroups: basis.cgroups,
     };
     run_tasks(&node, running, supervisor);
     Ok(node)
@@ -162,7 +187,7 @@ pub(super) async fn build(
 /// Creates the runtime's handles, and the receiving ends of the engine's and the streams' queues.
 fn runtime(
     (config, name, addresses): (NodeConfig, NodeName, Addresses),
-    health: Arc<HealthRegistry>,
+    (health, metrics, descriptors): (Arc<HealthRegistry>, Arc<Metrics>, DescriptorBudget),
     databases: Arc<Databases>,
     data_centers: Option<Arc<DataCenters>>,
     (links, members): (&Links, watch::Receiver<Arc<Members>>),
@@ -173,7 +198,8 @@ fn runtime(
         addresses,
         ids: id_scheme(&config, databases.store().login_names_key()),
         session_cursors: cursor_sets(&config.sessions),
-        metrics: Arc::default(),
+        metrics,
+        descriptors,
         local_accounts: LocalAccounts::default(),
         foreign_sessions: Default::default(),
         change_feed: Default::default(),

@@ -5,7 +5,7 @@ use crate::feature_level::{self, LevelCoordinator};
 use crate::layers::Layers;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
-use crate::{gauges, migrations, node_control, rewind, storage_key, watchers};
+use crate::{capacity, gauges, migrations, node_control, rewind, storage_key, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
@@ -13,6 +13,7 @@ use tim_cluster::links::{Handshaker, Links, PeerServer};
 use tim_cluster::membership;
 use tim_core::map::PartitionMap;
 use tim_node_border::link;
+use tim_node_runtime::capacity::{Cgroups, MemoryGate};
 use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
@@ -41,6 +42,7 @@ pub(super) struct Running {
     pub(super) peer: TcpListener,
     pub(super) border: Option<TcpListener>,
     pub(super) presence_keys: Arc<redis_presence::Keys>,
+    pub(super) cgroups: Option<Cgroups>,
 }
 
 pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut Supervisor) {
@@ -85,6 +87,10 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     supervisor.run("marks", rewind::exchange_marks(Arc::clone(node)));
     supervisor.run("rewinds", rewind::follow(Arc::clone(node)));
     supervisor.run("environment", watchers::environment(Arc::clone(node)));
+    if let Some(cgroups) = running.cgroups {
+        let (gate, admission) = (MemoryGate::new(&node.config), Arc::clone(&node.edge.admission));
+        supervisor.run("memory", capacity::watch_memory(cgroups, gate, admission));
+    }
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
     run_service_tasks(node, running.presence_inputs, supervisor);
     supervisor.run("migrations", migrations::run(Arc::clone(&node.runtime)));

@@ -108,6 +108,7 @@ mod hostility {
     mod hostile;
     mod large_frames;
     mod storage_budget;
+    mod system_limits;
     mod unsolicited;
 }
 

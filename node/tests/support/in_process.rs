@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tim_environment::transport::Transport;
-use tim_node::{ConfigSource, Environment, Node};
+use tim_node::{ConfigSource, Environment, Node, SystemLimits};
 use tokio::sync::mpsc;
 
 /// What stands in for a signal.
@@ -27,7 +27,13 @@ pub(super) struct InProcess {
 
 impl InProcess {
     /// Returns once the node's ports are bound, or its start has failed.
-    pub(super) fn start(config: PathBuf, log: File, clock: WallClock, transport: Arc<dyn Transport>) -> Self {
+    pub(super) fn start(
+        config: PathBuf,
+        log: File,
+        clock: WallClock,
+        transport: Arc<dyn Transport>,
+        system: SystemLimits,
+    ) -> Self {
         let (orders, received) = mpsc::unbounded_channel();
         let (starting, started) = std::sync::mpsc::channel::<()>();
         let thread = std::thread::spawn(move || {
@@ -45,6 +51,7 @@ impl InProcess {
                     transport: Some(transport),
                     metrics: Arc::new(telemetry.scrape()),
                     source,
+                    system,
                 };
                 let mut runtime = tokio::runtime::Builder::new_current_thread();
                 let runtime = runtime.enable_all().start_paused(true).build()?;

@@ -81,6 +81,8 @@ pub struct Node {
     pub clock_offset: Duration,
     /// Further seconds, which take effect at once. Only for a node in process.
     pub clock_step: Arc<std::sync::atomic::AtomicI64>,
+    /// The limits that it sees from its next start. Only for a node in process.
+    pub system: tim_node::SystemLimits,
     running: Option<Running>,
 }
 
@@ -154,6 +156,8 @@ impl TestCluster {
     /// Creates the files and ports of `count` nodes on SQLite databases, without starting them.
     pub fn prepare(count: usize, databases: &[&str]) -> Self {
         let in_process = virtual_time::enter();
+        // For the test's own clients.
+        tim_environment::open_files::raise_limit();
         let directory = TempDir::new().unwrap();
         let root = directory.path();
         std::fs::create_dir_all(root.join("data")).unwrap();
@@ -216,6 +220,7 @@ impl TestCluster {
             directory_port: free_port().unwrap(),
             clock_offset: Duration::ZERO,
             clock_step: Arc::default(),
+            system: tim_node::SystemLimits::default(),
             running: None,
         });
     }
@@ -284,9 +289,8 @@ impl TestCluster {
     pub fn spawn(&mut self, index: usize) {
         let config = self.nodes[index].directory.join("node.toml");
         let Some(network) = self.network.clone() else {
-            let mut command = Command::new(node_binary());
-            command.args(["run", "--config"]).arg(config);
-            return self.spawn_as(index, command);
+            // The soft limit that systemd and containerd set.
+            return self.spawn_after(index, "ulimit -Sn 1024");
         };
         self.write_config(index);
         let node = &mut self.nodes[index];
@@ -297,8 +301,19 @@ impl TestCluster {
             log,
             WallClock(node.clock_offset, Arc::clone(&node.clock_step)),
             transport,
+            node.system.clone(),
         );
         node.running = Some(Running::InProcess(running));
+    }
+
+    /// Starts one node's process from a shell that has run `script`.
+    pub fn spawn_after(&mut self, index: usize, script: &str) {
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!(r#"{script}; exec "$0" run --config "$1""#)]);
+        command
+            .arg(node_binary())
+            .arg(self.nodes[index].directory.join("node.toml"));
+        self.spawn_as(index, command);
     }
 
     /// [`Self::spawn`] and [`Self::ready`].

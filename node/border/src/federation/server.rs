@@ -27,8 +27,6 @@ use tonic::codegen::http;
 use tonic::service::Routes;
 use tower::{Service, ServiceExt as _};
 
-/// Further connections wait in the listen queue.
-const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Backoff after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -44,7 +42,9 @@ impl Federation {
         self.network.until_active().await;
         let network = Arc::clone(&self.network);
         let limit = self.runtime.config.federation.limits.connections as usize;
+        let budget = self.runtime.descriptors.border;
         let connections = Arc::new(Connections::new(
+            budget.inbound as usize,
             limit,
             Box::new(move |cluster| network.quota_of(cluster)),
         ));
@@ -59,7 +59,7 @@ impl Federation {
         };
         let incoming = TcpListenerStream::new(listener)
             .map(move |stream| accept(Arc::clone(&self.network), Arc::clone(&connections), stream))
-            .buffer_unordered(HANDSHAKES_MAX)
+            .buffer_unordered(budget.handshakes as usize)
             .filter_map(|accepted| {
                 let accepted =
                     accepted.inspect_err(|error| tracing::debug!(%error, "refused a cluster's connection"));

@@ -6,6 +6,7 @@ use crate::receipt;
 use crate::unread::Unread;
 use futures::{FutureExt, SinkExt, StreamExt};
 use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 use tim_node_runtime::session::CloseReason;
 use tim_node_runtime::{clock, random};
@@ -86,6 +87,12 @@ impl Connection {
             // The queued frames are dropped, so their memory no longer counts.
             unread = Unread::default();
         }
+        let place = self.unauthenticated.take();
+        let evicted = poll_fn(|context| {
+            place
+                .as_ref()
+                .map_or(Poll::Pending, |place| place.poll_yields(context))
+        });
         let closing = Box::pin(close(&mut socket, &mut self.out, (reason, why)));
         if reason == CloseReason::Yields {
             // It has lost its permit, so write only what the socket accepts at once.
@@ -97,6 +104,8 @@ impl Connection {
             _ = closing => {}
             // Other connections need the memory of its unread output.
             () = poll_fn(|context| unread.poll_yields(context)) => {}
+            // Another connection needs its socket.
+            () = evicted => {}
             // The client does not complete the closing handshake.
             () = tokio::time::sleep(CLOSE_LIMIT) => {}
         }

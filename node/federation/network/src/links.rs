@@ -20,7 +20,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-const LINKS_MAX: usize = 1_024;
 /// The timeout for DNS, TCP, TLS and `Hello` together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between dials of a name's addresses.
@@ -99,13 +98,11 @@ impl Slot {
 
 pub(crate) struct Links(Mutex<LruCache<ClusterId, Arc<Slot>>>);
 
-impl Default for Links {
-    fn default() -> Self {
-        Self(cache(LINKS_MAX))
-    }
-}
-
 impl Links {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self(cache(capacity))
+    }
+
     fn slot(&self, cluster: ClusterId) -> Option<Arc<Slot>> {
         self.0.lock().peek(&cluster).cloned()
     }

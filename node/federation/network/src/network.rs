@@ -75,7 +75,7 @@ impl Network {
         let network = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             settings: watch::Sender::new(Arc::new(settings)),
-            links: Links::default(),
+            links: Links::new(runtime.descriptors.border.outbound as usize),
             usage: Usage::new(runtime.config.federation.limits),
             clusters: clusters::State::default(),
             keys: keys::State::default(),

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Larger outgoing frames bypass the WebSocket library.
 pub const LARGE_BYTES: usize = 4 << 10;
@@ -55,6 +56,8 @@ pub struct Flow {
     has_written: AtomicBool,
     /// A large outgoing frame. It is written before any further output of the library.
     large: Mutex<Option<Box<Chain<Bytes, Bytes>>>>,
+    /// Kept here, because the flow lives for as long as the socket, whichever protocol has it.
+    _socket_permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Default for Flow {
@@ -66,11 +69,19 @@ impl Default for Flow {
             most_bytes: AtomicUsize::new(usize::MAX),
             has_written: AtomicBool::new(false),
             large: Mutex::default(),
+            _socket_permit: None,
         }
     }
 }
 
 impl Flow {
+    pub(super) fn holding(socket_permit: OwnedSemaphorePermit) -> Self {
+        Self {
+            _socket_permit: Some(socket_permit),
+            ..Self::default()
+        }
+    }
+
     /// Switches to WebSocket frames of up to `frame_bytes_max`. At most `most_bytes` are read for an incomplete frame.
     pub fn begin_frames(&self, frame_bytes_max: usize, most_bytes: usize) {
         self.most_bytes.store(most_bytes, Ordering::Relaxed);

@@ -9,7 +9,7 @@ mod parts;
 mod proxies;
 mod read_ahead;
 
-pub use admission::{Admission, EvictionSignal, Permit, UnauthenticatedPermit};
+pub use admission::{Admission, Constraint, EvictionSignal, Permit, UnauthenticatedPermit};
 pub use certificate::{ListenerTls, ListenersTls};
 pub use flow::{Flow, LARGE_BYTES};
 pub use proxies::Proxies;
@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_config::ListenerName;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
@@ -120,24 +121,26 @@ pub struct ListenerOptions {
     pub proxies: Arc<Proxies>,
     /// `None` for a plain listener.
     pub tls: Option<Arc<dyn TlsSource>>,
-    /// The limit on unauthenticated connections. The admin port has none.
-    pub limited_by: Option<(Arc<Admission>, Arc<Metrics>)>,
+    pub name: ListenerName,
+    pub admission: Arc<Admission>,
+    pub metrics: Arc<Metrics>,
 }
 
 impl ListenerOptions {
-    /// Returns a permit for a new socket, or `None` if the listener has no limit. Fails at the limit.
-    fn place(&self) -> Result<Option<UnauthenticatedPermit>, Full> {
-        let Some((admission, metrics)) = &self.limited_by else {
-            return Ok(None);
-        };
-        let Some(admitted) = admission.stranger() else {
-            metrics.limit_reached("limits.unauthenticated_max");
-            return Err(Full);
-        };
-        if admitted.another_yields {
-            metrics.strangers_yielded.add(1, &[]);
+    /// Returns a permit for a new socket, or `None` at the limit if no connection can be evicted.
+    async fn place(&self) -> Option<UnauthenticatedPermit> {
+        self.admission.grace().await;
+        let admitted = self.admission.stranger();
+        match (
+            self.name,
+            admitted.as_ref().map(|admitted| admitted.another_yields),
+        ) {
+            (_, Some(false)) => {}
+            (ListenerName::Admin, _) => self.metrics.limit_reached("admin_sockets"),
+            (_, Some(true)) => self.metrics.strangers_yielded.add(1, &[]),
+            (_, None) => self.metrics.limit_reached("limits.unauthenticated_max"),
         }
-        Ok(Some(admitted.place))
+        admitted.map(|admitted| admitted.place)
     }
 }
 
@@ -183,7 +186,7 @@ impl Arrival {
     }
 }
 
-/// Exempts a connection from eviction while its login or registration request is processed.
+/// Exempts a connection from eviction while its request is processed.
 pub struct Busy<'a>(&'a Arrival);
 
 impl Drop for Busy<'_> {
@@ -192,26 +195,25 @@ impl Drop for Busy<'_> {
     }
 }
 
-/// The limit on unauthenticated connections is reached, and none of them can be evicted.
-struct Full;
-
 /// Accepts and serves until the process stops.
 #[crate::boxed]
 pub async fn serve(bound: BoundListener, router: Router, door: ListenerOptions, mut stop: Stop) {
     loop {
-        let (socket, remote) = tokio::select! {
+        // The permit comes first, so that the sockets never outnumber the listener's budget.
+        let next = async { (door.admission.socket().await, bound.accept().await) };
+        let (socket_permit, (socket, remote)) = tokio::select! {
             () = stop.stopped() => return,
-            accepted = bound.accept() => accepted,
+            accepted = next => accepted,
         };
-        let Ok(place) = door.place() else {
+        let Some((socket_permit, place)) = socket_permit.zip(door.place().await) else {
             turn_away(&socket, &door);
             continue;
         };
         let arrival = Arrival {
             remote,
             peer_is_loopback: remote.ip().to_canonical().is_loopback(),
-            flow: Arc::default(),
-            place: Arc::new(Mutex::new(place)),
+            flow: Arc::new(Flow::holding(socket_permit)),
+            place: Arc::new(Mutex::new(Some(place))),
         };
         let served = Box::pin(connection(socket, arrival.clone(), router.clone(), door.clone()));
         tokio::spawn(until_it_yields(arrival, served));
@@ -257,8 +259,8 @@ fn turn_away(socket: &TcpStream, door: &ListenerOptions) {
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
-    // The client may have disconnected.
-    let _ = socket.try_write(answer.as_bytes());
+    // The client may have disconnected. Tokio's `try_write` sends nothing until it has seen the socket become writable.
+    let _ = socket2::SockRef::from(socket).send(answer.as_bytes());
 }
 
 /// Serves a socket until it ends or is evicted. Eviction closes it at once, so that open sockets never outnumber

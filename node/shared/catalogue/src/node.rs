@@ -692,4 +692,24 @@ causes! {
         remedy: "list them with tim tenants check, and record missing domains with tim tenants infer",
         severity: Stays,
     }
+
+    OPEN_FILES_LOW = "TIM-N203" {
+        name: "open_files_low",
+        reason: "OpenFilesLow",
+        what: "The limit of open files is too low for the configuration.",
+        why: "Each connection needs a file descriptor, and a node cannot exceed the hard limit that its shell, systemd or container runtime sets.",
+        meaning: "The node runs with lower connection limits, and refuses clients beyond them.",
+        remedy: "for more clients, raise the hard limit (ulimit -Hn, LimitNOFILE) and restart the node",
+        severity: Stays,
+    }
+
+    MEMORY_SHORT = "TIM-N204" {
+        name: "memory_short",
+        reason: "MemoryShort",
+        what: "A node is close to its memory limit.",
+        why: "Its cgroup has little memory left, even without the cache that the kernel can reclaim.",
+        meaning: "New clients are refused until sessions leave or usage falls. Open sessions continue.",
+        remedy: "add replicas, or raise the memory limit",
+        severity: Retried,
+    }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Maximum client connections per node.
+    /// Maximum client connections per node. A node accepts fewer if its open files or memory do not suffice.
     pub connections_max: u32,
     /// Maximum unauthenticated connections per node, including HTTP requests. At the limit, a new connection evicts
     /// the oldest one.

@@ -36,6 +36,7 @@ async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Nod
         transport: None,
         metrics: Arc::new(String::new),
         source,
+        system: tim_node::SystemLimits::default(),
     };
     let mut node = Node::start(config, environment).await.unwrap();
     (node.ready().await.unwrap(), (node, cluster))

@@ -18,10 +18,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::TcpListenerStream;
 
-/// Authenticated connections. Each node of each peer opens one, to any node of this data centre.
-const CONNECTIONS_MAX: usize = 1_024;
-/// TLS handshakes under way. Further connections wait in the listen queue.
-const HANDSHAKES_MAX: usize = 256;
 /// Backoff after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -31,10 +27,15 @@ impl BorderLink {
     /// Serves the border listener. Returns only if the server fails as a whole.
     #[crate::boxed]
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
-        let (link, permits) = (Arc::clone(&self), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+        let budget = self.border.runtime.descriptors.border;
+        // Each node of each peer opens one connection, to any node of this data centre.
+        let (link, permits) = (
+            Arc::clone(&self),
+            Arc::new(Semaphore::new(budget.inbound as usize)),
+        );
         let incoming = TcpListenerStream::new(listener)
             .map(move |stream| Arc::clone(&link).accept(stream, Arc::clone(&permits)))
-            .buffer_unordered(HANDSHAKES_MAX)
+            .buffer_unordered(budget.handshakes as usize)
             .filter_map(|accepted| {
                 let accepted =
                     accepted.inspect_err(|error| tracing::debug!(%error, "border connection refused"));

@@ -9,7 +9,6 @@ use tim_federation::{ClusterId, Peer};
 use tim_node_network::MESSAGE_BYTES_MAX;
 use tokio_util::sync::CancellationToken;
 
-const CONNECTIONS_MAX: usize = 1_024;
 /// The request bytes that the open calls of one quota may hold.
 const HELD_BYTES_MAX: usize = 16 * MESSAGE_BYTES_MAX;
 /// The total is checked only when a connection holds more than this.
@@ -26,6 +25,7 @@ pub(super) struct Connection {
 type QuotaOf = Box<dyn Fn(ClusterId) -> Peer + Send + Sync>;
 
 pub(super) struct Connections {
+    total: usize,
     per_quota: usize,
     /// A cluster can become known while it is connected.
     quota_of: QuotaOf,
@@ -34,8 +34,9 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(per_quota: usize, quota_of: QuotaOf) -> Self {
+    pub(super) fn new(total: usize, per_quota: usize, quota_of: QuotaOf) -> Self {
         Self {
+            total,
             per_quota,
             quota_of,
             open: Mutex::default(),
@@ -59,7 +60,7 @@ impl Connections {
         if rivals.len() < self.per_quota {
             rivals = open
                 .iter()
-                .filter(|_| open.len() >= CONNECTIONS_MAX)
+                .filter(|_| open.len() >= self.total)
                 .cloned()
                 .collect();
         }
@@ -161,7 +162,7 @@ mod tests {
                 Peer::Unknown
             }
         };
-        let connections = Arc::new(Connections::new(2, Box::new(quota_of)));
+        let connections = Arc::new(Connections::new(1_024, 2, Box::new(quota_of)));
         let open = [0, 1, 2].map(|byte| connections.admit(ClusterId([byte; 32])));
         (connections, open)
     }

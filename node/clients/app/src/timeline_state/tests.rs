@@ -92,8 +92,7 @@ fn describe(item: &Item) -> Value {
 
 #[test]
 fn shared_vectors_hold() {
-    let vectors: Value =
-        serde_json::from_str(include_str!("../../../vectors/timeline.json")).unwrap();
+    let vectors: Value = serde_json::from_str(include_str!("../../../vectors/timeline.json")).unwrap();
     for case in vectors["cases"].as_array().unwrap() {
         let (mut state, mut stored) = (TimelineState::default(), Stored::new());
         for (index, step) in case["steps"].as_array().unwrap().iter().enumerate() {

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::FederationAdvertise;
-use tim_directory::{Access, Config, Directory, Mode, Multiaddr};
+use tim_directory::{Access, Config, Directory, Limits, Mode, Multiaddr};
 use tim_federation::{ClusterId, Ed25519};
 use tim_node_runtime::health::{Component, Effect};
 use tokio::time::{Instant, sleep};
@@ -111,6 +111,7 @@ impl Network {
         };
         let filter = move |address| settings.borrow().scope(address);
         let keypair = self.identity.directory_key.clone();
+        let budget = self.runtime.descriptors.border;
         Config {
             mode: Mode::Server {
                 listen: multiaddr(listen),
@@ -122,6 +123,12 @@ impl Network {
                 .filter_map(|peer| peer.parse().ok())
                 .collect(),
             access: access(&applied.settings),
+            limits: Limits {
+                inbound_connections: budget.directory_inbound as usize,
+                inbound_connections_per_subnet: budget.directory_inbound.div_ceil(8) as usize,
+                outbound_connections: budget.directory_outbound as usize,
+                ..Limits::default()
+            },
             ..Config::new(self.name(), keypair, Arc::new(validator), Arc::new(filter))
         }
     }

@@ -131,7 +131,7 @@ attributes! {
     }
 
     LIMIT_NAME = "tim.limit.name" {
-        description: "configuration key that sets the limit",
+        description: "configuration key that sets the limit, or `open_files`, `memory`, `admin_sockets`",
     }
 
     STORAGE_CEILING = "tim.storage.ceiling" {

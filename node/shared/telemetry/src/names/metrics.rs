@@ -37,7 +37,7 @@ metrics! {
 
     SESSION_LIMIT: Gauge = "tim.session.limit" {
         unit: "{session}",
-        description: "connection limit of this node",
+        description: "connection limit of this node: `limits.connections_max`, or less if open files or memory are short",
     }
 
     SESSION_UNREGISTERED_COUNT: Gauge = "tim.session.unregistered.count" {
