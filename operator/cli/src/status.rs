@@ -3,6 +3,7 @@
 //! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an earlier
 //! phase. [`document`] is the machine-readable output, and [`screen`] the text.
 
+pub mod capacity;
 pub mod data_centers;
 pub mod document;
 pub mod exposure;

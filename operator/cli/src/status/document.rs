@@ -1,5 +1,6 @@
 //! The machine-readable status document. Within a schema version, fields are only added.
 
+use super::capacity::{self, CapacityRow};
 use super::data_centers::{self, DataCenterRow};
 use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
@@ -69,6 +70,8 @@ pub struct StatusDocument {
     pub rewind: Option<RewindRow>,
     /// Unsafe settings; null unless the cluster is exposed and a node reports them. They do not affect the verdict.
     pub exposure: Option<ExposureRow>,
+    /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
+    pub capacity: Vec<CapacityRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -261,6 +264,7 @@ impl StatusDocument {
             federation: federation::row(observation),
             rewind: rewind::row(observation),
             exposure: exposure::row(observation),
+            capacity: capacity::rows(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

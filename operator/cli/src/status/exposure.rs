@@ -74,13 +74,16 @@ pub(super) fn lines(row: &ExposureRow) -> Vec<String> {
     let heading = format!("Exposed ({sign}). Security advice:");
     let mut lines = vec![String::new(), heading];
     for advice in &row.advice {
-        let text = format!("{}. try: {}", advice.detail, advice.remedy);
-        for (index, line) in wrap(&text, WIDTH_MAX - INDENT).into_iter().enumerate() {
-            let code = if index == 0 { advice.code.as_str() } else { "" };
-            lines.push(format!("  {code:8}  {line}"));
-        }
+        lines.extend(advice_lines(&advice.code, &advice.detail, &advice.remedy));
     }
     lines
+}
+
+/// Wraps a finding and its remedy beside its error code.
+pub(super) fn advice_lines(code: &str, detail: &str, remedy: &str) -> Vec<String> {
+    let codes = std::iter::once(code).chain(std::iter::repeat(""));
+    let lines = codes.zip(wrap(&format!("{detail}. try: {remedy}"), WIDTH_MAX - INDENT));
+    lines.map(|(code, line)| format!("  {code:8}  {line}")).collect()
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }
     lines.extend(status.exposure.iter().flat_map(super::exposure::lines));
+    lines.extend(super::capacity::lines(&status.capacity));
     if detail.verbose || status.verdict == Verdict::Unknown && !status.conditions.is_empty() {
         lines.extend(conditions(status));
     }

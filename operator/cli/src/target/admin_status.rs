@@ -29,6 +29,7 @@ pub(super) struct AdminStatus {
     federation: Option<Federation>,
     rewind: Option<Rewind>,
     security: Option<Security>,
+    capacity: Vec<Advice>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -255,21 +256,27 @@ impl AdminStatus {
             federation: self.federation.map(Federation::reply),
             rewind: self.rewind.map(Rewind::reply),
             security: self.security.map(Security::reply),
+            capacity: self.capacity.into_iter().map(Advice::reply).collect(),
             ..control::StatusReply::default()
+        }
+    }
+}
+
+impl Advice {
+    fn reply(self) -> control::Advice {
+        control::Advice {
+            code: self.code,
+            detail: self.detail,
+            remedy: self.remedy,
         }
     }
 }
 
 impl Security {
     fn reply(self) -> control::SecurityStatus {
-        let advice = self.advice.into_iter().map(|advice| control::Advice {
-            code: advice.code,
-            detail: advice.detail,
-            remedy: advice.remedy,
-        });
         control::SecurityStatus {
             exposed_by: self.exposed_by.unwrap_or_default(),
-            advice: advice.collect(),
+            advice: self.advice.into_iter().map(Advice::reply).collect(),
         }
     }
 }
@@ -394,6 +401,7 @@ mod tests {
                 "appliedIndex": 7, "lastLogIndex": 9},
             "databases": [{"name": "d0", "sizeBytes": 4096, "commitP99Milliseconds": 3.5, "schema": 1, "standbysUnknown": true}],
             "security": {"exposedBy": null, "advice": [{"code": "TIM-N194", "detail": "open", "remedy": "close it"}]},
+            "capacity": [{"code": "TIM-N113", "detail": "full", "remedy": "add replicas"}],
             "drain": {"sessionsRemaining": 7, "done": false},
             "dataCenter": {"name": "west", "peers": [
                 {"name": "east", "number": 1, "state": "Behind", "owed": 2, "oldestOwedSeconds": 14, "cause": null}
@@ -426,6 +434,7 @@ mod tests {
             (east.state(), east.owed, east.oldest_owed_seconds),
             (control::DataCenterState::Behind, 2, 14)
         );
+        assert_eq!(reply.capacity[0].detail, "full");
         assert_eq!(reply.security.unwrap().advice[0].remedy, "close it");
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);
     }

@@ -2,8 +2,8 @@ use super::*;
 use crate::status::document::{ConditionRow, PartitionRow, RepartitionRow};
 use crate::terminal::width;
 
-fn document() -> StatusDocument {
-    let node = |name: &str, state: &str, note: &str| NodeRow {
+fn node(name: &str, state: &str, note: &str) -> NodeRow {
+    NodeRow {
         name: name.into(),
         pid: Some(41_220),
         state: state.into(),
@@ -19,7 +19,10 @@ fn document() -> StatusDocument {
         uptime_seconds: Some(525_600),
         control_leader: false,
         note: note.into(),
-    };
+    }
+}
+
+fn document() -> StatusDocument {
     StatusDocument {
         schema_version: 1,
         cluster: "chat".into(),
@@ -56,6 +59,7 @@ fn document() -> StatusDocument {
         federation: None,
         rewind: None,
         exposure: None,
+        capacity: Vec::new(),
         room_to_lose_a_node: false,
         no_room_because: Some("needs 3 serving".into()),
         certificates_not_after: Some("2027-01-20T00:00:00Z".into()),
