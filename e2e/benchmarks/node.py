@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from .databases import DATABASES, Database
-from .support import Figures, free_port, run
+from .support import ORIGINAL_LIMIT, Figures, free_port, run
 
 # Only keys that every release knows.
 CONFIG = """
@@ -68,7 +68,7 @@ class Site:
         """Starts the node, yields its process ID once it is ready, and stops it."""
         with (self.directory / "node.log").open("w") as log:
             command = [str(program), "run", "--config", str(self.directory / "node.toml")]
-            node = subprocess.Popen(command, stdout=log, stderr=log)
+            node = subprocess.Popen(ORIGINAL_LIMIT + command, stdout=log, stderr=log)
         try:
             self.await_ready(node)
             yield node.pid
