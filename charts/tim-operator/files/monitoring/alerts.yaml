@@ -59,7 +59,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A node is close to its connection limit.
-      description: '{{ $labels.namespace }}/{{ $labels.pod }} is at {{ $value | humanizePercentage }} of limits.connections_max.'
+      description: '{{ $labels.namespace }}/{{ $labels.pod }} is at {{ $value | humanizePercentage }} of its connection limit.'
       runbook: docs/how-to/alerts.md#timsessionsnearlimit
 
   - alert: TimSessionsUnregistered
