@@ -2,27 +2,32 @@
 //!
 //! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client receives this
 //! command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
+//!
+//! The structs keep the fields of version 0.4.0, and skip later ones. The client's methods return the data of those.
 
 mod encryption;
-mod fetch;
+pub(crate) mod fetch;
 pub mod mailbox;
 mod needle;
 mod network;
-mod request;
-mod response;
+pub(crate) mod request;
+pub(crate) mod response;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::{Encoding, WireStruct as _};
 
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
-pub use fetch::TimFetch;
+pub use fetch::frozen_fetch::TimFetch;
 pub use needle::Needle;
 pub use network::{TimHost, TimNetwork, hosting};
-pub use request::{TimRequest, op};
+pub use request::frozen_request::TimRequest;
+pub use request::op;
+pub use response::frozen_conversation::TimConversation;
+pub use response::frozen_event::TimEvent;
+pub use response::frozen_response::TimResponse;
 pub use response::{
-    TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimLimits, TimPush, TimReaction,
-    TimReceipt, TimResponse, contact, event,
+    TimAttachment, TimDevice, TimHistoryItem, TimLimits, TimPush, TimReaction, TimReceipt, contact, event,
 };
 
 /// The command number.
@@ -31,10 +36,13 @@ pub const COMMAND: u8 = 98;
 /// Builds the frame that carries a response or an event.
 #[must_use]
 pub fn response_frame(response: &TimResponse, encoding: Encoding) -> Bytes {
-    let payload = response.encode_payload(encoding);
+    frame(&response.encode_payload(encoding))
+}
+
+pub(crate) fn frame(payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(1 + payload.len());
     frame.put_u8(COMMAND);
-    frame.put_slice(&payload);
+    frame.put_slice(payload);
     frame.freeze()
 }
 

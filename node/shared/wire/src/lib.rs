@@ -15,6 +15,9 @@
 pub mod account_id;
 mod base58;
 mod command;
+mod compat;
+#[doc(hidden)]
+pub mod complete;
 mod connection_id;
 mod decode_error;
 mod element_memory;
@@ -23,6 +26,7 @@ mod error_code;
 pub mod extension;
 pub mod forwarded;
 pub mod frame;
+mod frozen;
 pub mod http_call;
 mod json;
 mod login_token;

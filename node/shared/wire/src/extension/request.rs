@@ -11,7 +11,7 @@ use crate::wire_struct::wire_struct;
 
 wire_struct! {
     /// A request of command 98. `op` selects the operation, and either `peer` or `room` names its conversation.
-    pub struct TimRequest {
+    pub struct TimRequest frozen in frozen_request {
         /// Chosen by the client and repeated in the response.
         required 1 "id" id: i64,
         /// The operation.
@@ -93,7 +93,7 @@ wire_struct! {
         optional 39 "messageId" message_id: i64,
         /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of the whole text.
         optional 40 "offset" offset: i64,
-        /// `startMessage`: the message's `extend`. `configureRoom`: the key `tim.mention_everyone`.
+        /// `startMessage`: the message's `extend`. `configureRoom`: the older form of `mentionEveryone`.
         optional 41 "extend" extend: BTreeMap<String, String>,
         /// `findAccount`: the account's domain, if it has one.
         optional 42 "domain" domain: String,
@@ -101,6 +101,10 @@ wire_struct! {
         optional 43 "mailbox" mailbox: TimMailboxRequest,
         /// `conversations`: whether hidden conversations are listed too.
         optional 44 "includeHidden" include_hidden: bool,
+    }
+    since "0.5.0" {
+        /// `configureRoom`: who may mention everyone, `members` or `leaders`.
+        optional 45 "mentionEveryone" mention_everyone: String,
     }
 }
 
@@ -134,7 +138,7 @@ pub mod op {
         TYPING = "typing";
         /// Stops an `account` from sending to a `room` for `seconds`.
         MUTE_MEMBER = "muteMember";
-        /// Sets `closed`, `historyHidden`, `announcement` or who may mention everyone in a `room`.
+        /// Sets `closed`, `historyHidden`, `announcement` or `mentionEveryone` of a `room`.
         CONFIGURE_ROOM = "configureRoom";
         /// Returns an `attachment` with the path to `PUT` its content to.
         UPLOAD = "upload";
@@ -166,7 +170,7 @@ pub mod op {
         REGISTER_PUSH = "registerPush";
         /// Deletes this device's push registration.
         UNREGISTER_PUSH = "unregisterPush";
-        /// Returns a `token` with the STUN and TURN servers for a call, as JSON. Its credential is valid until `expiresAt`.
+        /// Returns `ice`, the STUN and TURN servers for a call. Its credential is valid until `expiresAt`.
         ICE_SERVERS = "iceServers";
         /// Returns the `network`, with the caller's address if it has one.
         NETWORK = "network";
@@ -194,7 +198,7 @@ pub mod op {
         ACCEPT_INVITATION = "acceptInvitation";
         /// Discards the caller's invitation to a `room`.
         DECLINE_INVITATION = "declineInvitation";
-        /// Returns the open invitations to a `room` as `conversations`, with the invitee in `peer`.
+        /// Returns the open `invitations` to a `room`.
         INVITATIONS = "invitations";
         /// Returns a `token` that admits its holders to a `room` until `expiresAt`.
         CREATE_LINK = "createLink";
@@ -202,7 +206,7 @@ pub mod op {
         REVOKE_LINKS = "revokeLinks";
         /// Joins the room of a link's `token`, and returns the `room`.
         JOIN_BY_LINK = "joinByLink";
-        /// Returns the room of a link's `token` as one of `conversations`, without joining it.
+        /// Returns the `linkPreview` of a link's `token`, without joining its room.
         PREVIEW_LINK = "previewLink";
         /// Returns the `account` whose login name is exactly `name`.
         FIND_ACCOUNT = "findAccount";
@@ -245,5 +249,11 @@ impl fmt::Debug for TimRequest {
             .field("id", &self.id)
             .field("mid", &self.mid)
             .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for frozen_request::TimRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&TimRequest::from(self.clone()), formatter)
     }
 }

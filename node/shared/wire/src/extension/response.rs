@@ -10,7 +10,7 @@ use crate::{TimError, TimMessage};
 wire_struct! {
     /// A frame of command 98 from the server: a response with an `id`, or an `event` without one.
     #[derive(Debug)]
-    pub struct TimResponse {
+    pub struct TimResponse frozen in frozen_response {
         /// The `id` of the request.
         optional 1 "id" id: i64,
         /// Set if the request failed.
@@ -20,8 +20,9 @@ wire_struct! {
         /// Whether another page follows.
         optional 4 "more" more: bool,
         /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`, `createLink`: the credential.
+        /// `iceServers`: the older form of `ice`.
         optional 5 "token" token: String,
-        /// `conversations`: those that are new or have changed. `invitations`: one per invitee, which is its `peer`. `previewLink`: the room.
+        /// `conversations`: those that are new or have changed. Otherwise the older form of `invitations` or `linkPreview`.
         optional 6 "conversations" conversations: Vec<TimConversation>,
         /// `conversations`: the `key`s of those that are no longer listed.
         optional 7 "removed" removed: Vec<String>,
@@ -59,7 +60,7 @@ wire_struct! {
         optional 23 "account" account: String,
         /// `joinByLink`: the room.
         optional 24 "room" room: String,
-        /// `createLink`, `deviceCredential`: when the `token` expires, in Unix nanoseconds.
+        /// `createLink`, `deviceCredential`, `iceServers`: when the credential expires, in Unix nanoseconds.
         optional 25 "expiresAt" expires_at: i64,
         /// `finishMessage`, `abortMessage`: the stored message.
         optional 26 "mid" mid: i64,
@@ -70,12 +71,20 @@ wire_struct! {
         /// `mailboxTokens`: the tokens.
         optional 29 "mailboxTokens" mailbox_tokens: TimMailboxTokens,
     }
+    since "0.5.0" {
+        /// `iceServers`: the servers and the policy.
+        optional 30 "ice" ice: TimIce,
+        /// `invitations`: the page.
+        optional 31 "invitations" invitations: Vec<TimInvitation>,
+        /// `previewLink`: the room.
+        optional 32 "linkPreview" link_preview: TimLinkPreview,
+    }
 }
 
 wire_struct! {
     /// One item of an account's conversation list.
     #[derive(Debug)]
-    pub struct TimConversation {
+    pub struct TimConversation frozen in frozen_conversation {
         /// An opaque name for `removed`.
         required 1 "key" key: String,
         /// The other account of a direct conversation, or the caller's own.
@@ -122,6 +131,12 @@ wire_struct! {
         optional 22 "invitedBy" invited_by: String,
         /// The newest message that the caller has cleared. Clients delete their copies up to it.
         optional 23 "clearedMid" cleared_mid: i64,
+    }
+    since "0.5.0" {
+        /// For a local store: changes whenever this device may have missed a change to a message.
+        optional 24 "revision" revision: String,
+        /// For a local store: the highest `mid` that retention has deleted.
+        optional 25 "expiredMid" expired_mid: i64,
     }
 }
 
@@ -246,9 +261,63 @@ wire_struct! {
 }
 
 wire_struct! {
+    /// Two fields of an `RTCConfiguration`, and the server's clock.
+    #[derive(Debug)]
+    pub struct TimIce {
+        /// Empty if the cluster has none.
+        required 1 "iceServers" servers: Vec<TimIceServer>,
+        /// `all` or `relay`.
+        required 2 "iceTransportPolicy" transport_policy: String,
+        /// In Unix milliseconds.
+        required 3 "serverTime" server_time_ms: i64,
+    }
+}
+
+wire_struct! {
+    /// A STUN or TURN server.
+    #[derive(Debug)]
+    pub struct TimIceServer {
+        /// Its URLs.
+        required 1 "urls" urls: Vec<String>,
+        /// The user name for a TURN server.
+        optional 2 "username" username: String,
+        /// Its short-lived password.
+        optional 3 "credential" credential: String,
+    }
+}
+
+wire_struct! {
+    /// An open invitation to a room.
+    #[derive(Debug)]
+    pub struct TimInvitation {
+        /// The invitee.
+        required 1 "account" account: String,
+        /// The inviter, unless the server no longer knows it.
+        optional 2 "invitedBy" invited_by: String,
+        /// When it was made, in Unix nanoseconds. 0 if that is unknown.
+        required 3 "timestamp" timestamp: i64,
+    }
+}
+
+wire_struct! {
+    /// The room that a link leads to.
+    #[derive(Debug)]
+    pub struct TimLinkPreview {
+        /// The room.
+        required 1 "room" room: String,
+        /// The first 256 bytes of its topic.
+        optional 2 "topic" topic: String,
+        /// Its number of members.
+        required 3 "members" members: i32,
+        /// The account that has created the link.
+        required 4 "invitedBy" invited_by: String,
+    }
+}
+
+wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
-    pub struct TimEvent {
+    pub struct TimEvent frozen in frozen_event {
         /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or `rewind`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
@@ -257,7 +326,7 @@ wire_struct! {
         optional 3 "room" room: String,
         /// The account that reads, types, streams a message, has stopped one or has changed its profile.
         optional 4 "account" account: String,
-        /// `read`: the new read position. `rewind`: the new rewind epoch.
+        /// `read`: the new read position. `rewind`: the older form of `rewindEpoch`.
         optional 5 "mid" mid: i64,
         /// `piece`, `discarded`, `stopped`: the `id` of the streamed message.
         optional 6 "messageId" message_id: i64,
@@ -265,6 +334,10 @@ wire_struct! {
         optional 7 "offset" offset: i64,
         /// `piece`: the text.
         optional 8 "text" text: String,
+    }
+    since "0.5.0" {
+        /// `rewind`: the new rewind epoch.
+        optional 9 "rewindEpoch" rewind_epoch: i64,
     }
 }
 
