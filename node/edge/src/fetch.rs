@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tim_node_service::{Error, messenger};
-use tim_wire::extension::{COMMAND, TimFetch};
+use tim_wire::complete::{COMMAND, TimFetch};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;

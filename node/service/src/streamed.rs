@@ -28,7 +28,7 @@ use tim_core::id::Mid;
 use tim_core::rate::{Meter, Rate};
 use tim_core::streamed::{Config, Ending};
 use tim_node_runtime::clock;
-use tim_wire::extension::TimEvent;
+use tim_wire::complete::TimEvent;
 use tokio::sync::oneshot;
 
 /// How long a drain waits for open streams to be stored, and how often it checks.

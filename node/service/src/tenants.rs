@@ -20,7 +20,7 @@ use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_wire::ErrorCode;
-use tim_wire::extension::TimRequest;
+use tim_wire::complete::TimRequest;
 
 impl Service {
     /// Returns `tenants.enabled`.

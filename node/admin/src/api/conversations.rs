@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::{AccountId, Mid};
 use tim_node_service::messenger::{Chat, conversations, receipts};
-use tim_wire::extension::{TimConversation, TimHistoryItem};
+use tim_wire::complete::{TimConversation, TimHistoryItem};
 use utoipa::{IntoParams, ToSchema};
 
 const NANOS_PER_MILLI: i64 = 1_000_000;

@@ -9,8 +9,8 @@ use tim_core::id::{AccountId, ConversationId};
 use tim_node_runtime::random;
 use tim_node_service::messenger::edit_for_others;
 use tim_peer::envelope::{Envelope, EnvelopeError};
-use tim_wire::extension::{TimEvent, event};
-use tim_wire::extension::{TimResponse, response_frame};
+use tim_wire::complete::{TimEvent, event};
+use tim_wire::complete::{TimResponse, response_frame};
 use tim_wire::frame::server_frame;
 use tim_wire::{
     Command, Encoding, ErrorCode, TimAck, TimMessage, TimNodes, WireStruct, message_list_payload,

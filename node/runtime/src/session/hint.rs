@@ -3,7 +3,7 @@
 use super::Relayed;
 use bytes::Bytes;
 use std::sync::OnceLock;
-use tim_wire::extension::{TimEvent, TimResponse, event, response_frame};
+use tim_wire::complete::{TimEvent, TimResponse, event, response_frame};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// An event that is frequent and not urgent, and its cached encodings.

@@ -22,8 +22,8 @@ use tim_core::placement;
 use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
+use tim_wire::complete::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
-use tim_wire::extension::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::{Tid, TimMessage};
 
 /// The paths on the client port begin with this, and end with a ticket.

@@ -12,7 +12,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use serde_json::json;
 use tim_catalogue::{Report, node as causes};
 use tim_node_runtime::clock;
-use tim_wire::extension::{TimResponse, op};
+use tim_wire::complete::{TimResponse, op};
 
 const PSEUDONYM_BYTES: usize = 12;
 

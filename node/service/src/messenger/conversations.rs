@@ -20,7 +20,7 @@ use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::Previews;
 use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
-use tim_wire::extension::{TimResponse, op};
+use tim_wire::complete::{TimResponse, op};
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;

@@ -7,7 +7,7 @@ use crate::fields::required;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_node_runtime::databases::Databases;
-use tim_wire::extension::{TimDevice, TimResponse, op};
+use tim_wire::complete::{TimDevice, TimResponse, op};
 
 pub(super) enum Request {
     List,

@@ -12,7 +12,7 @@ use crate::principal::Principal;
 use crate::route::Route;
 use crate::service::Service;
 use futures::future::BoxFuture;
-use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::complete::{TimRequest, TimResponse, op};
 
 /// A running request, or why it was rejected. `None` if the feature does not declare the operation.
 type Started<'a> = Option<Result<BoxFuture<'a, Reply>, Error>>;

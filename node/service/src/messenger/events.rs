@@ -15,7 +15,7 @@ use tim_core::conversation::{Room, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
 use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_node_runtime::{Runtime, Sessions};
-use tim_wire::extension::{TimEvent, event};
+use tim_wire::complete::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// In larger rooms, `typing` is not sent and `changed` goes only to the leaders and the affected accounts.

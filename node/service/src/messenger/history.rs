@@ -9,7 +9,7 @@ use crate::service::Service;
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::HistoryRange;
 use tim_store::{AnnotatedPage, PageShape};
-use tim_wire::extension::{TimHistoryItem, TimResponse, op};
+use tim_wire::complete::{TimHistoryItem, TimResponse, op};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// An upper bound for the bytes of a response around its messages.
@@ -86,7 +86,7 @@ fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
 mod tests {
     use super::*;
     use tim_wire::TimMessage;
-    use tim_wire::extension::response_frame;
+    use tim_wire::complete::response_frame;
 
     #[test]
     fn page_fits_the_frame_limit_in_both_encodings() {

@@ -28,7 +28,7 @@ use tim_core::placement;
 use tim_node_runtime::{clock, random};
 use tim_store::SecurityStamp;
 use tim_wire::ErrorCode;
-use tim_wire::extension::{TimConversation, TimResponse, op};
+use tim_wire::complete::{TimConversation, TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;

@@ -20,8 +20,8 @@ use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
+use tim_wire::complete::{TimResponse, op};
 use tim_wire::extension::message::REACTION;
-use tim_wire::extension::{TimResponse, op};
 use tim_wire::structs::{message_kind, operation::REVOKE};
 use tim_wire::{Tid, TimMessage};
 

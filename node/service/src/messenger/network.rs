@@ -8,7 +8,7 @@ use crate::service::Service;
 use bytes::Bytes;
 use tim_core::id::RoomId;
 use tim_federation::{Address, RoomName};
-use tim_wire::extension::{TimResponse, op};
+use tim_wire::complete::{TimResponse, op};
 
 /// The most contacts, and the most rooms, in a `joinNetwork` request.
 const SOURCES_MAX: usize = 256;

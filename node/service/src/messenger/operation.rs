@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::fields::Fields;
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_wire::extension::TimResponse;
+use tim_wire::complete::TimResponse;
 
 /// A response without its `id`.
 pub(super) type Reply = Result<TimResponse, Error>;

@@ -11,7 +11,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
 use tim_core::id::{AccountId, Mid};
-use tim_wire::extension::{TimResponse, event, op};
+use tim_wire::complete::{TimResponse, event, op};
 
 pub(super) enum Request {
     Change(Chat, PinChange),

@@ -11,7 +11,7 @@ use tim_core::id::{AccountId, ConversationId, Mid};
 use tim_core::inbox::shares_receipts;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::{Runtime, Sessions};
-use tim_wire::extension::{TimEvent, event};
+use tim_wire::complete::{TimEvent, event};
 
 /// Conversations whose members are loaded concurrently.
 const CONCURRENCY: usize = 32;

@@ -15,7 +15,7 @@ use tim_core::inbox::{HistoryRange, shares_receipts};
 
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::IdScheme;
-use tim_wire::extension::{TimReceipt, TimResponse, event, op};
+use tim_wire::complete::{TimReceipt, TimResponse, event, op};
 
 /// Maximum receipts in a page.
 pub const PAGE_MAX: u32 = 1_000;

@@ -18,7 +18,7 @@ use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::search::{Cursor, Position, Search, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
 use tim_store::{AnnotatedPage, PageShape};
-use tim_wire::extension::{Needle, TimHistoryItem, TimResponse, op};
+use tim_wire::complete::{Needle, TimHistoryItem, TimResponse, op};
 use tokio::time::Instant;
 
 /// The longest text to search for.

@@ -7,7 +7,7 @@ use crate::service::Service;
 use crate::streamed::input;
 use crate::tim;
 use tim_core::id::AccountId;
-use tim_wire::extension::{TimResponse, op};
+use tim_wire::complete::{TimResponse, op};
 
 pub(super) struct Request {
     chat: Chat,

@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::id::{AccountId, SessionId};
-use tim_wire::extension::{TimResponse, event, op};
+use tim_wire::complete::{TimResponse, event, op};
 
 pub(super) struct Request(Chat);
 

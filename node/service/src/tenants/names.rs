@@ -12,7 +12,7 @@ use tim_core::placement;
 use tim_node_runtime::session::Receiver;
 use tim_store::{Listed, ListedConversation};
 use tim_wire::IdScheme;
-use tim_wire::extension::{TimRequest, op};
+use tim_wire::complete::{TimRequest, op};
 
 type Named = (Chat, Error);
 
@@ -187,6 +187,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest) -> Vec<Named> {
         message_id: _,
         offset: _,
         include_hidden: _,
+        mention_everyone: _,
     } = request;
     let mut named = Vec::new();
     for text in [room, to_room].into_iter().flatten() {

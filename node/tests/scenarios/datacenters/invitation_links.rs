@@ -9,7 +9,7 @@ use crate::support::{PATIENCE, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::extension::{TimRequest, op};
+use tim_wire::complete::{TimRequest, op};
 use tokio::time::{Instant, sleep};
 
 #[tim_macros::scenario]

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_wire::Encoding;
-use tim_wire::extension::{TimConversation, TimRequest, op};
+use tim_wire::complete::{TimConversation, TimRequest, op};
 use tim_wire::structs::business;
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\n";

@@ -14,8 +14,9 @@ use crate::support::raw::{self, Raw};
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use tim_wire::complete::{TimEvent, TimRequest, TimResponse, event, login};
+use tim_wire::extension;
 use tim_wire::extension::message::{ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH, MENTIONS, REACTION};
-use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event, login};
 use tim_wire::structs::{business, operation};
 use tim_wire::{
     Command, Encoding, ServerFrame, TimAck, TimAuth, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,

@@ -2,7 +2,7 @@
 
 use super::{start_with, user};
 use serde_json::{Value, json};
-use tim_wire::extension::{TimRequest, op};
+use tim_wire::complete::{TimRequest, op};
 
 #[tim_macros::scenario]
 async fn turn_credential_is_short_lived_per_account_and_follows_the_secret_file() {

@@ -11,7 +11,7 @@ use tim_node_service::accounts::{Requester, blocks};
 use tim_node_service::route::{Ordering, Route};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
-use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use std::collections::VecDeque;
 use tim_core::id::AccountId;
 use tim_core::inbox::{BadToken, Item, Key, Token};
-use tim_wire::extension::{TimConversation, TimResponse};
+use tim_wire::complete::{TimConversation, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// The frame header, the member names, `id`, `more` and an empty token.
@@ -139,7 +139,7 @@ mod tests {
             };
             response.id = Some(i64::MIN);
             for encoding in Encoding::ALL {
-                assert!(tim_wire::extension::response_frame(&response, encoding).len() <= 1_024);
+                assert!(tim_wire::complete::response_frame(&response, encoding).len() <= 1_024);
             }
             token = response.token;
         };
