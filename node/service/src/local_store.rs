@@ -5,7 +5,7 @@ use tim_core::id::DeviceClass;
 use tim_core::inbox::Key;
 use tim_core::placement;
 use tim_store::InboxDetails;
-use tim_wire::extension::{login, message};
+use tim_wire::extension::login;
 use tim_wire::{TimAuth, TimMessage};
 
 /// The device of a session that has set [`login::STORE`].
@@ -47,21 +47,9 @@ impl LocalStore {
         store.map_or(0, |store| store.generation)
     }
 
-    /// Adds a conversation's markers to its preview.
-    pub(crate) fn mark(self, key: Key, details: &mut InboxDetails<TimMessage>) {
-        let (Some(markers), Some(preview)) = (details.markers, &mut details.preview) else {
-            return;
-        };
-        let mut set = |name: &str, value: String| {
-            let extend = preview.content.extend.get_or_insert_default();
-            extend.insert(name.to_owned(), value);
-        };
-        if markers.expired.0 > 0 {
-            set(message::EXPIRED_MID, markers.expired.0.to_string());
-        }
-        if !self.is_tracked {
-            return;
-        }
+    /// Returns a conversation's revision, if the device's cursors allow one.
+    pub(crate) fn revision(self, key: Key, details: &InboxDetails<TimMessage>) -> Option<String> {
+        let markers = details.markers.filter(|_| self.is_tracked)?;
         // A room delivers nothing from before the latest join.
         let (joined, is_hidden) = details.membership.as_ref().map_or((0, false), |(room, member)| {
             let window = member.windows.as_slice().last();
@@ -78,6 +66,6 @@ impl LocalStore {
         ];
         // The key differs between the hosts of an address, each of which has its own cursors.
         let state = [state.map(u64::to_be_bytes).as_flattened(), &key.0[..]].concat();
-        set(message::REVISION, format!("{:016x}", placement::hash(&state)));
+        Some(format!("{:016x}", placement::hash(&state)))
     }
 }

@@ -23,17 +23,18 @@ pub(crate) fn mentions_everyone(extend: Option<&Keys>) -> bool {
 }
 
 /// Returns the setting, if `extend` has it.
-pub(crate) fn given_rule(extend: Option<&Keys>) -> Result<Option<&'static str>, Error> {
-    match extend
-        .and_then(|extend| extend.get(MENTION_EVERYONE))
-        .map(String::as_str)
-    {
+fn given_rule(extend: Option<&Keys>) -> Result<Option<&'static str>, Error> {
+    let rule = extend.and_then(|extend| extend.get(MENTION_EVERYONE));
+    parse_rule(rule, "extend: tim.mention_everyone")
+}
+
+/// Validates the setting. `field` names it in the error.
+pub(crate) fn parse_rule(rule: Option<&String>, field: &str) -> Result<Option<&'static str>, Error> {
+    match rule.map(String::as_str) {
         None => Ok(None),
         Some(MEMBERS) => Ok(Some(MEMBERS)),
         Some(LEADERS) => Ok(Some(LEADERS)),
-        Some(_) => Err(Error::Invalid(format!(
-            "extend: {MENTION_EVERYONE} must be {MEMBERS} or {LEADERS}"
-        ))),
+        Some(_) => Err(Error::Invalid(format!("{field} must be {MEMBERS} or {LEADERS}"))),
     }
 }
 

@@ -9,10 +9,9 @@ use crate::signing;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use serde_json::json;
 use tim_catalogue::{Report, node as causes};
 use tim_node_runtime::clock;
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::complete::{TimIce, TimIceServer, TimResponse, op};
 
 const PSEUDONYM_BYTES: usize = 12;
 
@@ -26,7 +25,10 @@ impl Handler for Request {
         let expiry = now_ms / 1_000 + i64::from(config.turn_credential_seconds);
         let mut servers = Vec::new();
         if !config.stun_urls.is_empty() {
-            servers.push(json!({"urls": config.stun_urls}));
+            servers.push(TimIceServer {
+                urls: config.stun_urls.clone(),
+                ..TimIceServer::default()
+            });
         }
         if !config.turn_urls.is_empty() {
             match Box::pin(signing::secret(
@@ -38,9 +40,11 @@ impl Handler for Request {
                 Ok(secret) => {
                     let username = username(&secret, principal.account.as_str(), expiry);
                     let credential = password(&secret, &username);
-                    servers.push(
-                        json!({"urls": config.turn_urls, "username": username, "credential": credential}),
-                    );
+                    servers.push(TimIceServer {
+                        urls: config.turn_urls.clone(),
+                        username: Some(username),
+                        credential: Some(credential),
+                    });
                 }
                 // Direct calls still work.
                 Err(cause) => {
@@ -50,10 +54,12 @@ impl Handler for Request {
             }
         }
         let policy = if config.relay_only { "relay" } else { "all" };
-        // `TimResponse` is released and exhaustive, so it cannot gain a field.
-        let token = json!({"iceServers": servers, "iceTransportPolicy": policy, "serverTime": now_ms});
         Ok(TimResponse {
-            token: Some(token.to_string()),
+            ice: Some(TimIce {
+                servers,
+                transport_policy: policy.to_owned(),
+                server_time_ms: now_ms,
+            }),
             expires_at: Some(expiry * 1_000_000_000),
             ..TimResponse::default()
         })

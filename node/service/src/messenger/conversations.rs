@@ -189,11 +189,9 @@ impl Service {
             pending = &pending[details.len()..];
             for (index, mut details) in wanted.iter().zip(details) {
                 details.is_hidden &= !with_hidden;
-                if let Some(store) = principal.local_store {
-                    store.mark(items[*index].key, &mut details);
-                }
-                let (mut item, conversation) =
-                    (items[*index], view::conversation(&candidates[*index], details));
+                let (mut item, store) = (items[*index], principal.local_store);
+                let revision = store.and_then(|store| store.revision(item.key, &details));
+                let conversation = view::conversation(&candidates[*index], details, revision);
                 item.timestamp_ns = conversation
                     .as_ref()
                     .map_or(item.timestamp_ns, |listed| listed.timestamp);

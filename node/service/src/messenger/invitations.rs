@@ -28,13 +28,13 @@ use tim_core::placement;
 use tim_node_runtime::{clock, random};
 use tim_store::SecurityStamp;
 use tim_wire::ErrorCode;
-use tim_wire::complete::{TimConversation, TimResponse, op};
+use tim_wire::complete::{TimInvitation, TimLinkPreview, TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;
-/// The most invitations in a page, and the most bytes that one takes in a response, if JSON escapes every byte of its IDs.
+/// The most invitations in a page, and the most bytes that one takes in both forms, if JSON escapes every byte of its IDs.
 const PAGE_MAX: usize = 1_000;
-const INVITATION_BYTES_MAX: usize = 128 + 3 * 6 * MAX_NAME_BYTES;
+const INVITATION_BYTES_MAX: usize = 192 + 4 * 6 * MAX_NAME_BYTES;
 /// A preview has as much of the topic as the conversation list.
 const TOPIC_BYTES_MAX: usize = 256;
 /// Keeps links apart from other tickets.
@@ -129,19 +129,18 @@ impl Handler for Request {
                 response.room = Some(service.join_by_link(principal, &token).await?.to_string());
             }
             Self::PreviewLink { token } => {
-                response.conversations = Some(vec![service.preview_link(principal, &token).await?]);
+                response.link_preview = Some(service.preview_link(principal, &token).await?);
             }
         }
         Ok(response)
     }
 }
 
-fn listed(invitation: Invitation) -> TimConversation {
-    TimConversation {
-        peer: Some(invitation.invitee.to_string()),
+fn listed(invitation: Invitation) -> TimInvitation {
+    TimInvitation {
+        account: invitation.invitee.to_string(),
         timestamp: invitation.timestamp_ns,
         invited_by: invitation.inviter.map(|inviter| inviter.to_string()),
-        ..TimConversation::default()
     }
 }
 
@@ -173,7 +172,7 @@ impl Service {
         Ok(TimResponse {
             more: Some(more),
             token,
-            conversations: Some(page.into_iter().map(listed).collect()),
+            invitations: Some(page.into_iter().map(listed).collect()),
             ..TimResponse::default()
         })
     }
@@ -297,7 +296,7 @@ impl Service {
 
     /// Describes the room of a link to an account that could use it.
     #[crate::boxed]
-    async fn preview_link(&self, principal: &Principal, token: &str) -> Result<TimConversation, Error> {
+    async fn preview_link(&self, principal: &Principal, token: &str) -> Result<TimLinkPreview, Error> {
         let (link, room) = self.valid_link(principal, token).await?;
         // Previews have the rate of joins, but their own count, so that they cannot use up the join.
         self.count_relationship_change(&principal.account, &format!("|preview {}", link.room))?;
@@ -305,12 +304,11 @@ impl Service {
             return Err(invalid("the room has banned this account"));
         }
         let topic = room.profile.topic.as_deref();
-        Ok(TimConversation {
-            room: Some(link.room.to_string()),
+        Ok(TimLinkPreview {
+            room: link.room.to_string(),
             topic: topic.map(|topic| topic[..topic.floor_char_boundary(TOPIC_BYTES_MAX)].to_owned()),
-            members: Some(room.members.cast_signed()),
-            invited_by: Some(link.creator.to_string()),
-            ..TimConversation::default()
+            members: room.members.cast_signed(),
+            invited_by: link.creator.to_string(),
         })
     }
 

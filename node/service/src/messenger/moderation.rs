@@ -6,7 +6,7 @@ use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
-use crate::mention_rule::given_rule;
+use crate::mention_rule::parse_rule;
 use crate::principal::Principal;
 use crate::reactions::{is_removed, reaction_of};
 use crate::service::Service;
@@ -60,7 +60,7 @@ impl Handler for Request {
             Ok(Self::Configure(
                 fields.room()?,
                 change,
-                given_rule(fields.extend.as_ref())?,
+                parse_rule(fields.mention_everyone.as_ref(), "request.mentionEveryone")?,
             ))
         }),
         declare(op::REMOVE_REACTION, |fields| {

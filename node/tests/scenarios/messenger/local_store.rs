@@ -82,6 +82,11 @@ async fn markers_show_every_change_without_a_notice() {
     };
     let room = bob.new_room(OPEN, &[alice_id.as_str()]).await;
     assert_eq!(phone.sync().await.revision, Revision::Empty);
+    let mut items = phone.list.conversations.iter();
+    assert!(
+        items.all(|item| item.revision.is_some()),
+        "also without a preview"
+    );
     bob.send_text_in(&room, "first").await;
     phone.assert_changed("the first message").await;
     Box::pin(only_the_store_is_affected(

@@ -328,7 +328,7 @@ async fn room_restricts_mentioning_everyone_to_its_leaders() {
     let (mut manager, mut guest) = (scene.log_in("manager").await, scene.log_in("guest").await);
     let entry = |key: &str, value: &str| Some(BTreeMap::from([(key.to_owned(), value.to_owned())]));
     let configure = |rule: &str| TimRequest {
-        extend: entry(MENTION_EVERYONE, rule),
+        mention_everyone: Some(rule.to_owned()),
         ..in_room(op::CONFIGURE_ROOM, &scene.room)
     };
     let mention = |id: i64, od_type: i8| TimMessage {
@@ -354,7 +354,11 @@ async fn room_restricts_mentioning_everyone_to_its_leaders() {
     assert_eq!(guest.echo_of(&mention(1, NORMAL)).await.mid, first, "a retry");
     manager.echo_of(&mention(5, NORMAL)).await;
 
-    manager.call(configure(MEMBERS)).await;
+    let older_form = TimRequest {
+        extend: entry(MENTION_EVERYONE, MEMBERS),
+        ..in_room(op::CONFIGURE_ROOM, &scene.room)
+    };
+    manager.call(older_form).await;
     guest.echo_of(&mention(6, NORMAL)).await;
     let details = scene.it.get(0, &format!("/rooms/{}", scene.room)).await.1;
     assert_eq!(details["extend"], json!({"own": "1", MENTION_EVERYONE: MEMBERS}));

@@ -253,7 +253,8 @@ impl<'a> Driver<'a> {
                 if event.kind != event::REWIND {
                     return Some(self.signal_of(user, &event));
                 }
-                self.epochs.insert((user, device), event.mid);
+                assert_eq!(event.mid, event.rewind_epoch, "the older form");
+                self.epochs.insert((user, device), event.rewind_epoch);
             }
             Some(Command::Ack) => match TimAck::decode_payload(payload, encoding).unwrap() {
                 ack if !ack.ok => self.received.errors.push((user, device, ack)),

@@ -72,9 +72,11 @@ impl Checker<'_> {
                 );
             }
             (Request::In(number, RoomRequest::Invitations), Some(response)) => {
-                let user = |account: Option<String>| self.driver.user(&account.unwrap());
-                let items = response.conversations.into_iter().flatten();
-                let found = BTreeMap::from_iter(items.map(|item| (user(item.peer), user(item.invited_by))));
+                let user = |account: String| self.driver.user(&account);
+                let items = response.invitations.into_iter().flatten();
+                let found = BTreeMap::from_iter(
+                    items.map(|item| (user(item.account), user(item.invited_by.unwrap()))),
+                );
                 check!(
                     found == self.model.rooms[number].invited,
                     "invitations",

@@ -3,6 +3,7 @@
 use super::{start_with, user};
 use serde_json::{Value, json};
 use tim_wire::complete::{TimRequest, op};
+use tim_wire::{Encoding, WireStruct as _};
 
 #[tim_macros::scenario]
 async fn turn_credential_is_short_lived_per_account_and_follows_the_secret_file() {
@@ -23,7 +24,8 @@ async fn turn_credential_is_short_lived_per_account_and_follows_the_secret_file(
             ..TimRequest::default()
         };
         let response = service.extension(&users[index], request, usize::MAX).await;
-        serde_json::from_str::<Value>(&response.unwrap().token.unwrap()).unwrap()
+        let ice = response.unwrap().ice.unwrap();
+        serde_json::from_slice::<Value>(&ice.encode_payload(Encoding::Json)).unwrap()
     };
 
     let without_secret = fetch(0).await;

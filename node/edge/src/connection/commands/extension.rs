@@ -104,8 +104,9 @@ pub(super) fn refuse(connection: &mut Connection, frame: &ClientFrame, refusal: 
 
 impl Call {
     pub(super) fn decode(frame: &ClientFrame) -> (Self, Result<TimRequest, Error>) {
-        let request = TimRequest::decode_payload(&frame.payload, frame.encoding)
+        let mut request = TimRequest::decode_payload(&frame.payload, frame.encoding)
             .map_err(|error| Error::Invalid(format!("request: cannot decode the payload: {error}")));
+        request.iter_mut().for_each(TimRequest::read_older_forms);
         let op = messenger::op_name(request.as_ref().map_or("", |request| &request.op));
         let mut span = Span::root(&names::FRAME_REQUEST, Kind::Server);
         if span.is_recording() {

@@ -71,11 +71,12 @@ impl Page {
     }
 
     /// Adds a conversation, or with `None` one that is not listed in its present state. Returns `false` if it does not fit.
-    fn add(&mut self, item: &Item, conversation: Option<TimConversation>) -> bool {
-        let conversation = conversation.map(|conversation| TimConversation {
-            key: BASE64.encode(item.key.0),
-            ..conversation
-        });
+    fn add(&mut self, item: &Item, mut conversation: Option<TimConversation>) -> bool {
+        if let Some(conversation) = &mut conversation {
+            conversation.key = BASE64.encode(item.key.0);
+            // They count towards the size.
+            conversation.add_older_forms();
+        }
         let json = conversation
             .as_ref()
             .map(|one| one.encode_payload(Encoding::Json));
@@ -124,7 +125,9 @@ mod tests {
             timestamp_ns: 0,
         };
         let conversation = TimConversation {
-            topic: Some("\u{1}".repeat(20)),
+            topic: Some("\u{1}".repeat(4)),
+            preview: Some(tim_wire::TimMessage::default()),
+            revision: Some("0123456789abcdef".to_owned()),
             ..TimConversation::default()
         };
         let (mut token, mut next) = (None::<String>, 0);
@@ -138,6 +141,7 @@ mod tests {
                 Err(error) => break error,
             };
             response.id = Some(i64::MIN);
+            response.add_older_forms();
             for encoding in Encoding::ALL {
                 assert!(tim_wire::complete::response_frame(&response, encoding).len() <= 1_024);
             }

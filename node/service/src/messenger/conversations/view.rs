@@ -42,6 +42,7 @@ fn shortened(text: &str) -> String {
 pub(super) fn conversation(
     candidate: &Candidate<'_>,
     details: InboxDetails<TimMessage>,
+    revision: Option<String>,
 ) -> Option<TimConversation> {
     if details.is_hidden {
         return None;
@@ -59,6 +60,8 @@ pub(super) fn conversation(
         pinned: details.own.pinned.is_set,
         muted: details.own.muted.is_set,
         encrypted: candidate.summary.is_encrypted.then_some(true),
+        expired_mid: details.markers.and_then(|markers| position(markers.expired)),
+        revision,
         ..TimConversation::default()
     };
     match &candidate.listed.what {
@@ -85,6 +88,8 @@ pub(super) fn conversation(
                 invited: is_invited.then_some(true),
                 invited_by: details.inviter.map(|inviter| inviter.to_string()),
                 read_mid: common.read_mid.filter(|_| !is_invited),
+                expired_mid: common.expired_mid.filter(|_| !is_invited),
+                revision: common.revision.filter(|_| !is_invited),
                 closed: Some(room.settings.closed),
                 history_hidden: Some(room.settings.history_hidden),
                 muted_until: Some(member.muted_until_ms.saturating_mul(1_000_000)).filter(|until| *until > 0),

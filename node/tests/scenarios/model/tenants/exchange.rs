@@ -18,13 +18,14 @@ const REQUEST_ID: i64 = 1 << 40;
 /// Stands for the end of a connection among its frames.
 const CLOSED: u16 = 0;
 /// The fields that differ between two equal requests.
-const VOLATILE: [&str; 8] = [
+const VOLATILE: [&str; 9] = [
     "id",
     "mid",
     "number",
     "timestamp",
     "token",
     "path",
+    "serverTime",
     "expiresAt",
     "expiresUnixMillis",
 ];
