@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tim_client::wire::ErrorCode;
+use tim_client::wire::complete::TimIce;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
@@ -20,7 +21,6 @@ use self::driver::Driver;
 use self::machine::Input;
 pub(crate) use self::signal::call_record;
 pub(crate) use self::transport::CallInbox;
-use self::transport::Servers;
 use crate::connection::Core;
 use crate::{Error, Result};
 
@@ -276,12 +276,17 @@ impl Calls {
     pub async fn ice_configuration(&self) -> Result<IceConfiguration> {
         let found = match self.driver.core.link()?.ice_servers().await {
             // An older server has neither the operation nor a TURN server.
-            Err(error) if error.is_rejection(&[ErrorCode::Parameters]) => Servers::default(),
+            Err(error) if error.is_rejection(&[ErrorCode::Parameters]) => TimIce::default(),
             found => found?,
         };
+        let servers = found.servers.into_iter().map(|server| IceServer {
+            urls: server.urls,
+            username: server.username,
+            credential: server.credential,
+        });
         Ok(IceConfiguration {
-            servers: found.ice_servers,
-            is_relay_only: found.ice_transport_policy == "relay",
+            servers: servers.collect(),
+            is_relay_only: found.transport_policy == "relay",
         })
     }
 }

@@ -3,7 +3,7 @@
 use tim_client::encryption::Protection as Mark;
 use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
-use tim_client::wire::extension::{TimConversation, contact, message as keys};
+use tim_client::wire::complete::{TimConversation, contact, message as keys};
 use tim_client::wire::structs::operation;
 
 use crate::timeline_state::{Input, Message, Page, reaction_of};

@@ -45,7 +45,7 @@ async fn unread(config: Config) -> Result<Vec<Conversation>> {
         let Some(chat) = Chat::of_item(&entry).filter(|_| entry.unread > 0) else {
             continue;
         };
-        let mut conversation = convert::conversation(chat.clone().into(), &entry);
+        let mut conversation = convert::conversation(chat.clone().into(), &entry.into());
         let stored = local
             .remove(&conversation.id)
             .and_then(|local| local.listed)

@@ -20,6 +20,7 @@ mod account;
 mod address;
 mod backoff;
 mod client;
+mod compat;
 mod connection;
 mod driver;
 pub mod encryption;

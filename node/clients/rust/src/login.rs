@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::{SinkExt as _, StreamExt as _};
-use tim_wire::extension::{self, TimRequest, TimResponse, op};
+use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension;
 use tim_wire::{Encoding, ServerFrame, Token, WireStruct as _};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;

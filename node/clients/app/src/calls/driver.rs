@@ -189,7 +189,7 @@ impl Driver {
         if matches!(signal.body, Body::Invite { .. }) && !own && age > RING_MS / 4 {
             let servers = async { self.core.link()?.ice_servers().await };
             if let Ok(Ok(servers)) = timeout(CLOCK_TIMEOUT, servers).await {
-                age = servers.server_time - timestamp_ms;
+                age = servers.server_time_ms - timestamp_ms;
             }
         }
         self.apply(Input::Signal {

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
 use tim_client::encryption::{Content, Kind, Protection as Mark};
 use tim_client::messenger::Chat;
 use tim_client::wire::TimMessage;
-use tim_client::wire::extension::{TimRequest, message as keys, op};
+use tim_client::wire::complete::{TimIce, TimRequest, message as keys, op};
 use tim_client::wire::structs::operation::NORMAL;
 use tokio::sync::{Mutex, broadcast};
 
@@ -14,7 +13,7 @@ use super::signal::Signal;
 use crate::connection::Link;
 use crate::state::State;
 use crate::timeline_state::{Input, Message};
-use crate::{ConversationId, Error, IceServer, Item, Protection, Result};
+use crate::{ConversationId, Error, Item, Protection, Result};
 
 const RECEIVED_MAX: usize = 256;
 
@@ -38,15 +37,6 @@ impl Default for CallInbox {
         let receiver = Arc::new(Mutex::new(receiver));
         Self { sender, receiver }
     }
-}
-
-/// The `token` of the response to `iceServers`.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Servers {
-    pub(super) ice_servers: Vec<IceServer>,
-    pub(super) ice_transport_policy: String,
-    pub(super) server_time: i64,
 }
 
 /// The message that a call's record replaces. After a rewind, its `mid` may name another one.
@@ -86,15 +76,13 @@ impl Link {
         }
     }
 
-    pub(super) async fn ice_servers(&self) -> Result<Servers> {
+    pub(super) async fn ice_servers(&self) -> Result<TimIce> {
         let request = TimRequest {
             op: op::ICE_SERVERS.to_owned(),
             ..TimRequest::default()
         };
-        let token = Box::pin(self.client().call(request)).await?.token;
-        serde_json::from_str(&token.unwrap_or_default()).map_err(|error| {
-            Error::invalid(format!("the server's list of TURN servers is malformed: {error}"))
-        })
+        let ice = Box::pin(self.client().call_complete(request)).await?.ice;
+        ice.ok_or_else(|| Error::invalid("the server's list of TURN servers is missing or malformed"))
     }
 
     /// Sends a signal, and stores an invitation or record in the timeline. Repeating it with the same `id` is safe.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tim_client::Event;
 use tim_client::messenger::{Chat, Markers, Revision};
-use tim_client::wire::extension::{TimConversation, TimRequest, TimResponse, op};
+use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
 use tim_client::wire::{ErrorCode, TimUserBean};
 use tokio::time::{sleep, timeout};
 
@@ -65,7 +65,7 @@ impl Link {
                 limit,
                 ..TimRequest::default()
             };
-            let page = match self.client().call(request).await.map_err(Error::from) {
+            let page = match self.client().call_complete(request).await.map_err(Error::from) {
                 Err(error) if !is_first && error.is_rejection(&[ErrorCode::Parameters]) => {
                     self.shared.write(discard_list).await?;
                     continue;
@@ -198,7 +198,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         }
     }
     for entry in page.conversations.iter().flatten() {
-        if let Some(chat) = Chat::of_item(entry) {
+        if let Some(chat) = Chat::of_complete(entry) {
             apply_entry(state, &chat.into(), entry)?;
         }
     }
@@ -225,7 +225,7 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
     // The page may predate a delivery, whose prediction it then replaces.
     state.is_list_stale |= state.delivered_since_sync.contains(id);
     let (markers, mut old) = (
-        Markers::of(entry),
+        Markers::of_complete(entry),
         state.edit(id)?.listed.take().unwrap_or_default(),
     );
     let is_outdated = match markers.revision {
@@ -261,7 +261,6 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
 #[cfg(test)]
 mod tests {
     use tim_client::wire::TimMessage;
-    use tim_client::wire::extension::message::{EXPIRED_MID, REVISION};
 
     use super::*;
     use crate::Item;
@@ -274,30 +273,19 @@ mod tests {
         let id = ConversationId::Room {
             room: "room".to_owned(),
         };
-        let list = |state: &mut State, keys: &[(&str, &str)]| {
-            let extend = Some(
-                keys.iter()
-                    .map(|&(key, value)| (key.into(), value.into()))
-                    .collect(),
-            );
-            let preview = Some(TimMessage {
-                extend,
-                ..TimMessage::default()
-            });
-            apply_entry(
-                state,
-                &id,
-                &TimConversation {
-                    preview,
-                    ..TimConversation::default()
-                },
-            )
-            .unwrap();
+        let list = |state: &mut State, revision: Option<&str>, expired_mid| {
+            let entry = TimConversation {
+                preview: Some(TimMessage::default()),
+                revision: revision.map(str::to_owned),
+                expired_mid,
+                ..TimConversation::default()
+            };
+            apply_entry(state, &id, &entry).unwrap();
             let must_reload =
                 std::mem::take(&mut state.edit(&id).unwrap().listed.as_mut().unwrap().must_reload);
             (state.window(&id, 9).unwrap().items.len(), must_reload)
         };
-        assert_eq!(list(&mut state, &[(REVISION, "a")]), (0, false));
+        assert_eq!(list(&mut state, Some("a"), None), (0, false));
         for mid in 1..=3 {
             let item = Item {
                 id: mid,
@@ -315,11 +303,8 @@ mod tests {
                 )
                 .unwrap();
         }
-        assert_eq!(list(&mut state, &[]), (3, false));
-        assert_eq!(
-            list(&mut state, &[(REVISION, "a"), (EXPIRED_MID, "2")]),
-            (1, false)
-        );
-        assert_eq!(list(&mut state, &[(REVISION, "b")]), (1, true));
+        assert_eq!(list(&mut state, None, None), (3, false));
+        assert_eq!(list(&mut state, Some("a"), Some(2)), (1, false));
+        assert_eq!(list(&mut state, Some("b"), None), (1, true));
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tim_wire::extension::TimResponse;
+use tim_wire::complete::TimResponse;
 use tim_wire::{TimAck, TimMessage, TimReq};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;

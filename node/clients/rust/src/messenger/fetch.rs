@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use hyper::Method;
-use tim_wire::extension::{self, TimConversation, TimFetch, TimRequest, TimResponse, login, op};
+use tim_wire::complete::{TimFetch, TimRequest, TimResponse, login, op};
+use tim_wire::extension::{self, TimConversation};
 use tim_wire::{Encoding, ErrorCode, ServerFrame, TimAuth, WireStruct as _};
 
 use super::{Chat, ConversationList, HistoryPage, request};
@@ -44,12 +45,8 @@ impl Fetcher {
         Self { server, auth }
     }
 
-    /// Sends a request whose operation is one of [`TimFetch::OPERATIONS`].
-    ///
-    /// # Errors
-    /// A response with an `error` is [`AccountError::Refused`]. So is an older server, with 4107.
-    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
-        let auth = self.auth.clone();
+    pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
+        let (auth, operation) = (self.auth.clone(), request.op.clone());
         let payload = TimFetch { auth, request }.encode_payload(Encoding::Thrift);
         let frame = [&[extension::COMMAND], &payload[..]].concat();
         let (body, address) = Box::pin(http::request(&self.server, Method::POST, PATH, frame.into())).await?;
@@ -67,6 +64,7 @@ impl Fetcher {
             let reason = "the response is not a frame of command 98".to_owned();
             return Err(AccountError::NotTim { address, reason });
         };
+        response.read_older_forms(&operation);
         match response.error.take() {
             Some(error) => Err(AccountError::Refused(Rejection::of_error(error))),
             None => Ok(response),
@@ -85,9 +83,9 @@ impl Fetcher {
                 limit: Some(limit.clamp(10, 50).cast_signed()),
                 ..request(op::CONVERSATIONS)
             };
-            let page = Box::pin(self.call(request)).await?;
+            let page = Box::pin(self.call_complete(request)).await?;
             let more = page.more == Some(true);
-            list.apply(page);
+            list.apply(page.into());
             let pinned = list.items().partition_point(|item| item.pinned);
             wanted = pinned.saturating_add(limit as usize);
             if !more || list.items().len() >= wanted.max(pinned + 1) {
@@ -111,6 +109,6 @@ impl Fetcher {
             mid: before,
             ..chat.history_request(limit)
         };
-        Box::pin(self.call(request)).await.map(HistoryPage::of)
+        Box::pin(self.call_complete(request)).await.map(HistoryPage::of)
     }
 }

@@ -1,6 +1,6 @@
 //! The markers in the conversation list that keep a local store equal to history.
 
-use tim_wire::extension::{TimConversation, message};
+use tim_wire::complete::TimConversation;
 
 /// The markers of a list item, for a client with a [local store](super::MessengerOptions::local_store).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,19 +24,17 @@ pub enum Revision {
 }
 
 impl Markers {
-    /// Reads the markers of an item as the server has returned it.
+    /// [`Self::of`] for the complete struct, which is not a stable interface.
+    #[doc(hidden)]
     #[must_use]
-    pub fn of(item: &TimConversation) -> Self {
-        let extend = item.preview.as_ref().and_then(|preview| preview.extend.as_ref());
-        let value = |key: &str| extend.and_then(|extend| extend.get(key));
-        let expired_mid = value(message::EXPIRED_MID).and_then(|mid| mid.parse::<i64>().ok());
+    pub fn of_complete(item: &TimConversation) -> Self {
         Self {
-            revision: match value(message::REVISION) {
-                Some(revision) => Revision::Known(revision.clone()),
-                None if item.preview.is_none() => Revision::Empty,
-                None => Revision::Unknown,
+            revision: match (&item.preview, &item.revision) {
+                (None, _) => Revision::Empty,
+                (Some(_), Some(revision)) => Revision::Known(revision.clone()),
+                (Some(_), None) => Revision::Unknown,
             },
-            floor_mid: expired_mid.max(item.cleared_mid).unwrap_or(0),
+            floor_mid: item.expired_mid.max(item.cleared_mid).unwrap_or(0),
         }
     }
 }

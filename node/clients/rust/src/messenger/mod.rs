@@ -51,7 +51,7 @@ mod writer;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use tim_wire::extension::{TimConversation, TimRequest, TimResponse, login};
+use tim_wire::complete::{TimConversation, TimRequest, TimResponse, login};
 use tim_wire::structs::message_kind;
 use tim_wire::{ErrorCode, TimMessage};
 
@@ -100,9 +100,10 @@ impl Chat {
         }
     }
 
-    /// Returns the conversation of a list item.
+    /// [`Self::of_item`] for the complete struct, which is not a stable interface.
+    #[doc(hidden)]
     #[must_use]
-    pub fn of_item(item: &TimConversation) -> Option<Self> {
+    pub fn of_complete(item: &TimConversation) -> Option<Self> {
         Self::named(item.peer.clone(), item.room.clone())
     }
 

@@ -1,7 +1,8 @@
 //! Command 98, and its requests about the conversation list and devices.
 
 use bytes::Bytes;
-use tim_wire::extension::{self, TimDevice, TimLimits, TimReceipt, TimRequest, TimResponse, op};
+use tim_wire::complete::{TimDevice, TimLimits, TimReceipt, TimRequest, TimResponse, op};
+use tim_wire::extension;
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
 
@@ -19,19 +20,21 @@ const SYNC_PAGES_MAX: usize = 1000;
 /// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken effect
 /// despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
 impl Client {
-    /// Sends any request under a new `id`, and returns its response.
-    ///
-    /// # Errors
-    /// A response with an `error` is [`RequestError::Rejected`].
-    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+    /// [`Self::call`] with the complete structs, which are not a stable interface.
+    #[doc(hidden)]
+    pub async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+        let operation = request.op.clone();
         let (id, frame) = self.request_frame(request)?;
         let (waiting, response) = oneshot::channel();
         self.order(Order::Call { id, frame, waiting }).await?;
-        response.await.unwrap_or(Err(RequestError::Closed))
+        let mut response = response.await.unwrap_or(Err(RequestError::Closed))?;
+        response.read_older_forms(&operation);
+        Ok(response)
     }
 
     /// Encodes a request under a new `id`.
-    pub(super) fn request_frame(&self, request: TimRequest) -> Result<(i64, Bytes), RequestError> {
+    pub(super) fn request_frame(&self, mut request: TimRequest) -> Result<(i64, Bytes), RequestError> {
+        request.add_older_forms();
         let id = new_message_id();
         let flag = if self.encoding == Encoding::Json {
             JSON_FLAG
@@ -63,9 +66,9 @@ impl Client {
                 include_hidden: list.includes_hidden.then_some(true),
                 ..request(op::CONVERSATIONS)
             };
-            let page = self.call(request).await?;
+            let page = self.call_complete(request).await?;
             let more = page.more == Some(true);
-            list.apply(page);
+            list.apply(page.into());
             if !more && list.rewind_epoch() == self.rewind_epoch() {
                 break;
             }
@@ -97,7 +100,7 @@ impl Client {
                 limit: Some(PAGE_SIZE),
                 ..chat.request(op::RECEIPTS)
             };
-            let page = self.call(request).await?;
+            let page = self.call_complete(request).await?;
             receipts.extend(page.receipts.unwrap_or_default());
             token = page.token;
             if page.more != Some(true) {
@@ -155,7 +158,11 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn devices(&self) -> Result<Vec<TimDevice>, RequestError> {
-        Ok(self.call(request(op::DEVICES)).await?.devices.unwrap_or_default())
+        Ok(self
+            .call_complete(request(op::DEVICES))
+            .await?
+            .devices
+            .unwrap_or_default())
     }
 
     /// Deletes a device and ends its session.
@@ -175,10 +182,14 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn limits(&self) -> Result<TimLimits, RequestError> {
-        Ok(self.call(request(op::INFO)).await?.limits.unwrap_or_default())
+        Ok(self
+            .call_complete(request(op::INFO))
+            .await?
+            .limits
+            .unwrap_or_default())
     }
 
     pub(super) async fn change(&self, request: TimRequest) -> Result<(), RequestError> {
-        self.call(request).await.map(drop)
+        self.call_complete(request).await.map(drop)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
-use tim_wire::extension::{TimRequest, op};
+use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::room::{LEADERS, MEMBERS};
 
 use super::{ExpiringToken, request, required};
 use crate::{Client, RequestError};
@@ -92,7 +92,8 @@ impl Client {
         .await
     }
 
-    /// Sets whether only a room's founder and managers can mention everyone. The room's details show it as [`MENTION_EVERYONE`].
+    /// Sets whether only a room's founder and managers can mention everyone. The room's details show it as
+    /// [`MENTION_EVERYONE`](tim_wire::extension::room::MENTION_EVERYONE).
     ///
     /// # Errors
     /// As [`Self::call`].
@@ -103,7 +104,7 @@ impl Client {
     ) -> Result<(), RequestError> {
         let rule = if restricted { LEADERS } else { MEMBERS };
         self.change(TimRequest {
-            extend: Some([(MENTION_EVERYONE.to_owned(), rule.to_owned())].into()),
+            mention_everyone: Some(rule.to_owned()),
             ..of_room(op::CONFIGURE_ROOM, room)
         })
         .await
@@ -150,11 +151,11 @@ impl Client {
                 token,
                 ..of_room(op::INVITATIONS, room)
             };
-            let response = self.call(request).await?;
-            let page = response.conversations.unwrap_or_default();
+            let response = self.call_complete(request).await?;
+            let page = response.invitations.unwrap_or_default();
             token = response.token.filter(|_| !page.is_empty());
             all.extend(page.into_iter().map(|one| Invitation {
-                account: one.peer.unwrap_or_default(),
+                account: one.account,
                 invited_by: one.invited_by,
                 timestamp: one.timestamp,
             }));
@@ -173,7 +174,7 @@ impl Client {
             seconds: Some(seconds(lifetime)),
             ..of_room(op::CREATE_LINK, room)
         };
-        ExpiringToken::of(self.call(request).await?)
+        ExpiringToken::of(self.call_complete(request).await?)
     }
 
     /// Invalidates all earlier links to a room.
@@ -193,13 +194,12 @@ impl Client {
             token: Some(token.to_owned()),
             ..request(op::PREVIEW_LINK)
         };
-        let item = self.call(request).await?.conversations.unwrap_or_default().pop();
-        let item = item.unwrap_or_default();
+        let preview = required(self.call_complete(request).await?.link_preview, "room")?;
         Ok(LinkPreview {
-            room: required(item.room, "room")?,
-            name: item.topic.unwrap_or_default(),
-            members: item.members.unwrap_or_default(),
-            inviter: item.invited_by.unwrap_or_default(),
+            room: preview.room,
+            name: preview.topic.unwrap_or_default(),
+            members: preview.members,
+            inviter: preview.invited_by,
         })
     }
 
@@ -212,7 +212,7 @@ impl Client {
             token: Some(token.to_owned()),
             ..request(op::JOIN_BY_LINK)
         };
-        required(self.call(request).await?.room, "room")
+        required(self.call_complete(request).await?.room, "room")
     }
 }
 

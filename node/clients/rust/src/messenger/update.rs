@@ -1,6 +1,7 @@
 //! Decodes the edits, reactions and events that an [`Event`] carries.
 
-use tim_wire::extension::{self, TimEvent, TimResponse, event, message};
+use tim_wire::complete::{TimEvent, TimResponse, event, message};
+use tim_wire::extension;
 use tim_wire::{Encoding, ServerFrame, TimMessage, WireStruct as _};
 
 use super::Chat;

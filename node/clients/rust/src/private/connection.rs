@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt as _, StreamExt as _};
+use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension;
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxInfo};
-use tim_wire::extension::{self, TimRequest, TimResponse, op};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding, ServerFrame, WireStruct as _};
 use tokio::sync::{mpsc, oneshot};
@@ -115,19 +116,11 @@ impl MailboxConnection {
         self.requests.is_closed()
     }
 
-    /// Sends a request under a new `id`, and returns its response.
-    ///
-    /// # Errors
-    /// A response with an `error` is [`RequestError::Rejected`].
-    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
-        self.submit(request).await?.await
+    pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+        self.submit_complete(request).await?.await
     }
 
-    /// Queues a request, and returns its future response. Requests are sent in the order of these calls.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
-    pub async fn submit(
+    pub(crate) async fn submit_complete(
         &self,
         request: TimRequest,
     ) -> Result<impl Future<Output = Result<TimResponse, RequestError>> + use<>, RequestError> {

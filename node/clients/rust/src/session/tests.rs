@@ -390,7 +390,10 @@ fn extension_requests_end_by_id_ack_timeout_or_disconnect() {
         ..TimResponse::default()
     };
     session
-        .receive(extension::response_frame(&response, Encoding::Thrift), start)
+        .receive(
+            tim_wire::complete::response_frame(&response, Encoding::Thrift),
+            start,
+        )
         .unwrap();
     let unknown_command = TimAck {
         tim_type: 98,
