@@ -2,12 +2,14 @@
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
+use tim_client::wire::complete::{
+    TimAttachment, TimConversation, TimDevice, TimEvent, TimFetch, TimGrant, TimHistoryItem, TimHost, TimIce,
+    TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview, TimNetwork, TimPush,
+    TimReaction, TimReceipt, TimRequest, TimResponse, TimSessionName,
+};
+use tim_client::wire::extension;
 use tim_client::wire::extension::mailbox::{
     TimMailbox, TimMailboxEntry, TimMailboxInfo, TimMailboxRequest, TimMailboxTokens,
-};
-use tim_client::wire::extension::{
-    self, TimAttachment, TimConversation, TimDevice, TimEvent, TimFetch, TimHistoryItem, TimLimits,
-    TimReaction, TimReceipt, TimRequest, TimResponse,
 };
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
@@ -229,7 +231,7 @@ fn described(command: Command) -> &'static str {
 }
 
 /// The name, purpose and fields of each struct, the most used first.
-const STRUCTS: [(&str, &str, &[Field]); 28] = [
+const STRUCTS: &[(&str, &str, &[Field])] = &[
     (
         "TimAuth",
         "Credentials for registration or login: a name and password, or a token.",
@@ -330,6 +332,49 @@ const STRUCTS: [(&str, &str, &[Field]); 28] = [
         TimEvent::FIELDS,
     ),
     (
+        "TimPush",
+        "The push providers that the cluster is configured for.",
+        TimPush::FIELDS,
+    ),
+    (
+        "TimIce",
+        "The [STUN and TURN servers](calls.md#stun-and-turn-servers) for a call.",
+        TimIce::FIELDS,
+    ),
+    ("TimIceServer", "A STUN or TURN server.", TimIceServer::FIELDS),
+    (
+        "TimInvitation",
+        "An open invitation to a room.",
+        TimInvitation::FIELDS,
+    ),
+    (
+        "TimLinkPreview",
+        "The room that a link leads to.",
+        TimLinkPreview::FIELDS,
+    ),
+    ("TimKeyRecord", "An account's public keys.", TimKeyRecord::FIELDS),
+    (
+        "TimKeyBox",
+        "A session key, encrypted for one account.",
+        TimKeyBox::FIELDS,
+    ),
+    (
+        "TimSessionName",
+        "The name of a Megolm session in a conversation.",
+        TimSessionName::FIELDS,
+    ),
+    (
+        "TimGrant",
+        "The data that decrypts the messages of one session.",
+        TimGrant::FIELDS,
+    ),
+    (
+        "TimNetwork",
+        "The network, and one address in it.",
+        TimNetwork::FIELDS,
+    ),
+    ("TimHost", "A cluster in the network.", TimHost::FIELDS),
+    (
         "TimMailboxRequest",
         "The arguments of a [mailbox](private-contacts.md#mailboxes) operation.",
         TimMailboxRequest::FIELDS,
@@ -353,8 +398,8 @@ const STRUCTS: [(&str, &str, &[Field]); 28] = [
 ];
 
 fn write_structs(page: &mut String) {
-    page.push_str("## Structs\nID is the Thrift field ID. An asterisk marks a required field.\n");
-    for (name, about, fields) in STRUCTS {
+    page.push_str("## Structs\nID is the Thrift field ID. An asterisk marks a required field. Some fields also have an [older form](messenger.md#older-forms).\n");
+    for &(name, about, fields) in STRUCTS {
         let _ = writeln!(
             page,
             "\n### {name}\n{about}\n\n| ID | Name | Type | Description |\n|---|---|---|---|"
@@ -374,24 +419,40 @@ fn write_structs(page: &mut String) {
 
 /// Returns the Thrift name of a Rust type.
 fn kind(rust_type: &str) -> String {
+    const PUNCTUATION: [char; 3] = ['<', ',', '>'];
     let compact: String = rust_type.split_whitespace().collect();
-    let replaced = [
-        ("BTreeMap<", "map<"),
-        ("Vec<", "list<"),
-        ("String", "string"),
-        ("Bytes", "binary"),
-        ("Token", "string` or `i64"),
-        (",", ", "),
-    ]
-    .into_iter()
-    .fold(compact, |kind, (rust, thrift)| kind.replace(rust, thrift));
-    format!("`{replaced}`")
+    let parts = compact.split_inclusive(PUNCTUATION).flat_map(|part| {
+        let name = part.trim_end_matches(PUNCTUATION);
+        let thrift = match name {
+            "BTreeMap" => "map",
+            "Vec" => "list",
+            "String" => "string",
+            "Bytes" => "binary",
+            "Token" => "string` or `i64",
+            other => other,
+        };
+        [thrift, &part[name.len()..]]
+    });
+    format!("`{}`", parts.collect::<String>().replace(',', ", "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use tim_client::wire::ClientFrame;
+
+    #[test]
+    fn every_field_has_a_thrift_type_or_a_listed_struct() {
+        let words = [
+            "", "or", "map", "list", "string", "binary", "bool", "i8", "i16", "i32", "i64",
+        ];
+        for field in STRUCTS.iter().flat_map(|(_, _, fields)| *fields) {
+            for word in kind(field.rust_type).split(|letter: char| !letter.is_alphanumeric()) {
+                let is_listed = STRUCTS.iter().any(|(name, ..)| *name == word);
+                assert!(is_listed || words.contains(&word), "{}: {word}", field.member);
+            }
+        }
+    }
 
     #[test]
     fn clients_send_what_the_server_reads() {
