@@ -29,6 +29,7 @@ const EVENTS_MAX: usize = 1024;
 
 /// The progress of a call.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CallPhase {
     /// The other account's devices ring.
     Calling,
@@ -50,6 +51,7 @@ pub enum CallPhase {
 /// Why a call has ended on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CallEnd {
     /// One side hung up after the answer.
     HungUp,
@@ -70,6 +72,7 @@ pub enum CallEnd {
 /// The result of a call, as its caller has recorded it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CallOutcome {
     /// It has not ended, or its caller has vanished.
     Answered,
@@ -89,6 +92,7 @@ pub enum CallOutcome {
 
 /// A call as its conversation shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct CallRecord {
     /// Whether it began as a video call.
     pub is_video: bool,
@@ -100,6 +104,7 @@ pub struct CallRecord {
 
 /// A call on this device.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Call {
     /// Its ID. A new one means that the previous call has ended.
     pub id: String,
@@ -120,6 +125,7 @@ pub struct Call {
 /// A message between the two peer connections.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CallSignal {
     /// The caller's session description.
     Offer {
@@ -144,6 +150,7 @@ pub enum CallSignal {
 
 /// A notification about calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CallEvent {
     /// A call has begun, or its phase has changed.
     Changed {
@@ -159,6 +166,7 @@ pub enum CallEvent {
 
 /// A STUN or TURN server.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct IceServer {
     /// Its URLs.
     pub urls: Vec<String>,
@@ -170,6 +178,7 @@ pub struct IceServer {
 
 /// The settings of a peer connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct IceConfiguration {
     /// Empty if the cluster has none. Calls then need a direct path.
     pub servers: Vec<IceServer>,

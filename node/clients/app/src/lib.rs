@@ -23,6 +23,8 @@
 //! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that bindings can be
 //! generated from it. Its futures need a Tokio runtime.
 
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 mod calls;
 mod connection;
 mod convert;

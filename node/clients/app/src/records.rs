@@ -10,6 +10,7 @@ use crate::CallRecord;
 
 /// The settings of a [`Messenger`](crate::Messenger).
 #[derive(Clone)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Config {
     /// The `ws` or `wss` URLs of one cluster, separated by commas. They are tried in turn.
     pub server: String,
@@ -50,6 +51,7 @@ impl fmt::Debug for Config {
 
 /// The state of the connection. The list, timelines and sending work in all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Status {
     /// There is no valid credential. Call `login`.
     LoginRequired,
@@ -74,6 +76,7 @@ pub enum Status {
 /// A notification for the whole app. Events are not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "generated bindings cannot hold a Box")]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Event {
     /// The connection's state has changed.
     Status {
@@ -109,6 +112,7 @@ pub enum Event {
 
 /// The name of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ConversationId {
     /// The direct conversation with an account, which may be the own one.
     Direct {
@@ -127,6 +131,7 @@ pub enum ConversationId {
 
 /// The relationship with the other account of a direct conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Contact {
     /// None of the others, or not a direct conversation.
     #[default]
@@ -146,6 +151,7 @@ pub enum Contact {
 /// An entry of the conversation list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Conversation {
     /// Its name.
     pub id: ConversationId,
@@ -185,6 +191,7 @@ pub struct Conversation {
 
 /// A change to the conversation list. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ListChange {
     /// Insert an entry.
     Insert {
@@ -209,6 +216,7 @@ pub enum ListChange {
 
 /// The state of a timeline's item.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ItemState {
     /// The server has stored it.
     #[default]
@@ -228,6 +236,7 @@ pub enum ItemState {
 
 /// How a message was protected on its way.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Protection {
     /// The server could read it.
     #[default]
@@ -248,6 +257,7 @@ pub enum Protection {
 /// A message in a timeline. `sender` and `id` identify it in all its states.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Item {
     /// The sender's account ID.
     pub sender: String,
@@ -289,6 +299,7 @@ pub struct Item {
 
 /// A message's file. Its name and type come from the sender, so do not trust them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Attachment {
     /// The file name.
     pub name: String,
@@ -300,6 +311,7 @@ pub struct Attachment {
 
 /// One account's reaction to a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Reaction {
     /// The account.
     pub account: String,
@@ -311,6 +323,7 @@ pub struct Reaction {
 
 /// Another account's read position.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Receipt {
     /// The account.
     pub account: String,
@@ -320,6 +333,7 @@ pub struct Receipt {
 
 /// The state of a timeline apart from its items.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct TimelineDetails {
     /// The accounts that are typing.
     pub typing: Vec<String>,
@@ -333,6 +347,7 @@ pub struct TimelineDetails {
 
 /// The content of a timeline.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct TimelineSnapshot {
     /// Oldest first.
     pub items: Vec<Item>,
@@ -342,6 +357,7 @@ pub struct TimelineSnapshot {
 
 /// A change to a timeline. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum TimelineChange {
     /// Insert an item.
     Insert {
@@ -371,6 +387,7 @@ pub enum TimelineChange {
 
 /// A message to send.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Outgoing {
     /// The text, which may be empty beside a file.
     pub text: String,
@@ -395,6 +412,7 @@ impl Outgoing {
 
 /// A file to send. It is not copied, so keep it until the message is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct OutgoingFile {
     /// Its path. The last component becomes the attachment's name.
     pub path: String,
@@ -405,6 +423,7 @@ pub struct OutgoingFile {
 /// An account's public details.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Profile {
     /// The account's ID.
     pub account: String,
@@ -416,6 +435,7 @@ pub struct Profile {
 
 /// Whether this device can use end-to-end encryption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum EncryptionStatus {
     /// The account has no identity. Generate a recovery key, and call `set_up_encryption`.
     NotSetUp,
@@ -427,6 +447,7 @@ pub enum EncryptionStatus {
 
 /// The trust in an account's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Trust {
     /// It was pinned on first use, or accepted.
     Unverified,
@@ -438,6 +459,7 @@ pub enum Trust {
 
 /// An account's encryption identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Identity {
     /// The text that users compare.
     pub fingerprint: String,
@@ -447,6 +469,7 @@ pub struct Identity {
 
 /// A device of this account.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Device {
     /// Its ID.
     pub id: String,
@@ -458,6 +481,7 @@ pub struct Device {
 
 /// The result of [`repair_store`](crate::repair_store).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Repair {
     /// The number of unsent messages and changes that were kept.
     pub unsent_kept: u32,

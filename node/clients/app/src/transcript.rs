@@ -22,6 +22,7 @@ const RECENT_MAX: usize = 50;
 
 /// A delivery to print.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Entry {
     /// What it does.
     pub kind: Kind,
@@ -31,6 +32,7 @@ pub struct Entry {
 
 /// The effect of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Kind {
     /// A message of any type, or a change that cannot be decrypted.
     Message,
@@ -48,6 +50,7 @@ pub enum Kind {
 
 /// A text to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Line {
     /// Its conversation.
     pub chat: Chat,

@@ -16,6 +16,8 @@
 //! [`encryption`] adds end-to-end encryption, [`network`] conversations across clusters, and [`private`] contacts that
 //! servers do not store.
 
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 mod account;
 mod address;
 mod backoff;

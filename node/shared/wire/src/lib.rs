@@ -12,6 +12,8 @@
 //!
 //! References such as "section 9" in comments are to the specification of the wire protocol.
 
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 pub mod account_id;
 mod base58;
 mod command;

@@ -16,6 +16,7 @@ const PAYLOAD_CAPACITY: usize = 256;
 
 /// Describes a field of a struct, for client documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Field {
     /// Its number in thrift.
     pub id: i16,
@@ -162,6 +163,7 @@ macro_rules! wire_struct {
     ) => {
         $(#[$meta])*
         #[derive(Clone, PartialEq, Default)]
+        #[allow(clippy::exhaustive_structs, reason = "a released struct grows through `since`")]
         pub struct $name {
             $(
                 $(#[doc = $about])*

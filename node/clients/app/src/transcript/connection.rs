@@ -11,6 +11,7 @@ use crate::{Item, Protection, convert, sending};
 
 /// A login that the program has made. Cheap to clone.
 #[derive(Clone)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Connection {
     /// The client.
     pub client: Client,
@@ -20,6 +21,7 @@ pub struct Connection {
 
 /// What the program knows about a line.
 #[derive(Debug, Clone, Copy)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct SendOptions {
     /// Its direct conversation is encrypted. Otherwise a line that must be encrypted first enables that.
     pub is_encryption_enabled: bool,
@@ -29,6 +31,7 @@ pub struct SendOptions {
 
 /// A line that the server has stored.
 #[derive(Debug, Clone)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Stored {
     /// The message, with a send hook's replacement.
     pub item: Item,

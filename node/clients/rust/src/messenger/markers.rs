@@ -14,6 +14,7 @@ pub struct Markers {
 
 /// Identifies the changes to a conversation that a device was not notified of.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Revision {
     /// Discard the stored messages unless they were stored under this value.
     Known(String),

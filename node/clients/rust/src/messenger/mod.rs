@@ -76,6 +76,7 @@ pub use writer::MessageWriter;
 
 /// A conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Chat {
     /// The direct conversation with an account, which may be the client's own. An address may be checksummed.
     Peer(String),

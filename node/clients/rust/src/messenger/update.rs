@@ -10,6 +10,7 @@ use crate::{Client, Event};
 
 /// Names a streamed message. The stored message has the same sender and `id`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct MessageKey {
     /// The conversation.
     pub chat: Chat,

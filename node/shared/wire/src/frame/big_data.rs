@@ -18,6 +18,7 @@ const TEXT_FROM: u8 = 0x20;
 
 /// A complete big-data frame.
 #[derive(Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct BigData {
     /// 95, 96 or 97.
     pub command: Command,
@@ -41,6 +42,7 @@ impl std::fmt::Debug for BigData {
 
 /// The result of parsing a client's WebSocket message as a big-data frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum BigDataPiece {
     /// A whole frame.
     Complete(BigData),

@@ -7,6 +7,7 @@ use crate::{
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq)]
+#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ClientRequest {
     /// Confirms the delivery with this sync ID.
     Confirm {

@@ -161,6 +161,7 @@ macro_rules! calls {
         /// A call with its arguments. The methods are named as in section 19.2.
         #[derive(Debug, Clone, PartialEq)]
         #[allow(missing_docs, reason = "the specification's names, listed beside their arguments")]
+        #[allow(clippy::exhaustive_enums, reason = "released")]
         pub enum Call {
             $($none,)*
             $($one($bean),)*
