@@ -30,6 +30,7 @@ const EVENTS_MAX: usize = 1024;
 /// The progress of a call.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallPhase {
     /// The other account's devices ring.
     Calling,
@@ -52,6 +53,7 @@ pub enum CallPhase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallEnd {
     /// One side hung up after the answer.
     HungUp,
@@ -73,6 +75,7 @@ pub enum CallEnd {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallOutcome {
     /// It has not ended, or its caller has vanished.
     Answered,
@@ -93,6 +96,7 @@ pub enum CallOutcome {
 /// A call as its conversation shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct CallRecord {
     /// Whether it began as a video call.
     pub is_video: bool,
@@ -105,6 +109,7 @@ pub struct CallRecord {
 /// A call on this device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Call {
     /// Its ID. A new one means that the previous call has ended.
     pub id: String,
@@ -126,6 +131,7 @@ pub struct Call {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallSignal {
     /// The caller's session description.
     Offer {
@@ -151,6 +157,7 @@ pub enum CallSignal {
 /// A notification about calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallEvent {
     /// A call has begun, or its phase has changed.
     Changed {
@@ -167,6 +174,7 @@ pub enum CallEvent {
 /// A STUN or TURN server.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct IceServer {
     /// Its URLs.
     pub urls: Vec<String>,
@@ -179,6 +187,7 @@ pub struct IceServer {
 /// The settings of a peer connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct IceConfiguration {
     /// Empty if the cluster has none. Calls then need a direct path.
     pub servers: Vec<IceServer>,
@@ -187,6 +196,7 @@ pub struct IceConfiguration {
 }
 
 /// This device's calls, one at a time. It rings, and reports being busy, only while this handle exists.
+#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct Calls {
     driver: Arc<Driver>,
     events: Mutex<mpsc::Receiver<CallEvent>>,
@@ -194,31 +204,8 @@ pub struct Calls {
     _task: JoinSet<()>,
 }
 
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Calls {
-    pub(crate) fn new(core: Arc<Core>, is_closed: watch::Receiver<bool>, runtime: &Handle) -> Result<Self> {
-        let inbox = Arc::clone(&core.shared.calls.receiver).try_lock_owned();
-        let mut inbox = inbox
-            .map_err(|_| Error::invalid("this messenger already has a handle for calls; use that one"))?;
-        let (queue, queued) = mpsc::channel(QUEUED_MAX);
-        let (announce, events) = mpsc::channel(EVENTS_MAX);
-        let driver = Arc::new(Driver::new(core, queue, announce));
-        let (running, mut closed, mut task) = (Arc::clone(&driver), is_closed.clone(), JoinSet::new());
-        let run = async move {
-            tokio::select! {
-                () = running.receive(&mut inbox) => {}
-                () = running.send_queued(queued) => {}
-                _ = closed.wait_for(|is_closed| *is_closed) => {}
-            }
-        };
-        task.spawn_on(run, runtime);
-        Ok(Self {
-            driver,
-            events: Mutex::new(events),
-            is_closed,
-            _task: task,
-        })
-    }
-
     /// Waits for the next event. It is cancel safe.
     pub async fn next_event(&self) -> Result<CallEvent> {
         let (mut events, mut is_closed) = (self.events.lock().await, self.is_closed.clone());
@@ -296,6 +283,32 @@ impl Calls {
         Ok(IceConfiguration {
             servers: servers.collect(),
             is_relay_only: found.transport_policy == "relay",
+        })
+    }
+}
+
+impl Calls {
+    pub(crate) fn new(core: Arc<Core>, is_closed: watch::Receiver<bool>, runtime: &Handle) -> Result<Self> {
+        let inbox = Arc::clone(&core.shared.calls.receiver).try_lock_owned();
+        let mut inbox = inbox
+            .map_err(|_| Error::invalid("this messenger already has a handle for calls; use that one"))?;
+        let (queue, queued) = mpsc::channel(QUEUED_MAX);
+        let (announce, events) = mpsc::channel(EVENTS_MAX);
+        let driver = Arc::new(Driver::new(core, queue, announce));
+        let (running, mut closed, mut task) = (Arc::clone(&driver), is_closed.clone(), JoinSet::new());
+        let run = async move {
+            tokio::select! {
+                () = running.receive(&mut inbox) => {}
+                () = running.send_queued(queued) => {}
+                _ = closed.wait_for(|is_closed| *is_closed) => {}
+            }
+        };
+        task.spawn_on(run, runtime);
+        Ok(Self {
+            driver,
+            events: Mutex::new(events),
+            is_closed,
+            _task: task,
         })
     }
 }

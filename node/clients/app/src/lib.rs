@@ -20,8 +20,8 @@
 //!
 //! A program that has its own login and no store uses [`transcript`] instead.
 //!
-//! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that bindings can be
-//! generated from it. Its futures need a Tokio runtime.
+//! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that the feature
+//! `uniffi` can export it to other languages. Its futures need a Tokio runtime.
 
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 
@@ -30,6 +30,8 @@ mod connection;
 mod convert;
 mod diff;
 mod error;
+#[cfg(feature = "uniffi")]
+mod foreign_error;
 mod list;
 mod messenger;
 mod peek;
@@ -55,3 +57,6 @@ pub use records::{
     Status, TimelineChange, TimelineDetails, TimelineSnapshot, Trust,
 };
 pub use timeline::{StreamWriter, Timeline};
+
+#[cfg(feature = "uniffi")]
+uniffi::setup_scaffolding!("timcluster");

@@ -10,17 +10,14 @@ use crate::state::{Shared, State};
 use crate::{Conversation, ListChange, Result};
 
 /// An account's conversations: pinned ones first, then by latest activity. Each handle serves one view.
+#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct ConversationList {
     shared: Arc<Shared>,
     shown: Mutex<Vec<Conversation>>,
 }
 
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl ConversationList {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let shown = Mutex::default();
-        Self { shared, shown }
-    }
-
     /// Returns the stored list, which later changes refer to.
     pub async fn snapshot(&self) -> Result<Vec<Conversation>> {
         let list = self.shared.with(entries).await?;
@@ -45,6 +42,13 @@ impl ConversationList {
             }
             let _ = changed.changed().await;
         }
+    }
+}
+
+impl ConversationList {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        let shown = Mutex::default();
+        Self { shared, shown }
     }
 }
 

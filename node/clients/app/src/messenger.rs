@@ -26,6 +26,7 @@ const KEY_SYNC_MAX: Duration = Duration::from_secs(2);
 
 /// Returns a random key for [`Config::store_key`].
 #[must_use]
+#[cfg_attr(feature = "uniffi", uniffi::export)]
 pub fn generate_store_key() -> Vec<u8> {
     rand::random::<[u8; KEY_BYTES]>().to_vec()
 }
@@ -34,11 +35,13 @@ pub fn generate_store_key() -> Vec<u8> {
 ///
 /// It keeps the readable unsent messages, drafts, keys and login. Everything else is fetched again. If some of the former
 /// are unreadable, the damaged file stays beside the new one, with the extension `damaged`.
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 pub async fn repair_store(config: Config) -> Result<Repair> {
     spawn_blocking(move || store::repair(Path::new(&config.store_path), &config.store_key)).await?
 }
 
-/// One account on this device. Dropping it ends the connection, and [`Self::close`] also waits for that.
+/// One account on this device. Dropping it ends the connection, and closing it first also waits for that.
+#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct Messenger {
     core: Arc<Core>,
     /// The task that keeps the connection, if there is one. The lock orders logins, suspensions and fetches.
@@ -49,8 +52,10 @@ pub struct Messenger {
     runtime: tokio::runtime::Handle,
 }
 
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Opens or creates the store without waiting for the network. If it holds a login, it connects in the background.
+    #[cfg_attr(feature = "uniffi", uniffi::constructor)]
     pub async fn open(config: Config) -> Result<Arc<Self>> {
         let open = move || {
             let server = connection::server(&config)?;
@@ -110,19 +115,6 @@ impl Messenger {
     pub async fn login_with_token(&self, token: String) -> Result<()> {
         let (token, name, domain) = (Token::Text(token), None, None);
         self.log_in(Credentials::Token { token, name, domain }).await
-    }
-
-    async fn log_in(&self, secret: Credentials) -> Result<()> {
-        let mut task = self.task.lock().await;
-        stop(&self.core, &mut task).await;
-        let session = Box::pin(self.core.connect(secret.clone(), None, 0)).await;
-        if session.is_ok() {
-            *self.core.secret.lock() = Some(secret);
-        }
-        // After a failure, the stored credential may still work.
-        let outcome = session.as_ref().map(drop).map_err(Error::clone);
-        start(&self.core, &mut task, session.ok());
-        outcome
     }
 
     /// Removes this device from the account if there is a connection, closes the messenger and deletes the store.
@@ -270,19 +262,34 @@ impl Messenger {
         self.store_push(None).await
     }
 
+    /// Disconnects and closes the store. All handles then fail with [`Error::Closed`].
+    pub async fn close(&self) {
+        self.suspend().await;
+        self.core.shared.close().await;
+        self.is_closed.send_replace(true);
+    }
+}
+
+impl Messenger {
+    async fn log_in(&self, secret: Credentials) -> Result<()> {
+        let mut task = self.task.lock().await;
+        stop(&self.core, &mut task).await;
+        let session = Box::pin(self.core.connect(secret.clone(), None, 0)).await;
+        if session.is_ok() {
+            *self.core.secret.lock() = Some(secret);
+        }
+        // After a failure, the stored credential may still work.
+        let outcome = session.as_ref().map(drop).map_err(Error::clone);
+        start(&self.core, &mut task, session.ok());
+        outcome
+    }
+
     async fn store_push(&self, push: Option<(String, String)>) -> Result<()> {
         let store = |state: &mut State| {
             state.account.push = push;
             Ok(())
         };
         self.core.shared.write(store).await
-    }
-
-    /// Disconnects and closes the store. All handles then fail with [`Error::Closed`].
-    pub async fn close(&self) {
-        self.suspend().await;
-        self.core.shared.close().await;
-        self.is_closed.send_replace(true);
     }
 }
 

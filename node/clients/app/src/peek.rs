@@ -16,6 +16,7 @@ const CONVERSATIONS_MAX: u32 = 10;
 ///
 /// It is meant for a notification extension: it changes nothing, and works while a [`Messenger`](crate::Messenger) has the
 /// store open. After any error, show a generic notification.
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 pub async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
     let limit = std::time::Duration::from_millis(timeout_millis.into());
     let peeked = tokio::time::timeout(limit, Box::pin(unread(config))).await;

@@ -11,6 +11,7 @@ use crate::CallRecord;
 /// The settings of a [`Messenger`](crate::Messenger).
 #[derive(Clone)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Config {
     /// The `ws` or `wss` URLs of one cluster, separated by commas. They are tried in turn.
     pub server: String,
@@ -19,10 +20,13 @@ pub struct Config {
     /// The 32 bytes that encrypt the store. Keep them in the platform's key store.
     pub store_key: Vec<u8>,
     /// The name under which the account's other devices list this one.
+    #[cfg_attr(feature = "uniffi", uniffi(default = "tim-app"))]
     pub device_name: String,
     /// The namespace of login names. Usually empty.
+    #[cfg_attr(feature = "uniffi", uniffi(default = ""))]
     pub domain: String,
     /// Certificate authorities in PEM, which replace those of the platform.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub certificate_authorities: Option<String>,
 }
 
@@ -52,6 +56,7 @@ impl fmt::Debug for Config {
 /// The state of the connection. The list, timelines and sending work in all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Status {
     /// There is no valid credential. Call `login`.
     LoginRequired,
@@ -77,6 +82,7 @@ pub enum Status {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "generated bindings cannot hold a Box")]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Event {
     /// The connection's state has changed.
     Status {
@@ -113,6 +119,7 @@ pub enum Event {
 /// The name of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ConversationId {
     /// The direct conversation with an account, which may be the own one.
     Direct {
@@ -132,6 +139,7 @@ pub enum ConversationId {
 /// The relationship with the other account of a direct conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Contact {
     /// None of the others, or not a direct conversation.
     #[default]
@@ -152,6 +160,7 @@ pub enum Contact {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Conversation {
     /// Its name.
     pub id: ConversationId,
@@ -192,6 +201,7 @@ pub struct Conversation {
 /// A change to the conversation list. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ListChange {
     /// Insert an entry.
     Insert {
@@ -217,6 +227,7 @@ pub enum ListChange {
 /// The state of a timeline's item.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ItemState {
     /// The server has stored it.
     #[default]
@@ -237,6 +248,7 @@ pub enum ItemState {
 /// How a message was protected on its way.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Protection {
     /// The server could read it.
     #[default]
@@ -258,6 +270,7 @@ pub enum Protection {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Item {
     /// The sender's account ID.
     pub sender: String,
@@ -300,6 +313,7 @@ pub struct Item {
 /// A message's file. Its name and type come from the sender, so do not trust them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Attachment {
     /// The file name.
     pub name: String,
@@ -312,6 +326,7 @@ pub struct Attachment {
 /// One account's reaction to a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Reaction {
     /// The account.
     pub account: String,
@@ -324,6 +339,7 @@ pub struct Reaction {
 /// Another account's read position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Receipt {
     /// The account.
     pub account: String,
@@ -334,6 +350,7 @@ pub struct Receipt {
 /// The state of a timeline apart from its items.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct TimelineDetails {
     /// The accounts that are typing.
     pub typing: Vec<String>,
@@ -348,6 +365,7 @@ pub struct TimelineDetails {
 /// The content of a timeline.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct TimelineSnapshot {
     /// Oldest first.
     pub items: Vec<Item>,
@@ -358,6 +376,7 @@ pub struct TimelineSnapshot {
 /// A change to a timeline. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum TimelineChange {
     /// Insert an item.
     Insert {
@@ -388,14 +407,19 @@ pub enum TimelineChange {
 /// A message to send.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Outgoing {
     /// The text, which may be empty beside a file.
+    #[cfg_attr(feature = "uniffi", uniffi(default = ""))]
     pub text: String,
     /// The `mid` of the quoted message.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub reply_to: Option<i64>,
     /// Up to 50 account IDs, or `*` for everyone.
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
     pub mentions: Vec<String>,
     /// A file to upload.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub file: Option<OutgoingFile>,
 }
 
@@ -413,6 +437,7 @@ impl Outgoing {
 /// A file to send. It is not copied, so keep it until the message is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct OutgoingFile {
     /// Its path. The last component becomes the attachment's name.
     pub path: String,
@@ -424,6 +449,7 @@ pub struct OutgoingFile {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Profile {
     /// The account's ID.
     pub account: String,
@@ -436,6 +462,7 @@ pub struct Profile {
 /// Whether this device can use end-to-end encryption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum EncryptionStatus {
     /// The account has no identity. Generate a recovery key, and call `set_up_encryption`.
     NotSetUp,
@@ -448,6 +475,7 @@ pub enum EncryptionStatus {
 /// The trust in an account's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Trust {
     /// It was pinned on first use, or accepted.
     Unverified,
@@ -460,6 +488,7 @@ pub enum Trust {
 /// An account's encryption identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Identity {
     /// The text that users compare.
     pub fingerprint: String,
@@ -470,6 +499,7 @@ pub struct Identity {
 /// A device of this account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Device {
     /// Its ID.
     pub id: String,
@@ -482,6 +512,7 @@ pub struct Device {
 /// The result of [`repair_store`](crate::repair_store).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Repair {
     /// The number of unsent messages and changes that were kept.
     pub unsent_kept: u32,

@@ -36,6 +36,7 @@ pub(crate) fn now() -> i64 {
 /// The newest messages of a conversation, followed by its streamed and unsent ones. Each handle serves one view.
 ///
 /// While a handle exists, its messages are compared with the server's history after each login.
+#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct Timeline {
     core: Arc<Core>,
     id: ConversationId,
@@ -45,27 +46,8 @@ pub struct Timeline {
     shown: Mutex<TimelineSnapshot>,
 }
 
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
-    pub(crate) async fn open(core: Arc<Core>, id: ConversationId) -> Result<Self> {
-        let window = Arc::new(AtomicUsize::new(PAGE_SIZE));
-        let (name, handle) = (id.clone(), Arc::downgrade(&window));
-        let register = |state: &mut State| {
-            let live = state.live.entry(name).or_default();
-            live.windows.retain(|window| window.strong_count() > 0);
-            live.windows.push(handle);
-            Ok(live.changed.subscribe())
-        };
-        let (changed, shown) = (core.shared.with(register).await?, Mutex::default());
-        core.shared.work.notify_one();
-        Ok(Self {
-            core,
-            id,
-            window,
-            changed,
-            shown,
-        })
-    }
-
     /// Returns the stored content, which later changes refer to.
     pub async fn snapshot(&self) -> Result<TimelineSnapshot> {
         let (snapshot, _) = self.read().await?;
@@ -255,6 +237,28 @@ impl Timeline {
         };
         Ok(link.client().stop_stream(&message).await?)
     }
+}
+
+impl Timeline {
+    pub(crate) async fn open(core: Arc<Core>, id: ConversationId) -> Result<Self> {
+        let window = Arc::new(AtomicUsize::new(PAGE_SIZE));
+        let (name, handle) = (id.clone(), Arc::downgrade(&window));
+        let register = |state: &mut State| {
+            let live = state.live.entry(name).or_default();
+            live.windows.retain(|window| window.strong_count() > 0);
+            live.windows.push(handle);
+            Ok(live.changed.subscribe())
+        };
+        let (changed, shown) = (core.shared.with(register).await?, Mutex::default());
+        core.shared.work.notify_one();
+        Ok(Self {
+            core,
+            id,
+            window,
+            changed,
+            shown,
+        })
+    }
 
     async fn queue(&self, mut unsent: Unsent) -> Result<i64> {
         self.id.chat()?;
@@ -342,8 +346,10 @@ fn check_size(text: &str) -> Result<()> {
 }
 
 /// Writes a streamed message. If the connection breaks, the server stores the text so far as incomplete.
+#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct StreamWriter(tokio::sync::Mutex<Option<MessageWriter>>);
 
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl StreamWriter {
     /// Appends text. It fails with `TIM-P180` once a reader has stopped the message.
     pub async fn write(&self, text: String) -> Result<()> {

@@ -11,6 +11,7 @@ use crate::store::Kind;
 use crate::{ConversationId, Error, Profile, Result};
 
 /// These calls need a connection, except for [`Self::profiles`].
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the ID of the account with exactly this login name.
     pub async fn find_account(&self, name: String) -> Result<Option<String>> {
@@ -173,7 +174,9 @@ impl Messenger {
         }
         Ok(link.client().hide(&chat, mid).await?)
     }
+}
 
+impl Messenger {
     async fn change<F>(&self, send: impl FnOnce(Client) -> F) -> Result<()>
     where
         F: Future<Output = Result<(), SendError>> + Send + 'static,

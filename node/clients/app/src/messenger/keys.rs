@@ -8,11 +8,13 @@ use crate::{ConversationId, Device, EncryptionStatus, Identity, Result, Trust};
 
 /// Returns a new recovery key. Let the user save it before [`Messenger::set_up_encryption`].
 #[must_use]
+#[cfg_attr(feature = "uniffi", uniffi::export)]
 pub fn generate_recovery_key() -> String {
     RecoveryKey::generate().to_string()
 }
 
 /// These calls need a connection.
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns whether this device can use end-to-end encryption.
     pub async fn encryption_status(&self) -> Result<EncryptionStatus> {
