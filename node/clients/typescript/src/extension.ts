@@ -1,6 +1,7 @@
 // The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
 
 import { toAccount } from "./address.ts";
+import { markersOf, rewindEpochOf } from "./compat.ts";
 import { TimError } from "./errors.ts";
 import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
 import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
@@ -122,7 +123,7 @@ interface Target {
   room?: string;
 }
 
-type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil" | "expiredMid" | "revision";
+type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil";
 export interface WireConversation extends Target, Partial<Omit<ConversationSummary, Converted>> {
   key: string;
   timestamp: Int64;
@@ -137,7 +138,15 @@ interface WireHistoryItem {
 }
 
 export interface Response {
-  event?: Target & { kind: string; account?: string; mid?: number; messageId?: Int64; offset?: number; text?: string };
+  event?: Target & {
+    kind: string;
+    account?: string;
+    mid?: number;
+    messageId?: Int64;
+    offset?: number;
+    text?: string;
+    rewindEpoch?: number;
+  };
   more?: boolean;
   token?: string;
   conversations?: WireConversation[];
@@ -155,6 +164,9 @@ export interface Response {
   room?: string;
   expiresAt?: Int64;
   mid?: number;
+  ice?: IceServers;
+  invitations?: { account: string; invitedBy?: string; timestamp: Int64 }[];
+  linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 
 export const toTarget = ({ account, room }: Conversation): Target =>
@@ -164,13 +176,15 @@ export const fromTarget = ({ peer = "", room }: Target): Conversation =>
   room === undefined ? { account: peer } : { room };
 
 export function toSummary(wire: WireConversation, me: string): ConversationSummary {
-  const { "tim.revision": revision, "tim.expired_mid": expired, ...extend } = wire.preview?.extend ?? {};
+  const { revision, expiredMid, preview } = markersOf(wire);
   return {
     key: wire.key,
     conversation: fromTarget(wire),
     timestamp: toMillis(wire.timestamp),
-    preview: wire.preview && toMessage({ ...wire.preview, extend }, me),
-    ...(revision && { revision, expiredMid: Number(expired) || 0 }),
+    preview: preview && toMessage(preview, me),
+    // Without a preview, a store discards its messages and its revision.
+    ...(preview && revision && { revision, expiredMid }),
+    ...(expiredMid > 0 && { expiredMid }),
     unread: wire.unread ?? 0,
     mentions: wire.mentions ?? 0,
     clearedMid: wire.clearedMid ?? 0,
@@ -227,7 +241,7 @@ export function toNotification({ event }: Response): Event | undefined {
     case "profile":
       return ["profile", { account }];
     case "rewind":
-      return ["rewind", { epoch: mid }];
+      return ["rewind", { epoch: rewindEpochOf(event) }];
     default:
       return undefined;
   }

@@ -1,5 +1,6 @@
 // The messenger extension's requests about rooms, devices and the account.
 
+import { iceOf, invitationsOf, linkPreviewOf, mentionFields } from "./compat.ts";
 import { Code, TimError } from "./errors.ts";
 import {
   type Device,
@@ -10,7 +11,7 @@ import {
   required,
 } from "./extension.ts";
 import { type ClientOptions, Messenger } from "./messenger.ts";
-import { type Content, type Conversation, MENTION_EVERYONE, type Message, type Room } from "./model.ts";
+import type { Content, Conversation, Message, Room } from "./model.ts";
 import { toMillis } from "./wire.ts";
 
 const isFinal = (error: unknown): error is TimError =>
@@ -43,8 +44,8 @@ export class Management extends Messenger {
     settings: { closed?: boolean; historyHidden?: boolean; announcement?: boolean } & Pick<Room, "mentionEveryone">,
   ): Promise<void> {
     const { closed, historyHidden, announcement, mentionEveryone } = settings;
-    const extend = mentionEveryone && { [MENTION_EVERYONE]: mentionEveryone };
-    await this.request("configureRoom", { room, closed, historyHidden, announcement, extend });
+    const mentions = mentionFields(mentionEveryone);
+    await this.request("configureRoom", { room, closed, historyHidden, announcement, ...mentions });
   }
 
   /** Removes the reaction of a member of lower rank, in a room that this account leads. */
@@ -67,10 +68,11 @@ export class Management extends Messenger {
     let token: string | undefined;
     do {
       const page = await this.request("invitations", { room, token, limit: Math.min(limit - all.length, 1000) });
-      for (const { peer = "", invitedBy, timestamp } of page.conversations ?? []) {
-        all.push({ account: peer, invitedBy, timestamp: toMillis(timestamp) });
+      const invitations = invitationsOf(page);
+      for (const { account, invitedBy, timestamp } of invitations) {
+        all.push({ account, invitedBy, timestamp: toMillis(timestamp) });
       }
-      token = page.conversations?.length ? page.token : undefined;
+      token = invitations.length ? page.token : undefined;
     } while (token && all.length < limit);
     return all;
   }
@@ -87,8 +89,8 @@ export class Management extends Messenger {
 
   /** Describes the room of a link without joining it. `inviter` is the ID of the account that has created the link. */
   async previewLink(token: string): Promise<{ room: string; name: string; members: number; inviter: string }> {
-    const { conversations } = await this.request("previewLink", { token });
-    const { room, topic = "", members = 0, invitedBy = "" } = required(conversations?.[0], "room");
+    const preview = linkPreviewOf(await this.request("previewLink", { token }));
+    const { room, topic = "", members = 0, invitedBy = "" } = required(preview, "room");
     return { room: required(room, "room"), name: topic, members, inviter: invitedBy };
   }
 
@@ -147,7 +149,7 @@ export class Management extends Messenger {
 
   /** Returns the STUN and TURN servers for a call, with a short-lived credential. `serverTime` is in Unix milliseconds. */
   async iceServers(): Promise<IceServers> {
-    return JSON.parse(required((await this.request("iceServers")).token, "token"));
+    return required(iceOf(await this.request("iceServers")), "ice");
   }
 
   /** Like `send` with `odType` 31: stored, encrypted and delivered, but absent from history, unread counts and push. */

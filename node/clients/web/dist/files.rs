@@ -64,6 +64,7 @@
     File { path: "/chat/sdk/call_state.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/call_state.js") },
     File { path: "/chat/sdk/calls.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/calls.js") },
     File { path: "/chat/sdk/client.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/client.js") },
+    File { path: "/chat/sdk/compat.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/compat.js") },
     File { path: "/chat/sdk/connection.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/connection.js") },
     File { path: "/chat/sdk/conversation_list.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/conversation_list.js") },
     File { path: "/chat/sdk/device_keys.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/device_keys.js") },
