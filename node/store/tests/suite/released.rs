@@ -155,6 +155,9 @@ impl Released {
             let (store, database) = node_with("default.chat", *ring[0], name, &side.dsn);
             store.extend_keys(&ring).unwrap();
             database.prepare().await.unwrap();
+            // Since schema 10, PostgreSQL reveals a loaded dump. A node then declares a rewind in the same way.
+            let rewind = database.settle_timeline(true).await.unwrap();
+            assert!(rewind.is_none() || engine == Engine::Postgres, "{rewind:?}");
             assert_eq!(database.key_state().unwrap().completed as usize, ring.len());
             databases.push(database);
         }
