@@ -34,6 +34,14 @@ pub fn releases_from(level_min: u8) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
+/// Returns the directory of each release that has this archive.
+pub fn releases_with(name: &str) -> Result<Vec<PathBuf>> {
+    let mut found = releases_from(1)?;
+    found.retain(|release| release.join(format!("{name}.tar.gz")).is_file());
+    ensure!(!found.is_empty(), "e2e/fixtures has no archive {name}");
+    Ok(found)
+}
+
 /// Extracts one of a release's archives into `directory`, and returns its IDs, tokens and storage key by name.
 pub fn extract(release: &Path, name: &str, directory: &Path) -> Result<HashMap<String, String>> {
     let archive = release.join(format!("{name}.tar.gz"));

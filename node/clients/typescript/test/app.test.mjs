@@ -1,9 +1,12 @@
 // The app layer's use of its storage, on fake sockets. e2e/browser/sdk/app.spec.ts runs it against real nodes.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { existsSync, readdirSync } from "node:fs";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { encryptedStorage, Messenger, memoryStorage, peek } from "../dist/app/index.js";
 import { fakeServer } from "./fake_server.mjs";
 
@@ -406,4 +409,58 @@ test("an encrypted storage holds no text, and tells a wrong key from damage", as
   const { messenger } = await open(context, storage);
   assert.deepEqual([messenger.status.getSnapshot().error.reason, messenger.unsent.getSnapshot().length], ["damaged", 1]);
   await assert.rejects(encryptedStorage(inner, randomBytes(16)), TypeError);
+});
+
+const FIXTURES = new URL("../../../../e2e/fixtures/", import.meta.url);
+
+/** Checks a storage of e2e/fixtures/writers/typescript_store.mjs. */
+async function checkReleased(context, storage, facts) {
+  const uploads = [];
+  const fetch = async (_, { method, body }) => {
+    if (method === "PUT") uploads.push([...body]);
+    return new Response("", { status: method === "PUT" ? 201 : 404 });
+  };
+  const { messenger, socket, frame, respond, sent } = await open(context, storage, { fetch });
+  const [{ conversation, preview }] = messenger.conversations.getSnapshot();
+  assert.deepEqual([conversation, preview.text], [{ account: facts.uwe }, "question"]);
+  const { items, draft } = await until(messenger.timeline(conversation), ({ items }) => items[0]?.mid);
+  assert.deepEqual(texts({ items }), ["edited", undefined, "question", "refused", "queued", "with a file"]);
+  assert.deepEqual([draft, messenger.status.getSnapshot().error], ["draft", undefined]);
+
+  socket.push([12], { timType: 16, ok: true, n: facts.tina, t2: Number(facts.rewind_epoch) });
+  void respond("upload", { attachment: { id: "a", path: "/a", name: "notes.bin", size: 3 } });
+  const [typo, regretted, question, refused, queued, file] = items;
+  const revocation = frame(92).then(({ mid }) => {
+    socket.push([12], { timType: 92, ok: true });
+    return mid;
+  });
+  const outbox = [
+    { odType: 20, mid: typo.mid, dataString: "edited" },
+    { odType: 21, mid: question.mid, dataString: "👍" },
+    { id: Number(queued.id), dataString: "queued", dataBinary: "AQI=", extend: { "tim.reply_to": `${question.mid}` } },
+    { id: Number(file.id), dataString: "with a file", extend: { "tim.attachment": "a" } },
+  ];
+  for (const [index, expected] of outbox.entries()) {
+    const message = await frame(90, undefined, index);
+    assert.deepEqual(message, { ...message, ...expected, toTid: { node: facts.uwe } });
+    socket.push([90], { mid: 100 + index, ...message, fromTid: { node: facts.tina } });
+  }
+  const [{ item }] = await until(messenger.unsent, ({ length }) => length === 1);
+  assert.deepEqual([item.id, item.state, sent(90).length, uploads], [refused.id, "failed", 4, [[3, 4, 5]]]);
+  assert.equal(await revocation, regretted.mid);
+  assert.equal((await frame(98, ({ op }) => op === "read")).mid, question.mid);
+  assert.equal((await frame(98, ({ op }) => op === "registerPush")).address, "device-token");
+}
+
+test("a release's storage opens offline, and sends its outbox", { timeout: 120_000 }, async (context) => {
+  const archives = readdirSync(FIXTURES).map((name) => new URL(`${name}/apps.tar.gz`, FIXTURES)).filter(existsSync);
+  assert.notEqual(archives.length, 0);
+  for (const archive of archives) {
+    const read = (name) => execFileSync("tar", ["-xzOf", fileURLToPath(archive), name], { encoding: "utf8" });
+    const facts = Object.fromEntries(read("facts.txt").split("\n").map((line) => line.split(" ")));
+    const [entries, plain, encrypted] = [JSON.parse(read("tina.json")), memoryStorage(), memoryStorage()];
+    await Promise.all([plain.write(entries.plain), encrypted.write(entries.encrypted)]);
+    await checkReleased(context, plain, facts);
+    await checkReleased(context, await encryptedStorage(encrypted, new Uint8Array(32).fill(7)), facts);
+  }
 });

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
+mod released_apps;
 mod released_peers;
 
 use crate::support::database::{Kind, Server};
