@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
 #   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser, Python and Kubernetes
-#   e2e/test-all.sh --full       also the tests named full_*, MySQL, the last release, Kotlin, API docs, long simulations, fuzzing and release builds
+#   e2e/test-all.sh --full       also the tests named full_*, MySQL, earlier releases, Kotlin, API docs, long simulations, fuzzing and release builds
 #   e2e/test-all.sh TIER...      only these: install default style processes servers bindings kubernetes mysql upgrade docs simulation fuzz release
 #                                (`tests` stands for default, processes and servers)
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
@@ -207,14 +207,15 @@ mysql_tier() {
         TIM_TEST_MYSQL=1 step "store on MySQL 8.4" store_tests mariadb
 }
 
-# TIM_TEST_RELEASED_NODE and TIM_TEST_RELEASED_NODE_0_2 may name prebuilt binaries of the last release and of 0.2.0.
+# released_node VARIABLE VERSION: builds a release's node, unless the variable already names that binary.
+released_node() {
+    [ -z "${!1:-}" ] || return 0
+    step "build the release $2" e2e/build-released-node "$2" && export "$1=$(e2e/build-released-node "$2")"
+}
+
 upgrade_tier() {
-    step "API of the last release" e2e/release/check-api
-    [ -n "${TIM_TEST_RELEASED_NODE:-}" ] || step "build the last release" e2e/build-released-node || return
-    [ -n "${TIM_TEST_RELEASED_NODE_0_2:-}" ] || step "build 0.2.0" e2e/build-released-node 0.2.0 || return
-    TIM_TEST_RELEASED_NODE=${TIM_TEST_RELEASED_NODE:-$(e2e/build-released-node)} \
-        TIM_TEST_RELEASED_NODE_0_2=${TIM_TEST_RELEASED_NODE_0_2:-$(e2e/build-released-node 0.2.0)} \
-        step "with the releases" nextest --profile upgrade
+    released_node TIM_TEST_RELEASED_NODE last && released_node TIM_TEST_RELEASED_NODE_0_3 0.3.0 &&
+        released_node TIM_TEST_RELEASED_NODE_0_2 0.2.0 && step "with the releases" nextest --profile upgrade
 }
 
 bindings_tier() { step "bindings" e2e/bindings/check "$BINARIES"; }

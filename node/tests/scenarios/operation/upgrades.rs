@@ -26,6 +26,8 @@ struct Release {
     variable: &'static str,
     /// The highest feature level that it supports.
     level: u8,
+    /// Whether it knows all migrations of the current build.
+    knows_schema: bool,
 }
 
 impl Release {
@@ -37,12 +39,20 @@ impl Release {
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
     level: 3,
+    knows_schema: true,
+};
+
+const RELEASE_0_3: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE_0_3",
+    level: 3,
+    knows_schema: false,
 };
 
 /// The oldest release that can be a data centre or a federated peer.
 const RELEASE_0_2: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE_0_2",
     level: 2,
+    knows_schema: false,
 };
 
 /// The binary that a node runs.
@@ -245,6 +255,12 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_3_under_load() {
+    Box::pin(rolling_upgrade_under_load(RELEASE_0_3)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_0_2_under_load() {
     Box::pin(rolling_upgrade_under_load(RELEASE_0_2)).await;
 }
@@ -269,7 +285,7 @@ async fn rolling_upgrade_under_load(release: Release) {
 
     roll(&mut cluster, &pairs, &[0, 1], Build::Current).await;
     if release.level == NEWEST {
-        mixed_cluster_splits(&cluster, &pairs).await;
+        mixed_cluster_splits(&mut cluster, &pairs, release).await;
     } else {
         level_rises_after_the_last_released_node(&mut cluster, &pairs, release).await;
         released_node_is_refused(&mut cluster, &pairs, release).await;
@@ -281,20 +297,33 @@ async fn rolling_upgrade_under_load(release: Release) {
 }
 
 /// Returns the error code, if the split is refused.
-async fn start_split(cluster: &TestCluster) -> Option<String> {
+async fn start_split(cluster: &TestCluster, index: usize) -> Option<String> {
     let split = StartRepartitionRequest {
         operation_id: "while-mixed".to_owned(),
         at: tim_core::placement::SLOT_COUNT / 2,
         target_database: "d1".to_owned(),
         ..Default::default()
     };
-    repartition::start(&mut operator::connect(cluster, 0).await, split).await
+    repartition::start(&mut operator::connect(cluster, index).await, split).await
 }
 
-/// Versions with the same feature level store the same data, so they can repartition together.
-async fn mixed_cluster_splits(cluster: &TestCluster, pairs: &[Pair]) {
+/// Restarts the released node if it leads, which hands its leadership over.
+async fn elect_current_node(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
+    if cluster.status(2).await["control"]["isLeader"] == true {
+        roll(cluster, pairs, &[2], Build::Released(release)).await;
+    }
+}
+
+/// Versions with the same feature level store the same data, so they can repartition together. Only a node that knows
+/// the schema accepts the request, or coordinates it.
+async fn mixed_cluster_splits(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
     repartition::await_control_group(cluster).await;
-    assert_eq!(start_split(cluster).await, None);
+    if !release.knows_schema {
+        assert_eq!(start_split(cluster, 2).await.as_deref(), Some("TIM-R111"));
+        elect_current_node(cluster, pairs, release).await;
+        repartition::await_control_group(cluster).await;
+    }
+    assert_eq!(start_split(cluster, 0).await, None);
     let mut control = operator::connect(cluster, 0).await;
     repartition::until(&mut control, "while-mixed", |split| {
         split.phase() == RepartitionPhase::Succeeded
@@ -309,12 +338,10 @@ async fn level_rises_after_the_last_released_node(
     pairs: &[Pair],
     release: Release,
 ) {
-    if cluster.status(2).await["control"]["isLeader"] == true {
-        // A node hands its leadership over when it stops, and only a current leader could raise the level.
-        roll(cluster, pairs, &[2], Build::Released(release)).await;
-    }
+    // Only a current leader could raise the level.
+    elect_current_node(cluster, pairs, release).await;
     until_logged(cluster, "chat-2 runs an older version").await;
-    assert_eq!(start_split(cluster).await.as_deref(), Some("TIM-R112"));
+    assert_eq!(start_split(cluster, 0).await.as_deref(), Some("TIM-R112"));
     level_stays(cluster, pairs, &[0, 1], release.level).await;
     cluster.kill(2);
     level_stays(cluster, pairs, &[0, 1], release.level).await;
