@@ -196,10 +196,12 @@ style_tier() {
     step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
     step "SDK types" node/clients/node_modules/.bin/tsc --project node/clients/typescript --noEmit
     step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
-    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api/rust.py e2e/benchmark.py e2e/fixtures/generate.py examples/bot
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/benchmark.py e2e/fixtures/generate.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "style of the bindings" bindings_style
     step "clippy" clippy_warnings
+    step "released Rust API" e2e/release/check-api rust "$BINARIES"
+    step "released TypeScript API" e2e/release/check-api typescript node/clients/typescript
 }
 
 mysql_tier() {

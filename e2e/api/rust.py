@@ -1,21 +1,24 @@
-"""Compares two directories of rustdoc JSON, and fails if a program for the first may not compile with the second.
+"""Fails if a program for the released Rust client crates may not compile with those of the current directory.
 
-Each version is reduced to a set of statements that programs can rely on, such as a function's signature, an implemented
-trait or the complete list of a struct's fields. Every statement of the release must still hold. The comparison is
-conservative: it also rejects a signature that only became more general. e2e/release/check-api runs it.
+Their rustdoc JSON is reduced to statements, such as a function's signature, an implemented trait or the complete list of
+a struct's fields. The comparison is conservative: it also rejects a signature that only became more general.
 """
 
-import json
 import sys
-from collections.abc import Iterable, Iterator
-from pathlib import Path
-from typing import Any
+from collections.abc import Collection, Iterable, Iterator
 
-Json = Any
+import snapshot
+from rustdoc import Build, Json
 
+# The kind and the path of an item's definition.
+Definition = tuple[str, ...]
+
+# tim-client re-exports the last two whole.
+PACKAGES = ["tim-app", "tim-client", "tim-e2ee", "tim-wire"]
 FORMAT_VERSION = 57
+STANDARD_CRATES = {"alloc", "core", "std"}
 # Stable Rust cannot name these auto traits.
-UNSTABLE_TRAITS = {"core::Freeze", "core::UnsafeUnpin"}
+UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin"}
 
 
 def variant(value: Json) -> tuple[str, Json]:
@@ -30,25 +33,34 @@ def listed(items: Iterable[str], around: str = "{}") -> str:
 
 
 class Crate:
-    """The rustdoc JSON of one crate."""
+    """The rustdoc JSON of one crate. `names` has the public path of each item of all crates."""
 
-    def __init__(self, file: Path) -> None:
-        self.json = json.loads(file.read_text())
+    def __init__(self, document: Json, names: dict[Definition, str]) -> None:
+        self.json, self.names = document, names
         if self.json["format_version"] != FORMAT_VERSION:
             sys.exit(f"rustdoc writes format {self.json['format_version']}, but {__file__} reads {FORMAT_VERSION}")
 
     def item(self, item_id: int) -> Json:
         return self.json["index"][str(item_id)]
 
-    def definition(self, item_id: int) -> tuple[str, ...]:
-        """Returns the kind and the path of an item's definition, which may be in another crate."""
-        summary = self.json["paths"][str(item_id)]
+    def definition(self, item_id: int) -> Definition:
+        """The definition may be in another crate. rustdoc omits that of a hidden item."""
+        summary = self.json["paths"].get(str(item_id), {"kind": "", "path": ["hidden", "item"]})
         return (summary["kind"], *summary["path"])
 
     def path(self, path: Json) -> str:
-        """Names a type or trait by its crate and name, so that it can move between private modules."""
-        _, crate, *_, name = self.definition(path["id"])
-        return f"{crate}::{name}{self.arguments(path['args'])}"
+        """Names a type or trait by a public path, so that it can move between private modules."""
+        definition = self.definition(path["id"])
+        kind, crate, *modules, name = definition
+        if definition in self.names:
+            name = self.names[definition]
+        elif crate.replace("_", "-") in PACKAGES:
+            name = f"private {name}"
+        elif crate not in STANDARD_CRATES:
+            name = f"{crate}::{name}"
+        elif name == "Error" or kind == "type_alias":
+            name = f"{modules[0]}::{name}"
+        return name + self.arguments(path["args"])
 
     def arguments(self, arguments: Json) -> str:
         match variant(arguments) if arguments else None:
@@ -119,7 +131,7 @@ class Crate:
         return listed(names, "<{}>") + listed(sorted(bounds), " where {};")
 
     def statements(self, path: str, item: Json) -> Iterator[str]:
-        """Describes an item other than a module."""
+        """Describes an item, without the content of a module."""
         kind, inner = variant(item["inner"])
         is_exhaustive = "non_exhaustive" not in item["attrs"]
         match kind:
@@ -130,8 +142,8 @@ class Crate:
                     yield f"{path} is const"
             case "constant" | "assoc_const" | "static" | "type_alias" | "assoc_type":
                 yield f"{path} is {kind} {self.show(inner['type'])}{self.show(inner.get('bounds', []))}"
-            case "macro":
-                yield f"{path} is a macro"
+            case "macro" | "module":
+                yield f"{path} is a {kind}"
             case "struct":
                 yield f"{path} is struct{self.generics(inner['generics'])}"
                 yield from self.fields(path, inner["kind"], is_exhaustive)
@@ -176,12 +188,13 @@ class Crate:
     def implementations(self, path: str, ids: list[int]) -> Iterator[str]:
         for block in (self.item(one)["inner"]["impl"] for one in ids):
             members = [self.item(one) for one in block["items"]] if not block["blanket_impl"] else []
+            generics = self.generics(block["generics"])
             if not block["trait"]:
-                yield from self.members(path + self.generics(block["generics"]), members)
+                yield from (fact + (generics and f" in impl{generics}") for fact in self.members(path, members))
             elif not block["blanket_impl"] and not block["is_negative"]:
                 trait = self.path(block["trait"])
                 if trait not in UNSTABLE_TRAITS:
-                    head = f"{path} has impl{self.generics(block['generics'])} {trait} for {self.show(block['for'])}"
+                    head = f"{path} impl{generics} {trait} for {self.show(block['for'])}".removesuffix(f" for {path}")
                     yield head
                     yield from self.members(head, (one for one in members if "assoc_type" in one["inner"]))
 
@@ -192,53 +205,65 @@ def has_default(member: Json) -> bool:
 
 
 class Api:
-    """The crates of one version, which may re-export each other's items."""
+    """The crates, which may re-export each other's items."""
 
-    def __init__(self, directory: Path) -> None:
-        self.crates = {file.stem: Crate(file) for file in directory.glob("*.json")}
+    def __init__(self, documents: Iterable[Json]) -> None:
+        self.names: dict[Definition, str] = {}
+        self.crates = [Crate(document, self.names) for document in documents]
         self.definitions = {
             crate.definition(item["id"]): (crate, item)
-            for crate in self.crates.values()
+            for crate in self.crates
             for item in crate.json["index"].values()
             if item["crate_id"] == 0 and str(item["id"]) in crate.json["paths"]
         }
 
-    def statements(self) -> set[str]:
-        roots = ((name, crate, crate.item(crate.json["root"])) for name, crate in self.crates.items())
-        return {statement for root in roots for statement in self.exports(*root)}
+    def statements(self, released: Collection[str]) -> Iterator[str]:
+        """Describes each item under its shortest path. Released paths come first, so that a new one renames nothing."""
+        roots = ((crate, crate.item(crate.json["root"])) for crate in self.crates)
+        exports = [export for crate, root in roots for export in self.exports(root["name"], crate, root)]
+        for path, definition in sorted(exports, key=lambda it: (it[0] not in released, len(it[0]), it[0])):
+            self.names.setdefault(definition, path)
+        for path, definition in exports:
+            if definition not in self.definitions:
+                yield f"{path} is {definition[1]}::{definition[-1]}"
+            elif self.names[definition] != path:
+                yield f"{path} is {self.names[definition]}"
+            else:
+                crate, item = self.definitions[definition]
+                yield from crate.statements(path, item)
 
-    def exports(self, path: str, crate: Crate, item: Json) -> Iterator[str]:
-        """Describes an item under a path at which it is exported."""
-        if "module" not in item["inner"]:
-            yield from crate.statements(path, item)
-            return
-        yield f"{path} is a module"
-        for child in map(crate.item, item["inner"]["module"]["items"]):
+    def exports(self, path: str, crate: Crate, item: Json) -> Iterator[tuple[str, Definition]]:
+        """Lists an item and, for a module, all public paths in it."""
+        yield path, crate.definition(item["id"])
+        if "module" in item["inner"]:
+            yield from self.children(path, crate, item)
+
+    def children(self, path: str, crate: Crate, module: Json) -> Iterator[tuple[str, Definition]]:
+        for child in map(crate.item, module["inner"]["module"]["items"]):
             if "use" in child["inner"]:
                 yield from self.reexports(path, crate, child["inner"]["use"])
             else:
                 yield from self.exports(f"{path}::{child['name']}", crate, child)
 
-    def reexports(self, module: str, crate: Crate, use: Json) -> Iterator[str]:
-        path = module if use["is_glob"] else f"{module}::{use['name']}"
-        if str(use["id"]) in crate.json["index"]:
-            yield from self.exports(path, crate, crate.item(use["id"]))
-            return
-        definition = crate.definition(use["id"])
-        if definition in self.definitions and (len(definition) > 2 or use["is_glob"]):
-            yield from self.exports(path, *self.definitions[definition])
-        else:  # A third-party item, or a whole crate that is described under its own name.
-            yield f"{path} is {'::'.join(definition[1:])}"
+    def reexports(self, module: str, crate: Crate, use: Json) -> Iterator[tuple[str, Definition]]:
+        path, definition = f"{module}::{use['name']}", crate.definition(use["id"])
+        is_local = str(use["id"]) in crate.json["index"]
+        found = (crate, crate.item(use["id"])) if is_local else self.definitions.get(definition)
+        if found and use["is_glob"]:
+            yield from self.children(module, *found)
+        elif found and len(definition) > 2:
+            yield from self.exports(path, *found)
+        else:  # Another crate's item, or a whole crate that is described under its own name.
+            yield path, definition
 
 
 def main() -> None:
-    released, current = (Api(Path(directory)).statements() for directory in sys.argv[1:])
-    if not released:
-        sys.exit(f"{sys.argv[1]} has no rustdoc JSON")
-    for statement in sorted(released - current):
-        print(f"broken: {statement}")
-    print(f"{len(released & current)} of {len(released)} statements about the released API hold")
-    sys.exit(not released <= current)
+    arguments = snapshot.parse_arguments(__doc__, "the directory with the built libraries")
+    api = Api(map(Build(arguments.directory).document, PACKAGES))
+    if arguments.write:
+        snapshot.write(arguments.snapshot, set(api.statements(released=())))
+    else:
+        snapshot.check(arguments.snapshot, set(api.statements(snapshot.by_path(snapshot.read(arguments.snapshot)))))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-// Compares two versions of the SDK's declarations. e2e/release/check-api appends an assertion for each export and runs tsc.
+// Compares two versions of the SDK's declarations. released/typescript.d.ts ends with an assertion for each export.
 //
 // Plain assignability is not enough: it misses a removed optional field and a method's new required option, and it rejects
 // every class with private members. These types therefore walk both versions and evaluate to the union of all breaks.
@@ -8,7 +8,7 @@
 export type None<Breaks extends never> = Breaks;
 
 /** The breaks in a module's functions, classes and constants, and in all types that they accept or return. */
-export type ValueBreaks<Released, Current> = Flow<Current, Released, "out", "sdk", []>;
+export type ValueBreaks<Released, Current, Name extends string> = Flow<Current, Released, "out", Name, []>;
 
 /** The breaks in a type that users can name. It needs to hold in one direction; `ValueBreaks` checks those in use. */
 export type TypeBreaks<Released, Current, Name extends string> = [Flow<Released, Current, "in", Name, []>] extends [
@@ -67,7 +67,12 @@ type Objects<From, To, D extends Direction, Path extends string, Seen extends un
             | Members<Omit<From, "prototype">, Omit<To, "prototype">, D, Path, Seen>
         : To extends Callable | Constructor
           ? Assignable<From, To, Path>
-          : Containers<From, To, D, Path, Seen>;
+          : [D, HasPrivateMembers<From>] extends ["in", true]
+            ? Flow<To, From, "out", Path, Seen>
+            : Containers<From, To, D, Path, Seen>;
+
+/** Released code cannot make such an object. It passes one that the current SDK has made, with all new members. */
+type HasPrivateMembers<T> = Pick<T, keyof T> extends T ? false : true;
 
 /** Inference sees one signature without type parameters, so generic and overloaded functions are only assigned. */
 type Functions<
