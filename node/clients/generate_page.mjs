@@ -9,7 +9,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, extname, join, relative } from "node:path";
+import { basename, dirname, extname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { transform } from "esbuild";
 
@@ -47,9 +47,17 @@ const filesIn = (directory) =>
     entry.isDirectory() ? filesIn(join(directory, entry.name)) : [join(directory, entry.name)],
   );
 
+/** Returns a file's path below /chat/. The features' directories are not part of it. @param {string} file */
+const served = (file) => (/^(sdk|vendor|wasm)\//.test(file) ? file : basename(file));
+
 const own = filesIn(".").filter((file) => extname(file) in CONTENT_TYPES && !NOT_SOURCES.test(file));
 /** Each served path's source. The loop adds the SDK's modules as it finds their imports. */
-const sources = new Map(Object.entries({ ...Object.fromEntries(own.map((file) => [file, file])), ...BORROWED }));
+const sources = new Map(Object.entries(BORROWED));
+for (const file of own) {
+  const other = sources.get(served(file));
+  if (other) throw new Error(`${file} and ${other} would have the same URL: rename one`);
+  sources.set(served(file), file);
+}
 /** The content of each generated file. @type {Map<string, string>} */
 const output = new Map();
 const entries = [];
@@ -58,7 +66,10 @@ for (const [path, source] of sources) {
   const loader = /** @type {const} */ (["js", "css"]).find((name) => extname(path) === `.${name}`);
   let embedded = source;
   if (loader) {
-    const text = readFileSync(source, "utf8");
+    let text = readFileSync(source, "utf8");
+    if (own.includes(source) && !path.includes("/")) {
+      text = text.replace(/"(\.\.?\/[^"]+\.(?:js|css))"/g, (_, name) => `"./${served(join(dirname(source), name))}"`);
+    }
     const options = { loader, sourcefile: path, minify: true, target: "es2023" };
     const { code } = await transform(text, { ...options, format: "esm", charset: "utf8" });
     embedded = path.startsWith("sdk/") ? path : `dist/${path}`;

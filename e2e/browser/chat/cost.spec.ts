@@ -3,11 +3,11 @@
 import { expect, test } from "@playwright/test";
 
 const load = (name: string) => import(new URL(`../../../node/clients/web/${name}`, import.meta.url).href);
-const { attachments, messageView } = await load("message_view.js");
-const { markup } = await load("formatting.js");
-const { textView } = await load("text_view.js");
-const { element, render, setText } = await load("dom.js");
-const format = await load("format.js");
+const { attachments, messageView } = await load("thread/message_view.js");
+const { markup } = await load("text/formatting.js");
+const { textView } = await load("text/text_view.js");
+const { element, render, setText } = await load("shared/dom.js");
+const format = await load("shared/format.js");
 await Promise.all([attachments.load(), markup.load()]);
 
 /** `scanned` counts the characters that are given to regular expressions or serialised. */

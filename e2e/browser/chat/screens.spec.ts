@@ -4,7 +4,7 @@ import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 
-const { deviceName } = await import(new URL("../../../node/clients/web/device_name.js", import.meta.url).href);
+const { deviceName } = await import(new URL("../../../node/clients/web/account/device_name.js", import.meta.url).href);
 
 const SIZES = [
   { width: 390, height: 844 },

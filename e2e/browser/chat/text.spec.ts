@@ -5,14 +5,15 @@ import { expect, test } from "@playwright/test";
 
 const directory = new URL("../../../node/clients/web/", import.meta.url);
 const read = (name: string) => readFileSync(new URL(name, directory), "utf8");
-const { default: chinese } = await import(new URL("zh.js", directory).href);
-const { flatten, format, markup, mentionedNames, parse } = await import(new URL("formatting.js", directory).href);
+const { default: chinese } = await import(new URL("shared/zh.js", directory).href);
+const { flatten, format, markup, mentionedNames, parse } = await import(new URL("text/formatting.js", directory).href);
 await markup.load();
 
 const TRANSLATED = /(?<![\w`])t`([^`]*)`/g;
 /** The page's scripts without comments. The log of protocol frames is English, and the worker has its own text. */
-const scripts = readdirSync(directory)
-  .filter((name) => name.endsWith(".js") && !["zh.js", "frames_view.js", "service_worker.js"].includes(name))
+const scripts = readdirSync(directory, { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".js") && !/^(dist|sdk|vendor)\//.test(name))
+  .filter((name) => !["shared/zh.js", "demo/frames_view.js", "service_worker.js"].includes(name))
   .map((name) => read(name).replace(/\/\*[\s\S]*?\*\/|^\s*\/\/.*/gm, ""))
   .join("\n");
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from "@playwright/test";
 
-const { Thread } = await import(new URL("../../../node/clients/web/thread.js", import.meta.url).href);
+const { Thread } = await import(new URL("../../../node/clients/web/thread/thread.js", import.meta.url).href);
 
 const message = (mid: number) => ({
   mid,

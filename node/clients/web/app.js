@@ -1,17 +1,17 @@
 // The entry point. Shows one of four views: the demo, the login form, the messenger, or a note that another tab has it.
 
-import { announce, byId, setText, toast } from "./dom.js";
-import { attempt, describe } from "./errors.js";
-import { t, translateDocument } from "./i18n.js";
-import { createChat, loginView, savedLogin, stayLoggedIn } from "./login.js";
+import { announce, byId, setText, toast } from "./shared/dom.js";
+import { attempt, describe } from "./shared/errors.js";
+import { t, translateDocument } from "./shared/i18n.js";
+import { createChat, loginView, savedLogin, stayLoggedIn } from "./account/login.js";
 import { messengerView } from "./messenger_view.js";
-import { clearHash } from "./navigation.js";
+import { clearHash } from "./shared/navigation.js";
 import { loaded } from "./on_demand.js";
-import { workerUrl } from "./push.js";
+import { workerUrl } from "./account/push.js";
 import { Code, TimError } from "./sdk/index.js";
-import { about, checkServer, hideRewind } from "./server.js";
-import { deviceId, lastingLogin, lastName, session, theme } from "./storage.js";
-import { claim, otherTab, pausedView, release, setBusy } from "./tabs.js";
+import { about, checkServer, hideRewind } from "./shared/server.js";
+import { deviceId, lastingLogin, lastName, session, theme } from "./shared/storage.js";
+import { claim, otherTab, pausedView, release, setBusy } from "./account/tabs.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { State } from "./sdk/index.js" */
@@ -23,7 +23,7 @@ const CONNECTION = { connecting: t`Connecting…`, online: t`Online`, reconnecti
 const isWebApp = document.querySelector("link[rel=manifest]") !== null;
 const hasDemo = about.registration && !isWebApp;
 
-const { AddressSession } = about.federation ? await import("./network.js") : {};
+const { AddressSession } = about.federation ? await import("./account/network.js") : {};
 let view = new AbortController();
 
 /** Ends the current view and removes its text. Returns the new view's lifetime. @param {string} name */
@@ -52,7 +52,7 @@ function showEntrance(problem = "") {
   const wantsDemo = location.hash === "#try" || (location.hash === "" && !lastName.get());
   const isDemo = wantsDemo && hasDemo && !problem;
   const signal = switchTo(isDemo ? "demo" : "login");
-  if (isDemo) attempt(loaded(import("./demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
+  if (isDemo) attempt(loaded(import("./demo/demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
   else loginView(problem, showMessenger, resume);
   addEventListener("hashchange", () => showEntrance(), { signal });
 }

@@ -1,23 +1,23 @@
 // The state of one login: connects the SDK's events to threads, and user actions to the SDK. No DOM.
 
-import { Applicants } from "./applicants.js";
-import { attempt, describe } from "./errors.js";
-import { excerpt } from "./format.js";
-import { t } from "./i18n.js";
-import { redraws } from "./late.js";
-import { Keys } from "./keys.js";
+import { Applicants } from "./contacts/applicants.js";
+import { attempt, describe } from "./shared/errors.js";
+import { excerpt } from "./shared/format.js";
+import { t } from "./shared/i18n.js";
+import { redraws } from "./shared/late.js";
+import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
-import { People } from "./people.js";
+import { People } from "./contacts/people.js";
 import { isNetworkId, mentionsAccount } from "./sdk/index.js";
-import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./summaries.js";
-import { CHAT_MESSAGE } from "./thread.js";
-import { Threads } from "./threads.js";
-import { Typing } from "./typing.js";
-import { Unsent } from "./unsent.js";
+import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
+import { CHAT_MESSAGE } from "./thread/thread.js";
+import { Threads } from "./thread/threads.js";
+import { Typing } from "./thread/typing.js";
+import { Unsent } from "./thread/unsent.js";
 
-/** @import { PrivateChats } from "./private_chats.js" */
+/** @import { PrivateChats } from "./encryption/private_chats.js" */
 /** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
-/** @import { Item } from "./thread.js" */
+/** @import { Item } from "./thread/thread.js" */
 
 /** A stream can have 100 pieces a second, and an account 100 streams. */
 const GROWING_REDRAW_MS = 100;
@@ -155,7 +155,7 @@ export class Chat {
 
   async loadPrivate() {
     const [{ PrivateChats }, contacts] = await Promise.all([
-      loaded(import("./private_chats.js")),
+      loaded(import("./encryption/private_chats.js")),
       this.client.privateContacts(),
     ]);
     this.private ??= new PrivateChats(this, contacts);

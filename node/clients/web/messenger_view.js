@@ -1,21 +1,21 @@
 // The logged-in page: the sidebar, the open conversation and its details.
 
-import { isLocal, isPrivate, keyOf, SYSTEM } from "./summaries.js";
-import { showMenu } from "./dialogs.js";
-import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./dom.js";
-import { attempt } from "./errors.js";
-import { excerpt } from "./format.js";
-import { t } from "./i18n.js";
-import { listView } from "./list_view.js";
-import { clearHash, hashOf, parameter, select, selected } from "./navigation.js";
+import { isLocal, isPrivate, keyOf, SYSTEM } from "./conversations/summaries.js";
+import { showMenu } from "./shared/dialogs.js";
+import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./shared/dom.js";
+import { attempt } from "./shared/errors.js";
+import { excerpt } from "./shared/format.js";
+import { t } from "./shared/i18n.js";
+import { listView } from "./conversations/list_view.js";
+import { clearHash, hashOf, parameter, select, selected } from "./shared/navigation.js";
 import { loaded, panels, privateForms } from "./on_demand.js";
-import { hasPush, subscribe } from "./push.js";
+import { hasPush, subscribe } from "./account/push.js";
 import { isMeantAsAddress, isNetworkId } from "./sdk/index.js";
-import { ThreadView } from "./thread_view.js";
+import { ThreadView } from "./thread/thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
-/** @import { DetailsView } from "./details_view.js" */
-/** @import { AddressSession } from "./network.js" */
+/** @import { DetailsView } from "./conversations/details_view.js" */
+/** @import { AddressSession } from "./account/network.js" */
 /** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
 
 /** The configured name, or the translated default. */
@@ -146,7 +146,7 @@ export function messengerView(chat, login, signal, network) {
   }
 
   async function drawLive() {
-    showStream ??= (await loaded(import("./stream_view.js"))).streamView(chat.client);
+    showStream ??= (await loaded(import("./drawing/stream_view.js"))).streamView(chat.client);
     showStream();
   }
 

@@ -1,6 +1,6 @@
 // The parts of the page that are not needed to show the chats.
 
-import { t } from "./i18n.js";
+import { t } from "./shared/i18n.js";
 
 /** A browser does not retry a failed import. @template T @param {Promise<T>} module */
 export const loaded = (module) =>
@@ -11,7 +11,7 @@ export const loaded = (module) =>
 /** The messenger requests these in the background, so that they also work during an outage. */
 export const panels = () => loaded(import("./panels.js"));
 
-export const privateForms = () => loaded(import("./private_forms.js"));
+export const privateForms = () => loaded(import("./encryption/private_forms.js"));
 
 /** @param {import("./chat.js").Chat} chat */
-export const calls = (chat) => loaded(import("./call_view.js")).then(({ callsOf }) => callsOf(chat));
+export const calls = (chat) => loaded(import("./calls/call_view.js")).then(({ callsOf }) => callsOf(chat));

@@ -1,9 +1,9 @@
 // The dialogs and panels, as one import.
 
-export { callButton } from "./call_button.js";
-export { DetailsView } from "./details_view.js";
-export { compareFingerprints, prepareDevice } from "./encryption_forms.js";
-export { forms } from "./forms.js";
-export { showForward, showHidden, showPins, showSearch } from "./pickers.js";
-export { shareLogin } from "./push_login.js";
-export { settingsView } from "./settings_view.js";
+export { callButton } from "./calls/call_button.js";
+export { DetailsView } from "./conversations/details_view.js";
+export { compareFingerprints, prepareDevice } from "./encryption/encryption_forms.js";
+export { forms } from "./contacts/forms.js";
+export { showForward, showHidden, showPins, showSearch } from "./conversations/pickers.js";
+export { shareLogin } from "./account/push_login.js";
+export { settingsView } from "./account/settings_view.js";

@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_chat_page_shows_the_same_commands() {
-        let page = include_str!("../../../../node/clients/web/languages.js");
+        let page = include_str!("../../../../node/clients/web/demo/languages.js");
         for language in ClientLanguage::value_variants() {
             let (folder, once, command) = example(*language);
             for part in [Some(folder), once, Some(command)].into_iter().flatten() {

@@ -1,0 +1,139 @@
+// Logging in with a password, and storing what resumes that login.
+
+import { Chat } from "../chat.js";
+import { deviceName } from "./device_name.js";
+import { byId, find, input, onSubmit, setText, template, toast } from "../shared/dom.js";
+import { describe } from "../shared/errors.js";
+import { t } from "../shared/i18n.js";
+import { clearHash, parameter } from "../shared/navigation.js";
+import { Client, Code, indexedDbStore, register, requestToken, TimError } from "../sdk/index.js";
+import { about, showRewind, socketUrl } from "../shared/server.js";
+import { deviceId, lastingLogin, lastName, session } from "../shared/storage.js";
+import { claim } from "./tabs.js";
+
+/** @import { ClientOptions, Credentials, DeviceCredentials } from "../sdk/index.js" */
+
+const TERMTYP_BROWSER = 2;
+const EVICTABLE = t`This browser may delete your keys and private chats, for example after a week without a visit.`;
+
+/**
+ * Returns a chat whose client is not connected yet.
+ * @param {Credentials | DeviceCredentials} credentials
+ * @param {string} device
+ * @param {Partial<ClientOptions>} [overrides]
+ */
+export function createChat(credentials, device = deviceId(), overrides) {
+  const description = { id: device, resource: deviceName(), termtyp: TERMTYP_BROWSER };
+  const encryption = indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE));
+  const options = { url: socketUrl, credentials, device: description, sync: true, encryption };
+  const chat = new Chat(new Client({ ...options, ...overrides }));
+  chat.client.on("rewind", showRewind);
+  return chat;
+}
+
+/** @returns {{name: string, credentials: Credentials | DeviceCredentials} | undefined} */
+export function savedLogin() {
+  const [brief, lasting] = [session.get(), lastingLogin.get()];
+  if (brief) return { name: brief.name, credentials: brief };
+  return lasting && { name: lasting.name, credentials: { credential: lasting.credential } };
+}
+
+/** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
+export async function stayLoggedIn(client, name) {
+  const { credential } = await client.createDeviceCredential();
+  lastingLogin.set({ name, credential });
+}
+
+/** @param {Credentials & {name: string}} credentials */
+async function connect(credentials) {
+  const chat = createChat(credentials);
+  const giveBack = claim(credentials.name);
+  await chat.client.connect().catch((error) => {
+    giveBack();
+    throw error;
+  });
+  return chat;
+}
+
+/**
+ * Only a credential or a token is stored. The password stays in memory, for a data centre that does not know the token.
+ * @param {{name: string, password: string}} account
+ * @param {boolean} stays
+ */
+async function logIn(account, stays) {
+  const { name } = account;
+  session.set(undefined);
+  if (stays) {
+    const chat = await connect(account);
+    try {
+      await stayLoggedIn(chat.client, name);
+      return chat;
+    } catch {
+      // The server issues no device credentials.
+      chat.client.close();
+    }
+  }
+  const token = await requestToken(socketUrl, account).catch((error) => {
+    if (error instanceof TimError && error.code === Code.Disabled) return undefined;
+    throw error;
+  });
+  const chat = await connect(token === undefined ? account : { ...account, token });
+  lastingLogin.set(undefined);
+  if (token !== undefined) session.set({ name, token });
+  return chat;
+}
+
+/** Describes the invitation in the page's URL. The server reveals a room and its inviter only after a login. */
+function invitationText() {
+  if (parameter("link") ?? parameter("join")) return t`You are invited to a room. Log in to see the invitation.`;
+  return (parameter("add") ?? parameter("private")) ? t`You are invited to a chat. Log in to see the invitation.` : "";
+}
+
+/**
+ * @param {string} problem Why the previous session ended.
+ * @param {(chat: Chat, name: string) => void} done
+ * @param {() => void} resume
+ */
+export function loginView(problem, done, resume) {
+  const form = template("login");
+  byId("view").replaceChildren(form);
+  const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
+  const [code, toRegister] = [input("code"), byId("register")];
+  toRegister.hidden = !(about.registration || about.invitationCode);
+  const invited = invitationText();
+  Object.assign(byId("invited"), { hidden: !invited, textContent: invited });
+  byId("code-field").hidden = !about.invitationCode;
+  code.value = parameter("code") ?? "";
+  if (code.value && !toRegister.hidden) {
+    // Enter presses the first button.
+    find(form, ".primary", HTMLElement).className = "";
+    toRegister.className = "primary";
+    toRegister.parentElement?.prepend(toRegister, " ");
+  }
+  byId("resume").hidden = !savedLogin();
+  byId("resume").addEventListener("click", resume);
+  name.value = lastName.get() ?? "";
+  setText(error, problem);
+  (name.value ? password : name).focus();
+  onSubmit(form, async ({ submitter }) => {
+    if (form.ariaBusy) return;
+    form.ariaBusy = "true";
+    setText(error, "");
+    const account = { name: name.value.trim(), password: password.value };
+    const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
+    try {
+      if (isNew) await register(socketUrl, account, code.value.trim());
+      if (parameter("code") && !invited) clearHash();
+      const chat = await logIn(account, stays);
+      // Without a profile, others see the address instead of the name.
+      if (isNew) await chat.client.updateProfile({ nickName: account.name }).catch(console.warn);
+      lastName.set(account.name);
+      done(chat, account.name);
+      if (stays && lastingLogin.get()?.name !== account.name) toast(t`This login lasts only until you close the tab.`);
+    } catch (cause) {
+      setText(error, describe(cause, "login"));
+      (cause instanceof TimError && /^TIM-P15[67]$/.test(cause.timCode ?? "") ? code : password).focus();
+    }
+    form.ariaBusy = null;
+  });
+}

@@ -1,0 +1,10 @@
+// Gives the service worker the login with which it tells a call from a message. It cannot read `localStorage`.
+
+import { deviceId, lastingLogin, session } from "../shared/storage.js";
+
+export async function shareLogin() {
+  const credential = session.get() ? undefined : lastingLogin.get()?.credential;
+  const login = credential ? { "tim.credential": credential, "tim.device": deviceId() } : null;
+  const cache = await caches.open("tim.push");
+  await cache.put(new URL("login", import.meta.url), Response.json(login));
+}

@@ -1,0 +1,192 @@
+// The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
+
+import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
+import { confirmed } from "../shared/dialogs.js";
+import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
+import { prepareDevice, removeKeyDevice, resetIdentity } from "../encryption/encryption_forms.js";
+import { describe } from "../shared/errors.js";
+import { dayLabel } from "../shared/format.js";
+import { editProfile } from "../contacts/forms.js";
+import { t } from "../shared/i18n.js";
+import { invitation } from "../shared/navigation.js";
+import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
+import { displayAddress } from "../sdk/index.js";
+import { theme } from "../shared/storage.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { EncryptionStatus } from "../sdk/index.js" */
+
+/** @type {Record<EncryptionStatus, string>} */
+const ENCRYPTION = {
+  notSetUp: t`Not set up. Chats can be encrypted once both sides have set it up.`,
+  needsRecoveryKey: t`Set up on another device. This one needs your recovery key.`,
+  removed: t`This device was removed. It needs your recovery key again.`,
+  ready: t`This device has your keys. Your fingerprint:`,
+};
+
+/**
+ * Returns the function that opens the dialog.
+ * @param {Chat} chat
+ * @param {{name: string, logOut: () => unknown}} login
+ * @param {() => unknown} leaveHost
+ * @param {AbortSignal} signal
+ */
+export function settingsView(chat, { name, logOut }, leaveHost, signal) {
+  const { client, me } = chat;
+  const dialog = find(document, "#settings", HTMLDialogElement);
+  const link = find(dialog, "#my-invitation", HTMLAnchorElement);
+  const themes = find(dialog, "#theme", HTMLSelectElement);
+  const [list, state] = [byId("devices"), byId("settings-state")];
+  /** @param {unknown} error */
+  const report = (error) => setText(state, describe(error));
+
+  /** Runs an action and then shows its effect. @param {() => Promise<unknown>} action */
+  const update = (action) => () => {
+    setText(state, "");
+    return action().then(refresh).catch(report);
+  };
+
+  /** @param {string} id */
+  async function removeWithKeys(id) {
+    const reason = t`The removed device may know your password. With it, it could log in and replace your keys.`;
+    if (await removeKeyDevice(chat, id)) changePassword(client, name, reason);
+  }
+
+  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
+  function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
+    const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
+    const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
+    titles.append(element("span", {}, detail));
+    const remove = update(() => (hasKeys ? removeWithKeys(id) : client.removeDevice(id)));
+    return element(
+      "li",
+      {},
+      titles,
+      current ? "" : button(t`Remove`, remove, { ariaLabel: t`Remove ${resource || id}` }),
+    );
+  }
+
+  /** @param {EncryptionStatus} status */
+  function showEncryption(status) {
+    const { fingerprint } = chat.keys;
+    const deleteKeys = async () => {
+      const question = t`Delete the encryption keys from this browser? It then needs the recovery key again.`;
+      if (await confirmed(question, t`Delete keys`)) await chat.changeKeys(client.encryption.deleteLocalKeys());
+    };
+    const prepare = update(() => prepareDevice(chat));
+    const add = [
+      button(t`Enter recovery key`, prepare),
+      button(
+        t`I lost my key`,
+        update(() => resetIdentity(chat)),
+      ),
+    ];
+    const ready = [
+      button(t`Delete keys here`, update(deleteKeys)),
+      button(
+        t`Reset identity`,
+        update(() => resetIdentity(chat)),
+      ),
+    ];
+    const actions = { notSetUp: [button(t`Set up encryption`, prepare)], needsRecoveryKey: add, removed: add, ready };
+    link.href = invitation("add", me, fingerprint);
+    // An address is its key, so it cannot be reset.
+    const buttons = actions[status].slice(0, chat.isAddress ? 1 : 2);
+    setText(byId("encryption-state"), ENCRYPTION[status]);
+    setText(byId("my-fingerprint"), fingerprint ?? "");
+    render(byId("encryption-actions"), status, () => buttons);
+  }
+
+  async function showHosts() {
+    const { hosts, cluster, invitation = me } = await client.network.status();
+    link.href = `tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
+    setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
+    byId("leave-host").hidden = hosts.length < 2;
+  }
+
+  async function refresh() {
+    const [status, devices, { vapidKey }, isPersistent] = await Promise.all([
+      chat.keys.refresh(),
+      client.devices(),
+      client.pushInfo(),
+      navigator.storage?.persisted().catch(() => false),
+    ]);
+    showEncryption(status);
+    byId("evictable").hidden = status !== "ready" || Boolean(isPersistent);
+    if (chat.isAddress) await showHosts();
+    byId("push-setting").hidden = !supportsPush || !vapidKey || chat.isAddress;
+    input("push").checked = hasPush(client);
+    const withKeys = status === "ready" ? await client.encryption.devices() : [];
+    // A device keeps its keys when the server's list drops it.
+    const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
+    const all = [
+      ...devices,
+      ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
+    ];
+    list.replaceChildren(
+      ...all.map((device) =>
+        deviceRow(
+          device,
+          withKeys.some(({ id }) => id === device.id),
+        ),
+      ),
+    );
+  }
+
+  function drawProfile() {
+    drawAvatar(byId("my-avatar"), chat.people.subject(me));
+    setText(byId("my-name"), chat.people.profile(me)?.name || name);
+  }
+
+  chat.watchers.add(drawProfile);
+  signal.addEventListener("abort", () => chat.watchers.delete(drawProfile));
+  byId("edit-profile").addEventListener("click", () => editProfile(chat));
+  byId("hosting").hidden = !chat.isAddress;
+  for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
+  byId("leave-host").addEventListener("click", leaveHost);
+  setText(byId("my-address"), displayAddress(me));
+  link.href = invitation("add", me);
+  link.addEventListener("click", async (event) => {
+    event.preventDefault();
+    setText(state, await copyLink(link.href));
+  });
+  onSubmit(byId("status-form"), () => {
+    const isSent = chat.people.setStatus(input("status").value.trim());
+    chat.unsent.save();
+    setText(state, isSent ? t`Your status is set.` : t`Your status is set once you are online.`);
+  });
+  themes.value = theme.get() ?? "";
+  themes.addEventListener("change", () => {
+    theme.set(themes.value || undefined);
+    document.documentElement.dataset.theme = themes.value;
+  });
+  input("push").addEventListener("change", async () => {
+    await update(() => (input("push").checked ? startPush(client) : stopPush(client)))();
+    input("push").checked = hasPush(client);
+  });
+  byId("change-password").addEventListener("click", () => changePassword(client, name));
+  byId("delete-account").addEventListener("click", () => deleteAccount(client, name));
+  byId("export").addEventListener("click", async () => {
+    if (byId("export").ariaBusy) return;
+    const control = byId("export");
+    control.ariaBusy = "true";
+    await exportAccount(client, name, (records) => setText(state, t`Exporting: ${records} records…`)).then(
+      (records) => setText(state, t`Exported ${records} records. The file holds your messages unencrypted.`),
+      report,
+    );
+    control.ariaBusy = null;
+  });
+  byId("log-out").addEventListener("click", async () => {
+    const question = t`Some messages are not sent yet. They are lost if you log out now.`;
+    if (chat.unsent.isSending && !(await confirmed(question, t`Log out`))) return;
+    await stopPush(client).catch(() => {});
+    logOut();
+  });
+  return () => {
+    setText(state, "");
+    input("status").value = chat.people.status;
+    drawProfile();
+    dialog.showModal();
+    refresh().catch(report);
+  };
+}

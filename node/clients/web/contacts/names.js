@@ -1,0 +1,27 @@
+// Finds the account that a user means by a login name or an address.
+
+import { t } from "../shared/i18n.js";
+import { Code } from "../sdk/index.js";
+
+/** @import { Client } from "../sdk/index.js" */
+
+/** One account in a hundred thousand has a shorter address, but many short names would pass for one. */
+const ADDRESS = /^[1-9A-HJ-NP-Za-km-z]{9,11}$/;
+const FEATURE_LEVEL_TOO_LOW = "TIM-P111";
+
+/**
+ * An existing address wins, so that registering another account's address as a name does not impersonate it.
+ * @param {Client} client
+ * @param {string} text
+ */
+export async function accountOf(client, text) {
+  const mayBeAddress = ADDRESS.test(text);
+  if (mayBeAddress && (await client.profiles([text])).has(text)) return text;
+  const account = await client.findAccount(text).catch((error) => {
+    // This server does not look names up.
+    if (error.code === Code.Disabled || error.timCode === FEATURE_LEVEL_TOO_LOW) return text;
+    throw error;
+  });
+  if (account === undefined && !mayBeAddress) throw new Error(t`There is no account with this name or address.`);
+  return account ?? text;
+}

@@ -1,0 +1,142 @@
+// The sidebar: friend requests, invitations and conversations.
+
+import { isPrivate, keyOf } from "./summaries.js";
+import {
+  arrowKeys,
+  button,
+  byId,
+  drawAvatar,
+  element,
+  icon,
+  input,
+  keyedList,
+  render,
+  setText,
+} from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
+import { excerpt, listTime } from "../shared/format.js";
+import { t } from "../shared/i18n.js";
+import { hashOf, selected } from "../shared/navigation.js";
+import { displayAddress } from "../sdk/index.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { ConversationSummary } from "../sdk/index.js" */
+
+const ROWS_PER_PAGE = 100;
+const UNREAD_MAX = 99;
+
+/** @param {ConversationSummary} summary */
+const isRequest = ({ contact, invited }) => contact === "incoming" || invited;
+
+/** Returns the function that draws it. @param {Chat} chat */
+export function listView(chat) {
+  /** @param {ConversationSummary} summary */
+  const key = ({ conversation }) => keyOf(conversation);
+  const drawRequests = keyedList(byId("requests"), key, (summary) => requestRow(chat, summary));
+  const drawConversations = keyedList(byId("conversations"), key, (summary) => conversationRow(chat, summary));
+  let rows = ROWS_PER_PAGE;
+  arrowKeys(byId("sidebar"), "#filter, #conversations a, #search-all");
+  input("filter").addEventListener("input", () => chat.changed());
+  byId("more-conversations").addEventListener("click", () => {
+    rows += ROWS_PER_PAGE;
+    chat.changed();
+  });
+
+  return () => {
+    const filter = input("filter").value.trim().toLowerCase();
+    const all = chat.conversations.filter(({ contact, preview }) => contact !== "none" || preview);
+    const found = filter ? all.filter((each) => chat.subject(each).name.toLowerCase().includes(filter)) : all;
+    const requests = found.filter(isRequest);
+    const others = found.filter((each) => !isRequest(each));
+    byId("search-all").hidden = !filter;
+    drawRequests(requests.slice(0, rows));
+    drawConversations(others.slice(0, rows));
+    byId("requests-title").hidden = requests.length === 0;
+    byId("more-conversations").hidden = Math.max(requests.length, others.length) <= rows;
+    byId("no-conversations").hidden = !chat.synced || all.length > (chat.isAddress ? 0 : 1);
+    setText(byId("list-error"), chat.syncError);
+  };
+}
+
+/** @type {(chat: Chat, summary: ConversationSummary) => string} */
+function previewText(chat, summary) {
+  const { conversation, contact } = summary;
+  const preview = summary.encrypted ? chat.decryptedPreview(summary) : summary.preview;
+  const applicants = chat.applicants.of(conversation.room).length;
+  if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
+  if (contact === "outgoing") return t`Friend request sent`;
+  if (contact === "blocked") return t`Blocked`;
+  if (!preview && isPrivate(conversation)) return chat.private?.restriction(conversation) ?? t`No messages yet`;
+  if (!preview && summary.encrypted) return t`End-to-end encrypted`;
+  if (!preview) return contact === "self" ? t`Keep notes and files here` : t`No messages yet`;
+  const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
+  return `${namesSender ? `${chat.author(preview.from)}: ` : ""}${excerpt(preview)}`;
+}
+
+/** @param {Chat} chat @param {ConversationSummary} summary */
+function conversationRow(chat, { conversation }) {
+  /** @param {string} className */
+  const part = (className) => element("span", { className });
+  const [avatar, name, time, preview, marks] = [part(""), part("name"), part("time"), part("preview"), part("marks")];
+  const link = element("a", { href: hashOf(conversation) }, avatar, name, time, preview, marks);
+
+  /** @param {ConversationSummary} summary */
+  function update(summary) {
+    const { pinned, muted, mentions, timestamp } = summary;
+    const isEncrypted = chat.keys.isEncrypted(summary);
+    const [subject, typing, open] = [chat.subject(summary), chat.typing.text(conversation), selected()];
+    const unread = summary.unread + chat.applicants.of(conversation.room).length;
+    drawAvatar(avatar, subject);
+    setText(name, subject.name);
+    setText(time, timestamp > 0 ? listTime(timestamp) : "");
+    const isOpen = open && keyOf(open) === keyOf(conversation);
+    const activity = typing || (isOpen ? "" : chat.unsent.unfinished(conversation));
+    setText(preview, activity || previewText(chat, summary));
+    preview.classList.toggle("active", Boolean(activity));
+    link.ariaCurrent = isOpen ? "true" : null;
+    render(marks, [isEncrypted, pinned, muted, unread, mentions], () => {
+      const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread);
+      const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
+      badge.append(element("span", { className: "unseen" }, t` unread`));
+      return [
+        isPrivate(conversation) ? element("span", { className: "tag" }, t`Private`) : "",
+        isEncrypted ? icon("lock", t`Encrypted`) : "",
+        muted ? icon("muted", t`Muted`) : "",
+        pinned ? icon("pinned", t`Pinned`) : "",
+        mentions > 0 ? element("span", { className: "at", role: "img", ariaLabel: t`Mentions: ${mentions}` }, "@") : "",
+        unread > 0 ? badge : "",
+      ];
+    });
+  }
+  return { node: element("li", {}, link), update };
+}
+
+/** @param {Chat} chat @param {ConversationSummary} summary */
+function requestRow(chat, { conversation: { account, room = "" } }) {
+  const { client } = chat;
+  const [avatar, name] = [element("span"), element("span", { className: "name" })];
+  const greeting = element("span", { className: "preview", dir: "auto" });
+  const accept = () => (account ? client.addFriend(account) : client.acceptInvitation(room));
+  const decline = () => (account ? client.removeFriend(account) : client.declineInvitation(room));
+  const block = () => (account ? client.block(account) : client.leaveRoom(room, { block: true }));
+  const actions = [
+    button(t`Accept`, () => attempt(chat.apply(accept()), account && "friend"), { className: "primary" }),
+    button(t`Decline`, () => attempt(chat.apply(decline()))),
+    button(t`Block`, () => attempt(chat.apply(block())), { className: "danger" }),
+  ];
+
+  /** @param {ConversationSummary} summary */
+  function update(summary) {
+    const subject = chat.subject(summary);
+    drawAvatar(avatar, subject);
+    setText(name, subject.name);
+    name.title = displayAddress(subject.id);
+    const invitation = summary.invitedBy ? t`${chat.people.name(summary.invitedBy)} invites you` : t`You are invited`;
+    setText(greeting, account ? summary.preview?.text || t`Wants to be your friend` : invitation);
+    for (const each of actions) each.ariaLabel = `${each.textContent} ${subject.name}`;
+  }
+  return {
+    node: element("li", {}, avatar, name, greeting, element("p", { className: "buttons" }, ...actions)),
+    update,
+  };
+}

@@ -1,0 +1,45 @@
+// Keys of conversations, and the accounts and list items that the server does not have.
+
+import { conversationId } from "../sdk/index.js";
+
+/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+
+/** Messages from administrators. No account ID contains `|`. */
+export const SYSTEM = "|system";
+
+/** Whether the server knows no such account: that of system messages, or a private contact. @param {string} [account] */
+export const isLocal = (account) => Boolean(account?.startsWith("|"));
+
+/** Returns the account that stands for a private contact on this page. @param {string} contact */
+export const privateAccount = (contact) => `|${contact}`;
+
+/** @param {Conversation} conversation */
+export const isPrivate = ({ account }) => isLocal(account) && account !== SYSTEM;
+
+/** The inverse of `privateAccount`. @param {Conversation} conversation */
+export const contactOf = ({ account = "" }) => account.slice(1);
+
+/** A private message to a room's member belongs to the direct conversation. @param {Conversation} conversation */
+export const keyOf = (conversation) =>
+  conversationId(conversation.account === undefined ? conversation : { account: conversation.account });
+
+/**
+ * Returns the summary of a conversation that the server does not list.
+ * @param {Conversation} conversation
+ * @param {Partial<ConversationSummary>} fields
+ * @returns {ConversationSummary}
+ */
+export function unlisted(conversation, fields) {
+  const flags = {
+    pinned: false,
+    muted: false,
+    moderator: false,
+    closed: false,
+    historyHidden: false,
+    encrypted: false,
+    announcement: false,
+    invited: false,
+  };
+  const counts = { timestamp: 0, unread: 0, mentions: 0, readMid: 0, peerReadMid: 0, clearedMid: 0 };
+  return { key: "", conversation, ...counts, ...flags, ...fields };
+}

@@ -1,0 +1,38 @@
+// The page's location after `#`: the open conversation, or an invitation.
+
+/** @import { Conversation } from "../sdk/index.js" */
+
+/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private" | "code"} name */
+export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
+
+/** @param {Conversation} conversation */
+export const hashOf = ({ account, room = "" }) =>
+  account === undefined ? `#room=${encodeURIComponent(room)}` : `#account=${encodeURIComponent(account)}`;
+
+/** @returns {Conversation | undefined} */
+export function selected() {
+  const [account, room] = [parameter("account"), parameter("room")];
+  return account ? { account } : room ? { room } : undefined;
+}
+
+/**
+ * Adds a history entry, so that the browser's back button works.
+ * @param {Conversation} [conversation]
+ * @param {number} [mid] The message to show.
+ */
+export function select(conversation, mid) {
+  location.hash = conversation ? hashOf(conversation) + (mid ? `&mid=${mid}` : "") : "";
+}
+
+/** Removes the location without a history entry or an event. */
+export const clearHash = () => history.replaceState(null, "", location.pathname + location.search);
+
+/**
+ * @param {"add" | "join" | "link" | "private"} kind A friend request, a room's ID, the token of a room's link, or a private invitation.
+ * @param {string} id
+ * @param {string} [fingerprint] The inviting account's.
+ */
+export function invitation(kind, id, fingerprint) {
+  const key = fingerprint ? `&key=${fingerprint.replaceAll(" ", "")}` : "";
+  return new URL(`#${kind}=${encodeURIComponent(id)}${key}`, location.href).href;
+}

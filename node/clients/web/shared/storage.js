@@ -1,0 +1,102 @@
+// The page's data in the browser. It never includes a user's password or sent messages. Encryption keys are in IndexedDB.
+
+/** @import { Conversation, DeviceStore } from "../sdk/index.js" */
+/** @import { Item } from "../thread/thread.js" */
+
+/**
+ * @template T
+ * @param {"localStorage" | "sessionStorage"} area
+ * @param {string} key
+ * @returns {{get: () => T | undefined, set: (value: T | undefined) => void}}
+ */
+function slot(area, key) {
+  // Storage can be disabled or full. The page works without it.
+  return {
+    get() {
+      try {
+        return JSON.parse(window[area].getItem(key) ?? "null") ?? undefined;
+      } catch {
+        return undefined;
+      }
+    },
+    set(value) {
+      try {
+        if (value === undefined) window[area].removeItem(key);
+        else window[area].setItem(key, JSON.stringify(value));
+      } catch {}
+    },
+  };
+}
+
+/** @template T @typedef {ReturnType<typeof slot<T>>} Slot */
+
+/** @type {Slot<string>} */
+export const lastName = slot("localStorage", "tim.name");
+/** @type {Slot<string>} */
+export const theme = slot("localStorage", "tim.theme");
+/** @type {Slot<string>} */
+const device = slot("localStorage", "tim.device");
+/** The login that a reload resumes. @type {Slot<{name: string, token: string}>} */
+export const session = slot("sessionStorage", "tim.session");
+/** The login of a user who stays logged in. @type {Slot<{name: string, credential: string}>} */
+export const lastingLogin = slot("localStorage", "tim.login");
+/** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
+export const demoAccounts = slot("sessionStorage", "tim.pair");
+/** The account that this browser gets push notifications for. @type {Slot<string>} */
+export const pushAccount = slot("localStorage", "tim.push");
+
+/** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
+export const demoKeys = {
+  async load(account) {
+    const bytes = /** @type {Slot<number[]>} */ (slot("sessionStorage", `tim.keys.${account}`)).get();
+    return bytes && Uint8Array.from(bytes);
+  },
+  async save(account, state) {
+    slot("sessionStorage", `tim.keys.${account}`).set(state && [...state]);
+    return true;
+  },
+};
+
+/**
+ * Open join requests, which the server delivers only once.
+ * @param {string} account
+ * @returns {Slot<[room: string, account: string, text: string][]>}
+ */
+export const joinRequests = (account) => slot("localStorage", `tim.applicants.${account}`);
+
+/**
+ * The tab that has an account's connection, and whether it is uploading.
+ * @param {string} name The login name.
+ * @returns {Slot<{tab: string, isBusy: boolean}>}
+ */
+export const activeTab = (name) => slot("localStorage", `tim.tab.${name}`);
+
+/**
+ * @typedef {object} Work What exists only in this browser.
+ * @property {string} status
+ * @property {number} [rewindEpoch] The epoch in which the reply targets hold.
+ * @property {{conversation: Conversation, draft: string, unsent: Pick<Item, "id" | "text" | "replyTo" | "mentions" | "note">[]}[]} threads
+ */
+
+/**
+ * It lasts as long as the login.
+ * @param {string} account
+ * @returns {Slot<Work>}
+ */
+export const savedWork = (account) =>
+  slot(session.get() || !lastingLogin.get() ? "sessionStorage" : "localStorage", `tim.work.${account}`);
+
+/** @param {number} length */
+export function randomText(length) {
+  const alphabet = "abcdefghijkmnpqrstuvwxyz23456789";
+  return Array.from(crypto.getRandomValues(new Uint8Array(length)), (byte) => alphabet[byte % alphabet.length]).join(
+    "",
+  );
+}
+
+/** Returns this browser profile's device ID. */
+export function deviceId() {
+  const id = device.get() ?? `web-${randomText(12)}`;
+  device.set(id);
+  return id;
+}

@@ -1,0 +1,75 @@
+// The list of members that appears after `@` in a room's composer.
+
+import { drawAvatar, element, render } from "../shared/dom.js";
+import { t } from "../shared/i18n.js";
+import { candidates, mayMentionEveryone } from "./mentions.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { Conversation } from "../sdk/index.js" */
+
+const SUGGESTIONS_MAX = 6;
+const TYPED = /(?<!\w)[@＠]([^\s@＠]{0,64})$/;
+/** In a name, these would be read as formatting. */
+const MARKERS = /[*~`[\\|]|(?<![a-z\d_])_(?!_)/gi;
+
+/** @param {HTMLTextAreaElement} field @param {Chat} chat @param {Conversation} conversation */
+export function suggestions(field, chat, conversation) {
+  const list = element("ul", { id: "suggestions", role: "listbox", ariaLabel: t`Members`, hidden: true });
+  field.before(list);
+  field.ariaAutoComplete = "list";
+  field.setAttribute("aria-controls", list.id);
+  /** @type {[name: string, account: string][]} */
+  let shown = [];
+  let [active, dismissed] = [0, ""];
+  const beforeCaret = () => field.value.slice(0, field.selectionStart);
+
+  /** @param {number} index */
+  function choose(index) {
+    const start = TYPED.exec(beforeCaret())?.index;
+    const name = shown[index]?.[0].replace(MARKERS, "\\$&");
+    if (start !== undefined) field.setRangeText(`@${name} `, start, field.selectionEnd, "end");
+    field.dispatchEvent(new Event("input"));
+  }
+
+  /** @param {[name: string, account: string]} candidate @param {number} index */
+  function option([name, account], index) {
+    const avatar = element("span");
+    drawAvatar(avatar, account ? chat.people.subject(account) : { id: "", name, symbol: "group" });
+    const row = element("li", { id: `suggestion-${index}`, role: "option", ariaSelected: String(index === active) });
+    // The field keeps the focus.
+    row.addEventListener("mousedown", (event) => event.preventDefault());
+    row.addEventListener("click", () => choose(index));
+    row.append(avatar, element("bdi", {}, name));
+    return row;
+  }
+
+  function draw() {
+    const isOpen = document.activeElement === field && beforeCaret() !== dismissed;
+    const typed = isOpen ? TYPED.exec(beforeCaret())?.[1]?.toLowerCase() : undefined;
+    const all = /[@＠]/.test(field.value) ? [...candidates(chat, conversation)] : [];
+    if (typed !== undefined && mayMentionEveryone(chat, conversation)) all.push([t`everyone`, ""]);
+    shown = typed === undefined ? [] : all.filter(([name]) => name.toLowerCase().includes(typed));
+    shown = shown.slice(0, SUGGESTIONS_MAX);
+    if (active >= shown.length) active = 0;
+    list.hidden = shown.length === 0;
+    render(list, [shown, active], () => shown.map(option));
+    if (list.hidden) field.removeAttribute("aria-activedescendant");
+    else field.setAttribute("aria-activedescendant", `suggestion-${active}`);
+  }
+
+  /** Returns whether the key was for the suggestions. @param {KeyboardEvent} event */
+  function handle({ key, shiftKey }) {
+    draw();
+    if (shown.length === 0 || shiftKey) return false;
+    if (key === "Enter" || key === "Tab") choose(active);
+    else if (key === "ArrowDown") active = (active + 1) % shown.length;
+    else if (key === "ArrowUp") active = (active || shown.length) - 1;
+    else if (key === "Escape") dismissed = beforeCaret();
+    else return false;
+    draw();
+    return true;
+  }
+
+  for (const name of ["blur", "click", "keyup"]) field.addEventListener(name, draw);
+  return { draw, handle };
+}

@@ -1,0 +1,196 @@
+// The form under a thread: new messages, replies, edits and files.
+
+import { button, drawnIcon, find, isComposing, isSendKey, onSubmit, setText, toast } from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
+import { excerpt } from "../shared/format.js";
+import { t } from "../shared/i18n.js";
+import { late } from "../shared/late.js";
+import { awaitedForMentions, mentionsIn } from "../text/mentions.js";
+import { loaded } from "../on_demand.js";
+import { isPrivate } from "../conversations/summaries.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { Media } from "../media/media.js" */
+/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Item } from "./thread.js" */
+
+const SMILEY = "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18M8.5 14.5a4.5 4.5 0 0 0 7 0M9 10v0m6 0v0";
+const MICROPHONE = "M9 6a3 3 0 0 1 6 0v5a3 3 0 0 1-6 0zm-3 5a6 6 0 0 0 12 0m-6 6v4";
+
+const completion = late(() => import("../text/suggestions.js"));
+
+/** @param {(emoji: string) => unknown} choose */
+export const chooseEmoji = (choose) =>
+  loaded(import("../text/emoji_picker.js")).then(({ pickEmoji }) => pickEmoji(choose));
+
+/** Returns a button that ignores clicks until its action has ended. @type {(path: string, label: string, action: () => Promise<unknown>) => HTMLElement} */
+function tool(path, ariaLabel, action) {
+  let isBusy = false;
+  async function run() {
+    if (isBusy) return;
+    isBusy = true;
+    await attempt(action());
+    isBusy = false;
+  }
+  return button(drawnIcon(path), run, { className: "icon tool", ariaLabel });
+}
+
+/** Spreadsheets add a picture to their text. File managers add the names to their files. @param {DataTransfer} data */
+function pastedFiles(data) {
+  const [files, text] = [[...data.files], data.getData("text/plain").trim()];
+  const isNames = text.split(/[\r\n]+/).every((line) => files.some(({ name }) => name && line.endsWith(name)));
+  return !text || isNames ? files : [];
+}
+
+/**
+ * @param {HTMLElement} root The thread's element.
+ * @param {Chat} chat
+ * @param {Conversation} conversation
+ * @param {() => void} sent
+ */
+export function composer(root, chat, conversation, sent) {
+  const thread = chat.thread(conversation);
+  const form = find(root, ".composer", HTMLFormElement);
+  const field = find(form, "textarea", HTMLTextAreaElement);
+  const picker = find(form, "[type=file]", HTMLInputElement);
+  const context = find(form, ".context", HTMLElement);
+  /** @type {ReturnType<typeof import("../text/suggestions.js").suggestions> | undefined} */
+  let names;
+  const voice = tool(MICROPHONE, t`Record a voice message`, record);
+  /** @type {{mode: "reply" | "edit", item: Item} | undefined} */
+  let target;
+
+  /** @param {string} text */
+  function fill(text) {
+    field.value = text;
+    resize();
+  }
+
+  function resize() {
+    // The microphone needs HTTPS.
+    voice.hidden = Boolean(
+      field.value || target?.mode === "edit" || isPrivate(conversation) || !navigator.mediaDevices,
+    );
+    field.style.height = "";
+    if (field.scrollHeight > field.clientHeight) field.style.height = `${field.scrollHeight}px`;
+  }
+
+  /** @param {typeof target} next */
+  function setTarget(next) {
+    const wasEdit = target?.mode === "edit";
+    target = next;
+    if (next?.mode === "edit") fill(next.item.text ?? "");
+    else if (wasEdit) fill(thread.draft);
+    draw();
+    field.focus();
+  }
+
+  function draw() {
+    if (target?.item.state === "erased") return setTarget(undefined);
+    context.hidden = !target;
+    const { from = chat.me } = target?.item ?? {};
+    const reply = from === chat.me ? t`Reply` : t`Reply to ${chat.author(from)}`;
+    setText(find(context, "strong", HTMLElement), target?.mode === "edit" ? t`Edit message` : reply);
+    setText(find(context, "span", HTMLElement), target ? excerpt(target.item) : "");
+    // A draft is filled in before the field has a size.
+    if (field.value && !field.style.height) resize();
+    suggest();
+  }
+
+  function suggest() {
+    if (conversation.account === undefined && field.value)
+      names ??= completion.get()?.suggestions(field, chat, conversation);
+    names?.draw();
+  }
+
+  /** @param {string | undefined} text @param {File} [file] @param {Media} [media] */
+  function send(text, file, media) {
+    const replyTo = target?.mode === "reply" ? target.item.mid : undefined;
+    const mentions = mentionsIn(text ?? "", chat, conversation);
+    chat.unsent.send(conversation, { ...media, text, file, replyTo, mentions });
+    if (replyTo) setTarget(undefined);
+    sent();
+  }
+
+  async function record() {
+    const { recordVoice } = await loaded(import("../media/voice_recorder.js"));
+    await recordVoice(voice, (file, media) => send(undefined, file, media));
+  }
+
+  /** @param {string} emoji */
+  function insert(emoji) {
+    field.setRangeText(emoji, field.selectionStart, field.selectionEnd, "end");
+    field.dispatchEvent(new Event("input"));
+    field.focus();
+  }
+
+  /** @param {Event} event @param {File[]} files */
+  function offerFiles(event, files) {
+    if (files.length === 0) return;
+    event.preventDefault();
+    if (isPrivate(conversation)) toast(t`Files cannot be sent to a private contact.`);
+    else if (!form.hidden)
+      attempt(
+        loaded(import("../media/file_preview.js")).then(({ previewFiles }) => previewFiles(files, conversation, send)),
+      );
+  }
+
+  onSubmit(form, async () => {
+    const [text, edited] = [field.value.trim(), target];
+    field.focus();
+    if (edited?.mode === "edit") {
+      if (!text && !edited.item.attachment) return;
+      // After a failure the text stays in the field.
+      const isDone = text === edited.item.text || (await attempt(chat.edit(conversation, edited.item, text)));
+      if (isDone && target === edited) setTarget(undefined);
+    } else if (text) {
+      // Meanwhile the text stays in the field, where the user can change it or submit it again.
+      const parser = awaitedForMentions(text, conversation);
+      if (parser && !((await attempt(parser)) && field.isConnected && field.value.trim() === text)) return;
+      thread.draft = "";
+      fill("");
+      send(text);
+    }
+  });
+  field.addEventListener("input", () => {
+    resize();
+    suggest();
+    if (target?.mode === "edit") return;
+    // This starts to load the parser, so that sending need not wait for it.
+    awaitedForMentions(field.value, conversation);
+    thread.draft = field.value;
+    chat.unsent.save();
+    if (field.value && conversation.account !== chat.me && !isPrivate(conversation))
+      chat.client.sendTyping(conversation);
+  });
+  field.addEventListener("keydown", (event) => {
+    if (isComposing(event)) return;
+    if (names?.handle(event)) return event.preventDefault();
+    const last = thread.items.findLast(({ from, state }) => from === chat.me && state === "sent");
+    if (isSendKey(event)) form.requestSubmit();
+    else if (event.key === "Escape" && target) setTarget(undefined);
+    else if (event.key === "ArrowUp" && !field.value && last) setTarget({ mode: "edit", item: last });
+    else return;
+    event.preventDefault();
+  });
+  find(context, "button", HTMLElement).addEventListener("click", () => setTarget(undefined));
+  find(form, ".attach", HTMLElement).hidden = isPrivate(conversation);
+  find(form, ".attach", HTMLElement).addEventListener("click", () => picker.click());
+  picker.addEventListener("change", (event) => {
+    offerFiles(event, [...(picker.files ?? [])]);
+    picker.value = "";
+  });
+  field.addEventListener(
+    "paste",
+    (event) => event.clipboardData && offerFiles(event, pastedFiles(event.clipboardData)),
+  );
+  root.addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
+  root.addEventListener("drop", (event) => offerFiles(event, [...(event.dataTransfer?.files ?? [])]));
+  field.after(
+    tool(SMILEY, t`Emoji`, () => chooseEmoji(insert)),
+    voice,
+  );
+  fill(thread.draft);
+
+  return { form, field, draw, setTarget, dropTarget: () => target && setTarget(undefined) };
+}

@@ -1,0 +1,298 @@
+// One message: its bubble, reactions, receipt and menu.
+
+import { chooseEmoji } from "./composer.js";
+import { isPrivate, SYSTEM } from "../conversations/summaries.js";
+import { confirmed, showMenu } from "../shared/dialogs.js";
+import { botMark, button, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
+import { attempt, watchRewinds, whyUnreadable } from "../shared/errors.js";
+import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "../shared/format.js";
+import { t } from "../shared/i18n.js";
+import { late } from "../shared/late.js";
+import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
+import { EVERYONE } from "../text/mentions.js";
+import { panels } from "../on_demand.js";
+import { textView } from "../text/text_view.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { Action } from "../shared/dialogs.js" */
+/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+/** @import { Item } from "./thread.js" */
+
+/**
+ * @typedef {object} Row A message in its context.
+ * @property {Item} item
+ * @property {ConversationSummary} summary
+ * @property {boolean} startsDay
+ * @property {boolean} startsRun Whether it is the first of consecutive messages from one sender.
+ * @property {boolean} startsUnread
+ * @property {boolean} isLast
+ */
+
+/**
+ * @typedef {object} Host The thread view.
+ * @property {Chat} chat
+ * @property {Conversation} conversation
+ * @property {() => boolean} canWrite
+ * @property {(mode: "reply" | "edit", item: Item) => void} compose
+ * @property {(mid: number) => void} jumpTo
+ * @property {() => void} stay Keeps the scroll position after the user has resized a message.
+ */
+
+const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
+const NAMES_MAX = 10;
+const CHIPS_MAX = 20;
+const REMOVALS_MAX = 50;
+/** Each is parsed again at every redraw. Further ones stay plain until they are stored. */
+const FORMATTED_STREAMS_MAX = 3;
+const RETIRED = t`From a removed device, an earlier identity or a former member`;
+
+export const attachments = late(() => import("../media/attachment_view.js"));
+
+/**
+ * @param {Host} host
+ * @param {Item} item
+ */
+export function messageView(host, item) {
+  const { chat, conversation } = host;
+  if (item.state === "joined" || item.state === "left") return membershipView(chat, item);
+  const isMine = item.from === chat.me;
+  const showsSender = !isMine && conversation.account === undefined;
+  /** @param {string} className */
+  const part = (className) => element("div", { className });
+  const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
+  const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
+  const [author, divider, forwarded, controls] = [part("author"), part("divider"), part("forwarded"), part("controls")];
+  const text = textView(item, host.stay);
+  const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
+  const body = element("div", { className: "body" }, text.node, text.toggle, controls, meta);
+  const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
+  const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
+  const node = element("li", {}, day, divider, line, reactions, note);
+
+  /** @param {Row} row */
+  function update({ summary, startsDay, startsRun, startsUnread, isLast }) {
+    const name = chat.author(item.from);
+    node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
+    node.classList.toggle("unreadable", Boolean(item.unreadable));
+    const { mentions = [] } = item;
+    node.classList.toggle(
+      "mentioned",
+      !isMine && item.state === "sent" && (mentions === "everyone" || mentions.includes(chat.me)),
+    );
+    // Screen readers get the finished message instead of each piece.
+    node.ariaBusy = item.state === "growing" ? "true" : null;
+    setText(divider, startsUnread ? t`Unread messages` : "");
+    setText(forwarded, item.forwarded && item.state === "sent" ? t`Forwarded` : "");
+    Object.assign(node.dataset, { state: item.state, mid: item.mid });
+    setText(day, startsDay ? dayLabel(item.timestamp) : "");
+    if (showsSender) drawAvatar(avatar, chat.people.subject(item.from));
+    author.className = showsSender && startsRun ? `author ${colourOf(item.from)}` : "unseen";
+    setText(author, name);
+    drawQuote(host, item, quote);
+    drawMedia(host, item, media);
+    const absent =
+      item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
+    const shown = absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild ? "" : excerpt(item)));
+    const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
+    const isGrowing = item.state === "growing";
+    const streams = isGrowing ? chat.thread(conversation).items.filter(({ state }) => state === "growing") : [];
+    text.update(
+      shown,
+      named,
+      streams.indexOf(item) >= FORMATTED_STREAMS_MAX ? "plain" : isGrowing ? "growing" : "fixed",
+    );
+    render(controls, isGrowing, () => (isGrowing && !isMine ? [stopButton(host, item)] : []));
+    drawMeta(host, item, summary, meta, item.bot || chat.people.profile(item.from)?.bot);
+    drawReactions(host, item, reactions);
+    setText(note, item.state === "failed" ? t`Not sent. ${item.note ?? ""}` : "");
+    more.hidden =
+      item.state === "erased" ||
+      item.state === "growing" ||
+      item.from === SYSTEM ||
+      (item.state === "sending" && !item.upload);
+    more.ariaLabel = t`Actions for message from ${name} at ${clock.format(item.timestamp)}`;
+    // The arrow keys reach the others.
+    more.tabIndex = isLast ? 0 : -1;
+  }
+  return { node, update };
+}
+
+/** @param {Host} host @param {Item} item */
+function stopButton({ chat, conversation }, item) {
+  const { from, id = "" } = item;
+  const stop = () => attempt(chat.client.stopStream({ conversation, from, id }));
+  return button(t`Stop`, stop, { ariaLabel: t`Stop this reply` });
+}
+
+/** @param {Chat} chat @param {Item} item */
+function membershipView(chat, { from, state }) {
+  const node = element("li", { className: "membership" });
+  const update = () => {
+    const name = chat.people.name(from);
+    setText(node, state === "joined" ? t`${name} joined` : t`${name} left`);
+  };
+  return { node, update };
+}
+
+/** The sender's page may know of a namesake that this one does not, or the reverse. @param {Chat} chat @param {string} account */
+const mentionNames = ({ people }, account) => [people.publicName(account), people.profile(account)?.name ?? ""];
+
+/** @type {(host: Host, item: Item, target: HTMLElement) => void} */
+function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
+  const original = replyTo ? chat.threads.original(conversation, replyTo) : undefined;
+  const name = original ? chat.author(original.from) : t`Reply`;
+  const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
+  const text = original?.state === "sent" ? excerpt(original) : absent;
+  render(target, replyTo && [name, text], () => {
+    if (!replyTo) return [];
+    const quote = button(element("strong", {}, name), () => jumpTo(replyTo), { className: "quote" });
+    quote.append(" ", element("span", { dir: "auto" }, text));
+    return [quote];
+  });
+}
+
+/** @type {(host: Host, item: Item, target: HTMLElement) => void} */
+function drawMedia({ chat, conversation }, { attachment, upload, mid, state, data, extend }, target) {
+  const view = (attachment || upload) && attachments.get();
+  render(target, view && [attachment?.id, upload?.percent, state], () => {
+    if (view && attachment) return [view.attachmentView(chat.client, conversation, mid, attachment, { data, extend })];
+    if (!view || !upload) return [];
+    const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: t`Upload` });
+    return [view.fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
+  });
+}
+
+/** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement, isBot?: boolean) => void} */
+function drawMeta(
+  { chat, conversation },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, extend },
+  { peerReadMid },
+  target,
+  isBot,
+) {
+  const thread = chat.thread(conversation);
+  let [symbol, receipt] = ["", ""];
+  if (from === chat.me && state !== "erased" && state !== "growing") {
+    const readers = [...thread.receipts].flatMap(([account, read]) => (account !== from && read >= mid ? account : []));
+    const isRead = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid);
+    if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
+    else if (queued) [symbol, receipt] = ["sending", t`Waiting to send`];
+    else if (!isRead) [symbol, receipt] = ["sent", t`Sent`];
+    else
+      [symbol, receipt] = ["read", conversation.account === undefined ? t`Read by ${names(chat, readers)}` : t`Read`];
+  }
+  const isPinned = state === "sent" && thread.pins.includes(mid);
+  const labels = [
+    state === "growing" && t`writing…`,
+    state === "sent" && incomplete && t`incomplete`,
+    editedAt && !callRecords.text?.({ extend }) && t`edited`,
+  ];
+  render(target, [timestamp, labels, receipt, encrypted, isPinned, isBot], () => [
+    isBot ? botMark() : "",
+    ...labels.map((label) => (label ? element("span", {}, label) : "")),
+    encrypted?.retired ? element("span", { title: RETIRED }, t`old key`) : "",
+    isPinned ? icon("pinned", t`Pinned message`) : "",
+    encrypted ? icon("lock", t`Encrypted`) : "",
+    element("time", { title: dateAndTime.format(timestamp) }, clock.format(timestamp)),
+    receipt && element("span", { className: `receipt ${symbol}`, title: receipt }, icon(symbol, receipt)),
+  ]);
+}
+
+/** @type {(host: Host, item: Item, target: HTMLElement) => void} */
+function drawReactions({ chat, conversation }, item, target) {
+  /** @type {Map<string, string[]>} */
+  const groups = new Map();
+  for (const [account, { text }] of item.reactions) {
+    if (groups.has(text)) groups.get(text)?.push(account);
+    else if (text) groups.set(text, [account]);
+  }
+  const own = item.reactions.get(chat.me)?.text;
+  const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
+  const chips = shown.map(([text, accounts]) => {
+    return { text, count: accounts.length, title: names(chat, accounts), isMine: text === own };
+  });
+  const others = groups.size - chips.length;
+  render(target, [chips, others], () => [
+    ...chips.map(({ text, count, title, isMine }) => {
+      const toggle = () => attempt(chat.react(conversation, item.mid, isMine ? "" : text));
+      const label = `${clip(text, LABEL_LENGTH_MAX)} ${count}`;
+      return button(label, toggle, { title, ariaLabel: `${label}: ${title}`, ariaPressed: String(isMine) });
+    }),
+    ...(others > 0 ? [element("span", { className: "hint" }, `+${others}`)] : []),
+  ]);
+}
+
+/** @type {(chat: Chat, accounts: string[]) => string} */
+function names(chat, accounts) {
+  const listed = accounts.slice(0, NAMES_MAX).map((account) => chat.author(account));
+  return accounts.length > NAMES_MAX
+    ? t`${listed.join(", ")} and ${accounts.length - NAMES_MAX} more`
+    : listed.join(", ");
+}
+
+/** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
+function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
+  const { text, upload } = item;
+  if (item.state === "sending") {
+    return showMenu(anchor, [{ label: t`Cancel upload`, run: () => upload?.abort.abort(), danger: true }]);
+  }
+  if (item.state === "failed") {
+    const discard = () => {
+      chat.thread(conversation).discard(item);
+      chat.unsent.save();
+      chat.changed();
+    };
+    return showMenu(anchor, [
+      { label: t`Retry`, run: () => chat.unsent.retry(conversation, item) },
+      { label: t`Discard`, run: discard, danger: true },
+    ]);
+  }
+  const isMine = item.from === chat.me;
+  const isCurrent = watchRewinds(chat.thread(conversation));
+  /** @param {Action[]} all */
+  const guarded = (all) => all.map((action) => ({ ...action, run: () => isCurrent() && action.run() }));
+  const erase = async () => {
+    const question = isPrivate(conversation)
+      ? t`Delete this message, and ask your contact’s devices to do the same?`
+      : t`Delete this message for everyone? This cannot be undone.`;
+    if ((await confirmed(question, t`Delete`)) && isCurrent()) await attempt(chat.erase(conversation, item));
+  };
+  /** @type {Action[]} */
+  const actions = [];
+  if (canWrite()) actions.push({ label: t`Reply`, run: () => compose("reply", item) });
+  if (canWrite() && isMine && !item.unreadable) actions.push({ label: t`Edit`, run: () => compose("edit", item) });
+  if (text && isSecureContext)
+    actions.push({ label: t`Copy`, run: () => attempt(navigator.clipboard.writeText(text)) });
+  const [{ account, room }, { mid }, { moderator }] = [conversation, item, chat.summary(conversation)];
+  const forward = () => attempt(panels().then(({ showForward }) => showForward(chat, conversation, mid, isCurrent)));
+  const isOnServer = !isPrivate(conversation);
+  if (isOnServer && !item.unreadable) actions.push({ label: t`Forward`, run: forward });
+  if (isOnServer && !chat.isAddress && (account === undefined ? moderator : canWrite())) {
+    const isPinned = chat.thread(conversation).pins.includes(mid);
+    actions.push({
+      label: isPinned ? t`Unpin` : t`Pin`,
+      run: () => attempt(chat.pin(conversation, mid, !isPinned), "pin"),
+    });
+  }
+  const removals = [...item.reactions].flatMap(([author, { text }]) => {
+    if (!text || account !== undefined || !moderator || chat.isAddress) return [];
+    return {
+      label: `${chat.author(author)}: ${text}`,
+      run: () => attempt(chat.client.removeReaction(room, mid, author)),
+    };
+  });
+  if (removals.length > 0) {
+    actions.push({ label: t`Remove a reaction`, run: () => showMenu(anchor, guarded(removals.slice(-REMOVALS_MAX))) });
+  }
+  if (isMine || (account !== undefined && isOnServer) || moderator) {
+    actions.push({ label: t`Delete`, run: erase, danger: true });
+  }
+  /** @param {string} emoji */
+  const react = (emoji) => isCurrent() && attempt(chat.react(conversation, mid, emoji));
+  if (canWrite()) actions.unshift({ label: t`More reactions`, run: () => attempt(chooseEmoji(react)) });
+  const reactions = REACTIONS.map((label) => {
+    const pressed = item.reactions.get(chat.me)?.text === label;
+    return { label, pressed, run: () => attempt(chat.react(conversation, item.mid, pressed ? "" : label)) };
+  });
+  if (canWrite() || actions.length > 0) showMenu(anchor, guarded(actions), canWrite() ? guarded(reactions) : []);
+}

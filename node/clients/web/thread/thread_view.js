@@ -1,0 +1,412 @@
+// An open conversation: the scrolling messages, and below them the composer or the reason why there is none.
+
+import { isPrivate, SYSTEM } from "../conversations/summaries.js";
+import { composer } from "./composer.js";
+import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
+import { dateAndTime, daysAgo } from "../shared/format.js";
+import { t } from "../shared/i18n.js";
+import { messageView } from "./message_view.js";
+import { panels } from "../on_demand.js";
+import { about } from "../shared/server.js";
+
+/** @import { Chat } from "../chat.js" */
+/** @import { Action } from "../shared/dialogs.js" */
+/** @import { Host, Row } from "./message_view.js" */
+/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+/** @import { Item } from "./thread.js" */
+
+const AT_END_PX = 24;
+const LOAD_AHEAD_PX = 100;
+const RUN_GAP_MS = 300_000;
+const LOADED_MAX = 500;
+/** The server counts no further. */
+const UNREAD_MAX = 100;
+const UNREAD_PAGES_MAX = 10;
+const DIVIDER_MARGIN_PX = 48;
+const MARK_INTERVAL_MS = 500;
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/**
+ * Returns why this account cannot write, with the actions that change it.
+ * @param {Chat} chat
+ * @param {ConversationSummary} summary
+ * @returns {{text: string, actions?: Action[]} | undefined}
+ */
+function restriction(chat, summary) {
+  const { conversation, contact, closed, announcement, moderator, mutedUntil = 0 } = summary;
+  const { account } = conversation;
+  const { status = "ready", identities } = chat.keys;
+  if (closed) return { text: t`This room is closed.` };
+  if (mutedUntil > Date.now()) return { text: t`You are muted until ${dateAndTime.format(mutedUntil)}.` };
+  if (announcement && !moderator) return { text: t`Only the owner and managers can write here.` };
+  if (account === SYSTEM) return { text: t`Announcements from the administrators. You cannot reply.` };
+  if (chat.keys.isEncrypted(summary) && status !== "ready") {
+    const label = status === "notSetUp" ? t`Set up encryption` : t`Enter recovery key`;
+    const text =
+      status === "removed"
+        ? t`This device was removed from your encryption keys.`
+        : t`This device has no keys for this encrypted chat.`;
+    return {
+      text,
+      actions: [{ label, run: () => attempt(panels().then(({ prepareDevice }) => prepareDevice(chat))) }],
+    };
+  }
+  if (account === undefined) return undefined;
+  if (isPrivate(conversation)) return { text: chat.private ? (chat.private.restriction(conversation) ?? "") : "…" };
+  if (identities.get(account)?.trust === "changed") {
+    const review = {
+      label: t`Review`,
+      run: () => attempt(panels().then((all) => all.compareFingerprints(chat, account))),
+    };
+    return { text: t`The fingerprint of ${chat.people.name(account)} has changed.`, actions: [review] };
+  }
+  const remove = () => attempt(chat.apply(chat.client.removeFriend(account)));
+  if (contact === "blocked")
+    return { text: t`You have blocked this account.`, actions: [{ label: t`Unblock`, run: remove }] };
+  if (about.nonFriendMessages) return undefined;
+  const add = () => attempt(chat.apply(chat.client.addFriend(account)), "friend");
+  if (contact === "outgoing") return { text: t`Your friend request is pending. You can write once it is accepted.` };
+  if (contact === "incoming") return { text: t`Wants to be your friend`, actions: [{ label: t`Accept`, run: add }] };
+  if (contact !== "none") return undefined;
+  return { text: t`Only friends can message each other.`, actions: [{ label: t`Send request`, run: add }] };
+}
+
+export class ThreadView {
+  node = template("thread");
+  #scroller = find(this.node, ".scroller", HTMLElement);
+  #list = find(this.node, ".messages", HTMLElement);
+  #newer = find(this.node, ".newer", HTMLElement);
+  #chat;
+  #conversation;
+  #thread;
+  #composer;
+  #drawRows;
+  #stop;
+  #atEnd = true;
+  /** The scroll position at the last measurement. */
+  #top = 0;
+  /** The number of moves in progress. Meanwhile, what is in view is not what the user is reading. */
+  #moves = 0;
+  /** Whether messages may have arrived while the thread was out of sight. */
+  #wasAway = false;
+  /** The `mid` below the divider. @type {number | undefined} */
+  #firstUnread;
+  /** The newest `mid` that has been in view. */
+  #seen = 0;
+  /** The read position that was last sent. */
+  #marked = 0;
+  /** Set during the interval after sending it. */
+  #markTimer = 0;
+  /** After a failure, only the button loads more. */
+  #loadFailed = false;
+  #muteTimer = 0;
+  /** The list's `encrypted` flag when the keys were last checked. @type {boolean | undefined} */
+  #checkedFlag;
+  /** The thread's count that the positions above belong to. */
+  #rewinds;
+
+  /**
+   * @param {Chat} chat
+   * @param {Conversation} conversation
+   * @param {{author?: string, mid?: number}} [options] `author` distinguishes several threads on one page. `mid` is
+   *   the message to open at, instead of the first unread one.
+   */
+  constructor(chat, conversation, { author, mid } = {}) {
+    this.#chat = chat;
+    this.#conversation = conversation;
+    this.#thread = chat.thread(conversation);
+    this.#rewinds = this.#thread.rewinds;
+    this.#composer = composer(this.node, chat, conversation, () => this.#showLatest());
+    this.#composer.field.ariaLabel = author ? t`Message as ${author}` : t`Message`;
+    this.#scroller.ariaLabel = author ? t`Messages as ${author}` : t`Messages`;
+    /** @type {Host} */
+    const host = {
+      chat,
+      conversation,
+      canWrite: () => !this.#composer.form.hidden,
+      compose: (mode, item) => this.#composer.setTarget({ mode, item }),
+      jumpTo: (mid) => this.jumpTo(mid),
+      stay: () => {
+        this.#atEnd = false;
+        this.#scrolled();
+      },
+    };
+    /** @param {Row} row */
+    const keyOf = ({ item }) => item.key;
+    this.#drawRows = keyedList(this.#list, keyOf, ({ item }) => messageView(host, item));
+    arrowKeys(this.#list, ".more");
+    this.#scroller.addEventListener("scroll", () => this.#scrolled());
+    this.#newer.addEventListener("click", () => {
+      this.#showLatest();
+      this.#scroller.focus();
+    });
+    find(this.node, ".older", HTMLElement).addEventListener("click", () => this.#load("older"));
+    // The composer, a phone's keyboard and late fonts all change the space for messages.
+    const resizes = new ResizeObserver(() => this.#atEnd && this.#scrollToEnd());
+    for (const each of [this.#scroller, this.#list]) resizes.observe(each);
+    const off = chat.client.on("state", ({ state }) => state === "online" && this.#catchUp());
+    this.#stop = () => {
+      off();
+      resizes.disconnect();
+    };
+    if (mid) this.jumpTo(mid);
+    else this.#showFirstUnread();
+    chat.threads.loadExtras(conversation);
+  }
+
+  close() {
+    this.#stop();
+    clearTimeout(this.#muteTimer);
+    this.node.remove();
+    if (this.#markTimer) this.#markRead();
+  }
+
+  get field() {
+    return this.#composer.field;
+  }
+
+  draw() {
+    const summary = this.#chat.summary(this.#conversation);
+    if (this.#rewinds !== this.#thread.rewinds) this.#startOver();
+    if (this.#chat.synced && this.#checkedFlag !== summary.encrypted) {
+      this.#checkedFlag = summary.encrypted;
+      this.#chat.checkKeys(this.#conversation);
+    }
+    if (this.#atEnd && this.#conversation.account !== SYSTEM) this.#thread.trim(LOADED_MAX);
+    const { complete, last: end } = this.#thread;
+    const items = this.#thread.items.filter(({ state }) => end === undefined || state !== "growing");
+    const last = items.findLast(({ state }) => state === "sent" || state === "failed");
+    /** @type {Item | undefined} */
+    let previous;
+    let isRun = false;
+    const rows = items.map((item) => {
+      const startsDay = !previous || daysAgo(previous.timestamp) !== daysAgo(item.timestamp);
+      const follows = isRun && previous?.from === item.from && item.timestamp - previous.timestamp < RUN_GAP_MS;
+      const startsUnread = item.mid === this.#firstUnread;
+      isRun = item.state !== "joined" && item.state !== "left";
+      if (isRun) previous = item;
+      return {
+        item,
+        summary,
+        startsDay,
+        startsUnread,
+        startsRun: startsDay || startsUnread || !follows,
+        isLast: item === last,
+      };
+    });
+    this.#keepPosition(() => {
+      find(this.node, ".older", HTMLElement).hidden = complete;
+      this.#drawRows(rows);
+      setText(find(this.node, ".typing", HTMLElement), this.#chat.typing.text(this.#conversation));
+      this.#drawDock(summary);
+    });
+    this.#updateRead();
+  }
+
+  /** @param {ConversationSummary} summary */
+  #drawDock(summary) {
+    const { text = "", actions = [] } = restriction(this.#chat, summary) ?? {};
+    const panel = find(this.node, ".restriction", HTMLElement);
+    panel.hidden = !text;
+    this.#composer.form.hidden = Boolean(text);
+    this.#composer.field.placeholder = this.#chat.keys.isEncrypted(summary) ? t`Encrypted message` : t`Message`;
+    this.#composer.draw();
+    setText(find(panel, "p", HTMLElement), text);
+    render(find(panel, ".buttons", HTMLElement), [text, actions], () =>
+      actions.map(({ label, run }) => button(label, run)),
+    );
+    clearTimeout(this.#muteTimer);
+    const mutedMs = (summary.mutedUntil ?? 0) - Date.now();
+    if (mutedMs > 0) this.#muteTimer = setTimeout(() => this.#chat.changed(), Math.min(mutedMs, TIMER_MS_MAX));
+  }
+
+  /** Keeps the end in view, or else the message that the user is reading. @param {() => void} change */
+  #keepPosition(change) {
+    this.#measure();
+    const { top } = this.#scroller.getBoundingClientRect();
+    const bubbles = this.#atEnd ? [] : [...this.#list.querySelectorAll(".bubble")];
+    const anchor = bubbles.find((each) => each.getBoundingClientRect().bottom > top);
+    // A streamed message grows at its end.
+    const edge = anchor?.closest("[data-state=growing]") ? "top" : "bottom";
+    const before = anchor?.getBoundingClientRect()[edge] ?? 0;
+    change();
+    if (this.#atEnd) this.#scroller.scrollTop = this.#scroller.scrollHeight;
+    else if (anchor?.isConnected) this.#scroller.scrollTop += anchor.getBoundingClientRect()[edge] - before;
+    this.#top = this.#scroller.scrollTop;
+  }
+
+  /** Only scrolling up leaves the end. Content that grows does not. */
+  #measure() {
+    if (!this.node.checkVisibility()) return;
+    const { scrollTop, scrollHeight, clientHeight } = this.#scroller;
+    const isAtBottom = scrollHeight - scrollTop - clientHeight < AT_END_PX || (this.#atEnd && scrollTop >= this.#top);
+    this.#atEnd = isAtBottom && this.#thread.last === undefined;
+    this.#top = scrollTop;
+  }
+
+  #scrollToEnd() {
+    this.#scroller.scrollTop = this.#scroller.scrollHeight;
+    this.#top = this.#scroller.scrollTop;
+    this.#atEnd = this.#thread.last === undefined;
+    this.#updateRead();
+  }
+
+  #scrolled() {
+    this.#measure();
+    const { scrollTop, scrollHeight, clientHeight } = this.#scroller;
+    if (!this.#loadFailed && !this.#thread.loading && this.#moves === 0) {
+      const nearsEnd = scrollHeight - scrollTop - clientHeight < LOAD_AHEAD_PX;
+      if (nearsEnd && this.#thread.last !== undefined) this.#load("newer");
+      else if (scrollTop < LOAD_AHEAD_PX && !this.#atEnd && !this.#thread.complete) this.#load("older");
+    }
+    this.#updateRead();
+  }
+
+  /** A message counts as read once its end has been in view in a visible tab. */
+  #updateRead() {
+    const [chat, { newest, items, last }] = [this.#chat, this.#thread];
+    const isVisible = !document.hidden && this.node.checkVisibility();
+    if (!isVisible) this.#wasAway = this.node.isConnected;
+    else if (this.#wasAway) {
+      this.#wasAway = false;
+      if (this.#atEnd && this.#moves === 0 && newest > this.#seen) this.#showFirstUnread(true);
+    }
+    if (isVisible && this.#moves === 0) this.#seen = Math.max(this.#seen, this.#atEnd ? newest : this.#lastInView());
+
+    const { readMid, unread } = chat.summary(this.#conversation);
+    const others = items.filter(({ from, state }) => from !== chat.me && state === "sent");
+    const unseen = last === undefined ? others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length : unread;
+    this.#newer.hidden = this.#atEnd;
+    setText(this.#newer, unseen > 0 ? t`${unseen < UNREAD_MAX ? unseen : "99+"} new ↓` : t`Latest ↓`);
+
+    const hasNews = others.some(({ mid }) => mid > readMid && mid <= this.#seen) || (unread > 0 && this.#atEnd);
+    if (!hasNews || this.#markTimer || this.#seen <= this.#marked) return;
+    this.#markRead();
+    this.#markTimer = setTimeout(() => {
+      this.#markTimer = 0;
+      if (this.#seen > this.#marked) this.#updateRead();
+    }, MARK_INTERVAL_MS);
+  }
+
+  #markRead() {
+    if (this.#seen <= this.#marked || this.#rewinds !== this.#thread.rewinds) return;
+    this.#marked = this.#seen;
+    // The next change tries again.
+    this.#chat.markRead(this.#conversation, this.#seen).catch(() => {
+      this.#marked = 0;
+    });
+  }
+
+  #lastInView() {
+    const { bottom } = this.#scroller.getBoundingClientRect();
+    const rows = [...this.#list.querySelectorAll("[data-state=sent]")];
+    return Number(rows.findLast((row) => row.getBoundingClientRect().bottom <= bottom)?.getAttribute("data-mid") ?? 0);
+  }
+
+  /** Resolves to whether it succeeded. @param {Parameters<Chat["threads"]["load"]>[1]} which */
+  async #load(which) {
+    this.#loadFailed = !(await attempt(this.#chat.threads.load(this.#conversation, which)));
+    return !this.#loadFailed;
+  }
+
+  /**
+   * Loads messages, and then scrolls. Nothing is marked as read in between.
+   * @param {() => Promise<unknown>} load
+   * @param {() => void} scroll
+   */
+  async #move(load, scroll) {
+    this.#moves++;
+    await load();
+    if (this.node.isConnected) {
+      this.draw();
+      scroll();
+    }
+    this.#moves--;
+    if (this.node.isConnected) this.#scrolled();
+  }
+
+  /** @param {number | undefined} mid */
+  #row(mid) {
+    return this.#list.querySelector(`[data-mid="${mid}"]`);
+  }
+
+  /** @param {boolean} isCurrent Whether the newest messages are loaded already. */
+  #showFirstUnread(isCurrent = false) {
+    const [chat, thread] = [this.#chat, this.#thread];
+    /** @type {number | undefined} */
+    let first;
+    const load = async () => {
+      // A stale count would misplace the divider.
+      if (!chat.synced) await chat.client.syncConversations().catch(() => {});
+      const summary = chat.summary(this.#conversation);
+      const isCounted = summary.unread < UNREAD_MAX;
+      const isLoaded = (isCounted && isCurrent) || (await this.#load(isCounted ? "newest" : summary.readMid));
+      if (!isLoaded || summary.unread === 0) return;
+      const locate = () => thread.firstUnread(chat.me, summary, summary.preview?.mid ?? thread.newest);
+      // The count omits what the user had when it last wrote, and what predates its membership.
+      for (let pages = 0; isCounted && !locate().isLoaded && pages < UNREAD_PAGES_MAX; pages++) {
+        if (!(await this.#load("older"))) break;
+      }
+      first = isCounted
+        ? locate().mid
+        : thread.items.find(({ mid, from }) => mid > summary.readMid && from !== chat.me)?.mid;
+      this.#firstUnread = first;
+    };
+    return this.#move(load, () => {
+      const row = this.#row(first);
+      if (!row) return this.#scrollToEnd();
+      const offset = row.getBoundingClientRect().top - this.#scroller.getBoundingClientRect().top;
+      this.#scroller.scrollTop += offset - DIVIDER_MARGIN_PX;
+      this.#atEnd = false;
+      this.#measure();
+    });
+  }
+
+  #showLatest() {
+    this.#scrollToEnd();
+    if (this.#thread.last === undefined) return;
+    this.#move(
+      () => this.#load("newest"),
+      () => this.#scrollToEnd(),
+    );
+  }
+
+  /** After an outage, a reader in the middle stays there, and one at the end continues with what is new. */
+  #catchUp() {
+    const chat = this.#chat;
+    chat.threads.loadExtras(this.#conversation);
+    if (this.#atEnd) {
+      const sync = () => chat.client.syncConversations().catch(() => {});
+      this.#move(sync, () => this.#showFirstUnread());
+    } else {
+      this.#thread.detach();
+      this.#load("newer");
+    }
+  }
+
+  /** Drops the positions that a rewind has invalidated, and loads the newest messages. */
+  #startOver() {
+    this.#rewinds = this.#thread.rewinds;
+    this.#seen = this.#marked = 0;
+    this.#firstUnread = this.#checkedFlag = undefined;
+    this.#atEnd = true;
+    this.#composer.dropTarget();
+    this.#catchUp();
+  }
+
+  /** @param {number} mid */
+  jumpTo(mid) {
+    const load = async () => this.#thread.find(mid) ?? this.#load(mid);
+    return this.#move(load, () => {
+      const bubble = this.#row(mid)?.querySelector(".bubble");
+      if (!(bubble instanceof HTMLElement))
+        return void (this.#loadFailed || toast(t`This message is no longer available.`));
+      bubble.scrollIntoView({ block: "center" });
+      bubble.tabIndex = -1;
+      bubble.focus({ preventScroll: true });
+      this.#atEnd = false;
+      this.#measure();
+    });
+  }
+}
