@@ -1,8 +1,8 @@
 // @ts-check
 // Writes the chat page as the node embeds it. The output is committed, so that building a node needs only Rust.
 //
-// node/clients/web/sdk   The modules of node/clients/typescript that the page imports, compiled and minified. The sources import them.
-// node/clients/web/dist  The other scripts and the style sheets, minified, and the list of all files for Rust.
+// web/sdk   The SDK's modules that the page imports, compiled and minified. The sources import them.
+// web/dist  The other scripts and the style sheets, minified, and the list of all files for Rust.
 //
 // With --check, it changes nothing and fails if the output is stale.
 

@@ -10,7 +10,8 @@ import { Calls } from "../dist/calls.js";
 // Node 18 has no such global.
 globalThis.crypto ??= webcrypto;
 
-const { cases, cipher, valid, invalid } = JSON.parse(readFileSync(new URL("../../vectors/calls.json", import.meta.url)));
+const vectors = readFileSync(new URL("../../vectors/calls.json", import.meta.url));
+const { cases, cipher, valid, invalid } = JSON.parse(vectors);
 
 for (const { name, steps } of cases) {
   test(name, () => {

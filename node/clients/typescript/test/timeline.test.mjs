@@ -5,7 +5,8 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { TimelineState } from "../dist/timeline_state.js";
 
-const { cases } = JSON.parse(readFileSync(new URL("../../vectors/timeline.json", import.meta.url), "utf8"), (key, value) =>
+const vectors = readFileSync(new URL("../../vectors/timeline.json", import.meta.url), "utf8");
+const { cases } = JSON.parse(vectors, (key, value) =>
   ["mid", "replyTo", "before", "after"].includes(key) ? Number(value) : value,
 );
 

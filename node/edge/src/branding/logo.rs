@@ -77,8 +77,9 @@ mod tests {
 
     #[test]
     fn logo_has_the_type_and_size_of_its_content() {
+        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/web");
         let read = |name: &str| {
-            let logo = Logo::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("chat").join(name));
+            let logo = Logo::read(&page.join(name));
             logo.map(|logo| format!("{} {}", logo.content_type, logo.sizes))
                 .unwrap_or_else(|report| report.to_string())
         };
