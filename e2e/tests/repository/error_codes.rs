@@ -259,7 +259,7 @@ pub(crate) struct Source {
 pub(crate) fn files(folder: &Path, wanted: &dyn Fn(&Path) -> bool, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name());
-        if path.is_dir() {
+        if path.is_dir() && !path.is_symlink() {
             // Detect cargo's output by its tag, because a module may be named `target` too.
             let is_built = path.join("CACHEDIR.TAG").exists();
             if !is_built && !name.to_string_lossy().starts_with('.') {

@@ -10,7 +10,7 @@ fn pages(directory: &Path, found: &mut Vec<PathBuf>) {
         let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
         if name.starts_with('.') || ["target", "node_modules", "test-results"].contains(&name.as_str()) {
             continue;
-        } else if path.is_dir() {
+        } else if path.is_dir() && !path.is_symlink() {
             pages(&path, found);
         } else if name.ends_with(".md") {
             found.push(path);

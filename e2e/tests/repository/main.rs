@@ -8,4 +8,5 @@ mod links;
 mod manifests;
 mod monitoring;
 mod release;
+mod released_paths;
 mod selectors;
