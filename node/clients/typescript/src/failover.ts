@@ -1,7 +1,9 @@
 // Chooses where and when to reconnect. No I/O.
 
+import { backoffMs } from "./backoff.ts";
 import { normalizeUrl } from "./platform.ts";
 
+const BACKOFF_MS = { first: 100, max: 5000 } as const;
 const ROUTED_MAX = 8;
 
 export class Failover {
@@ -39,7 +41,7 @@ export class Failover {
     const failures = this.#failures++;
     // The first retry stays in the data centre, because usually only one node has failed.
     if (failures > 0 || this.#given.includes(this.#urls[1] ?? "")) this.#urls.push(this.#urls.shift() as string);
-    return draining && failures === 0 ? 0 : Math.min(5000, 100 * 2 ** failures) * (1 - random / 2);
+    return draining && failures === 0 ? 0 : backoffMs(BACKOFF_MS, failures, random);
   }
 
   /** The connection has proved stable. */

@@ -1,5 +1,6 @@
 // One WebSocket without a login, for the mailboxes of one cluster.
 
+import { backoffMs } from "./backoff.ts";
 import type { Socket } from "./connection.ts";
 import { TimError } from "./errors.ts";
 import { clock } from "./platform.ts";
@@ -13,7 +14,7 @@ const CONNECT_TIMEOUT_MS = 5000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const PING_INTERVAL_MS = 15_000;
 const UNANSWERED_PINGS_MAX = 2;
-const BACKOFF_MS_MAX = 30_000;
+const BACKOFF_MS = { first: 100, max: 30_000 } as const;
 /** A connection without subscriptions ends after this long without use, also while it is down. */
 const IDLE_MS = 300_000;
 /** A page of entries has at most 256 KiB before it is encoded. */
@@ -208,10 +209,10 @@ export class MailboxConnection {
   #fail(cause: string): void {
     const { hasSubscriptions } = this;
     this.#abandon(this.#unreachable(cause));
-    const backoffMs = Math.min(BACKOFF_MS_MAX, 100 * 2 ** this.#failures++) * (1 - Math.random() / 2);
+    const backoff = backoffMs(BACKOFF_MS, this.#failures++);
     this.#timer = setTimeout(() => {
       if (!this.#closeIfIdle()) this.#info = this.#open();
-    }, backoffMs);
+    }, backoff);
     if (!hasSubscriptions) return;
     this.usedAt = clock();
     this.#listener.interrupted();

@@ -1,5 +1,6 @@
 // Joins the connection, the outbox and the inbox, and dispatches events.
 
+import { backoffMs } from "./backoff.ts";
 import { Connection, type ConnectionOptions, type State } from "./connection.ts";
 import { isOutage, outdatedMid, rejection, TimError } from "./errors.ts";
 import { fromTarget, type Response, toNotification } from "./extension.ts";
@@ -290,7 +291,7 @@ export abstract class Session {
     if (this.state === "closed") return;
     if (started !== this.#announced) return this.#repair(repair);
     if (!error) return;
-    const backoff = Math.min(REPAIR_BACKOFF_MS.first * 2 ** failures, REPAIR_BACKOFF_MS.max) * (1 - Math.random() / 2);
+    const backoff = backoffMs(REPAIR_BACKOFF_MS, failures);
     repair.timer = setTimeout(() => this.#repair(repair, failures + 1, isReported || !isOutage(error)), backoff);
     if (!isReported && !isOutage(error)) this.notify(["error", error]);
   }

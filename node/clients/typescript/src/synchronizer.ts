@@ -1,5 +1,6 @@
 // Decides when to sync the conversation list, and runs one sync at a time.
 
+import { backoffMs } from "./backoff.ts";
 import { Accuracy, afterMessage, type Changes, ConversationList, type SavedList } from "./conversation_list.ts";
 import { Code, TimError } from "./errors.ts";
 import type { ConversationSummary, Response } from "./extension.ts";
@@ -124,7 +125,7 @@ export class Synchronizer {
       this.#failures = this.#backoffUntil = 0;
       this.#schedule(DELAY_MS[this.list.accuracy]);
     } catch (error) {
-      const backoff = Math.min(BACKOFF_MS.first * 2 ** this.#failures++, BACKOFF_MS.max);
+      const backoff = backoffMs(BACKOFF_MS, this.#failures++, 0); // without jitter
       if (error instanceof TimError && error.kind === "unsupported") this.stop();
       this.#backoffUntil = clock() + backoff;
       this.#cancelTimer();

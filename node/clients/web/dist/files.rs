@@ -58,6 +58,7 @@
     File { path: "/chat/push_login.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("push_login.js") },
     File { path: "/chat/sdk/address.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/address.js") },
     File { path: "/chat/sdk/attachments.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/attachments.js") },
+    File { path: "/chat/sdk/backoff.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/backoff.js") },
     File { path: "/chat/sdk/call_cipher.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/call_cipher.js") },
     File { path: "/chat/sdk/call_media.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/call_media.js") },
     File { path: "/chat/sdk/call_signals.js", content_type: "text/javascript; charset=utf-8", content: include_bytes!("../sdk/call_signals.js") },

@@ -1,10 +1,11 @@
 // The stored requests of which only the latest matters: each conversation's read position, and the push registration.
 
+import { backoffMs } from "../backoff.ts";
 import type { Client } from "../client.ts";
 import type { ConversationSummary, PushInfo } from "../extension.ts";
 import type { Conversation } from "../model.ts";
-import { backoffMs, isTransient } from "./backoff.ts";
 import type { Chat } from "./chat.ts";
+import { BACKOFF_MS, isTransient } from "./retry.ts";
 import { Key, type Store } from "./store.ts";
 
 export interface ReadRecord {
@@ -152,7 +153,7 @@ export class Deferred {
         throw error;
       }
       const retry = () => this.#attempt(key, task, failures + 1).catch(this.#host.failed);
-      task.timer = setTimeout(retry, backoffMs(failures));
+      task.timer = setTimeout(retry, backoffMs(BACKOFF_MS, failures));
       return;
     } finally {
       task.isRunning = false;

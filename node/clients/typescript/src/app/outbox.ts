@@ -3,13 +3,14 @@
 // A change is an unsent item whose `replyTo` is its target, so a rewind removes the target as it does a reply's.
 
 import { sizeOf, type UploadOptions } from "../attachments.ts";
+import { backoffMs } from "../backoff.ts";
 import { outdatedMid, TimError } from "../errors.ts";
 import { type Content, type Conversation, newMessageId } from "../model.ts";
 import { type Channel, submit } from "../submission.ts";
 import { type Item, isUnsent, type Upload } from "../timeline_state.ts";
 import type { AppClient, Change } from "./app_client.ts";
-import { backoffMs, isTransient } from "./backoff.ts";
 import type { Chat } from "./chat.ts";
+import { BACKOFF_MS, isTransient } from "./retry.ts";
 import { StorageError } from "./storage.ts";
 import { Key, type Store } from "./store.ts";
 
@@ -176,7 +177,7 @@ export class Outbox {
       if (isQueued()) await (change ? this.#sendChange(entry, change) : this.#send(entry, isQueued));
     } catch (error) {
       if (isQueued() && isTransient(error)) {
-        const timer = setTimeout(() => this.#run(entry, failures + 1), backoffMs(failures));
+        const timer = setTimeout(() => this.#run(entry, failures + 1), backoffMs(BACKOFF_MS, failures));
         this.#lanes.set(chat, { timer });
         return this.#pump();
       }

@@ -1,17 +1,18 @@
 // The view of one conversation: its newest messages, which it verifies against the server's history while subscribed.
 
+import { backoffMs } from "../backoff.ts";
 import type { Client } from "../client.ts";
 import { Code, isOutage, TimError } from "../errors.ts";
 import type { HistoryMessage } from "../extension.ts";
 import { asContent, type Content, type Conversation } from "../model.ts";
 import { type Item, isPending, type Range } from "../timeline_state.ts";
 import type { Change } from "./app_client.ts";
-import { backoffMs } from "./backoff.ts";
 import { type Chat, PAGE_MESSAGES, toStoredMessage } from "./chat.ts";
 import type { Deferred } from "./deferred.ts";
 import { Computed, type Observable, reuse } from "./observable.ts";
 import type { Outbox, OutgoingContent } from "./outbox.ts";
 import { withQueuedChanges } from "./queued_changes.ts";
+import { BACKOFF_MS } from "./retry.ts";
 import { Key, type Store } from "./store.ts";
 
 const TYPING_MS = 5000;
@@ -298,7 +299,7 @@ export class TimelineView implements Timeline {
         this.#error = undefined;
         if (this.#chat.shown > 0) this.#open().catch((next) => this.#failed(next));
       },
-      backoffMs(this.#failures++),
+      backoffMs(BACKOFF_MS, this.#failures++),
     );
   }
 

@@ -3,8 +3,7 @@
 import { isOutage, TimError } from "../errors.ts";
 import { StorageError } from "./storage.ts";
 
-/** The wait before a retry: 0.5 to 30 s, with jitter. */
-export const backoffMs = (failures: number) => Math.min(500 * 2 ** failures, 30_000) * (1 - Math.random() / 2);
+export const BACKOFF_MS = { first: 500, max: 30_000 } as const;
 
 export function isTransient(error: unknown): boolean {
   if (error instanceof StorageError) return error.reason !== "damaged";
