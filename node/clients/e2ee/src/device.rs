@@ -39,6 +39,7 @@ const SAVE_INTERVAL_MS: u64 = 1_000;
 /// Whether a device can use its account's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Status {
     /// The account has no identity. Call [`Device::create`].
     NotSetUp,

@@ -16,6 +16,7 @@ const TAG_BYTES: usize = 16;
 /// An encrypted file, as its message describes it. The name and the type are untrusted.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Attachment {
     /// The file name.
     pub name: String,

@@ -19,6 +19,8 @@
 //! }
 //! ```
 
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 mod address;
 mod crypto;
 mod device;

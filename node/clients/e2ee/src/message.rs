@@ -10,6 +10,7 @@ use crate::{Attachment, Member, Unreadable};
 /// A conversation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Chat {
     /// The direct conversation with this account, which may be the own one.
     Peer(String),
@@ -20,6 +21,7 @@ pub enum Chat {
 /// The kind of a message, as its `odType` states it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Kind {
     /// An ordinary message.
     #[default]
@@ -48,6 +50,7 @@ impl Kind {
 /// An edit must repeat `reply_to` and `attachment`, because history keeps only the edit's ciphertext.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Content {
     /// Must match the frame's `odType`.
     #[serde(skip_serializing_if = "Kind::is_message")]
@@ -84,6 +87,7 @@ impl Content {
 
 /// A message that is ready to send.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Encrypted {
     /// The value of `dataBinary`.
     #[serde(with = "padded")]
@@ -96,6 +100,7 @@ pub struct Encrypted {
 
 /// A delivered message, a history item, or a reaction of one. Revoked messages and notices are not passed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Incoming {
     /// The sender's account ID.
     pub sender: String,
@@ -114,6 +119,7 @@ pub struct Incoming {
 /// The result for one [`Incoming`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "result", rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Decrypted {
     /// A plain message from before the conversation was encrypted. Nothing authenticates it.
     Plain,

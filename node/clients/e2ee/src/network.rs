@@ -74,6 +74,7 @@ pub struct Cluster {
 /// How a cluster hosts an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Hosting {
     /// It is copying the keys and conversations.
     Copying,
@@ -86,6 +87,7 @@ pub enum Hosting {
 /// What happens to an address's other hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum JoinMode {
     /// The recovery key was just generated, so there are none. Needs no lookup.
     New,
@@ -98,6 +100,7 @@ pub enum JoinMode {
 
 /// The options of [`join`].
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Join<'a> {
     /// What happens to other hosts.
     pub mode: JoinMode,

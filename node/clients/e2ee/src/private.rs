@@ -29,6 +29,7 @@ pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 /// An invitation that this account has created.
 #[derive(Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Invitation {
     /// The ID of the contact that it will become.
     pub contact: String,
@@ -48,6 +49,7 @@ impl fmt::Debug for Invitation {
 /// An entry of the list of private contacts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Contact {
     /// Its ID on all devices of this account. No server and no other account knows it.
     pub id: String,
@@ -76,6 +78,7 @@ pub struct Contact {
 /// The state of a private contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ContactState {
     /// The invitation has not been accepted yet.
     Invited,
@@ -93,6 +96,7 @@ pub enum ContactState {
 
 /// A change that the application should show.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Event {
     /// The contact's ID.
     pub contact: String,

@@ -15,6 +15,7 @@ const RECORDS_MAX: usize = 256;
 
 /// An account's identity, as the server publishes it now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Contact {
     /// The text that users compare.
     pub fingerprint: String,
@@ -25,6 +26,7 @@ pub struct Contact {
 /// The trust in an identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Trust {
     /// It was pinned on first use, or accepted.
     Unverified,

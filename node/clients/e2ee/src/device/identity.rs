@@ -19,6 +19,7 @@ const GENERATION_LEAD_SECONDS_MAX: u64 = 7 * 24 * 60 * 60;
 /// A device that can read the account's encrypted conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct DeviceInfo {
     /// Its `tim.device` ID.
     pub id: String,

@@ -16,6 +16,7 @@ use crate::{Chat, Error, Host};
 
 /// An account that the server lists as a member of an encrypted room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Member {
     /// Its ID.
     pub account: String,
@@ -28,6 +29,7 @@ pub struct Member {
 /// Whether a member receives the keys of new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Access {
     /// It does.
     Granted,

@@ -19,6 +19,7 @@ const ITEM_BYTES: usize = 128;
 /// A message with a private contact, in its current version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Message {
     /// Its ID, which is the same on both sides.
     pub id: String,

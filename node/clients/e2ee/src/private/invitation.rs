@@ -64,6 +64,7 @@ impl Offer {
 /// What an invitation says about its author.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Inviter {
     /// The account ID. Unless it is a network address, it is only the author's claim.
     pub account: String,
