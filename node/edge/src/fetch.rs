@@ -29,7 +29,7 @@ pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> B
     let (since, encoding) = (Instant::now(), frame.encoding);
     let decoded = TimFetch::decode_payload(&frame.payload, encoding).map(Box::new);
     let id = decoded.as_ref().ok().map(|fetch| fetch.request.id);
-    let op = messenger::op_name(decoded.as_ref().map_or("", |fetch| fetch.request.op.as_str()));
+    let op = messenger::policy(decoded.as_ref().map_or("", |fetch| fetch.request.op.as_str())).name;
     let mut result = match decoded {
         Ok(fetch) => Box::pin(run(edge, fetch, encoding, from)).await,
         Err(error) => Err(Error::Invalid(format!("cannot decode the request: {error}")).into()),

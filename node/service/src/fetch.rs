@@ -2,6 +2,8 @@
 
 use crate::accounts::login;
 use crate::error::Error;
+use crate::messenger;
+use crate::policy::Fetchable;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::net::IpAddr;
@@ -14,7 +16,7 @@ impl Service {
     /// Checks a fetch's operation, credentials and rate. Returns the principal for [`Self::extension`].
     #[crate::boxed]
     pub async fn admit_fetch(&self, fetch: &TimFetch, from: IpAddr) -> Result<Principal, Error> {
-        if !TimFetch::OPERATIONS.contains(&fetch.request.op.as_str()) {
+        if messenger::policy(&fetch.request.op).fetch != Fetchable {
             return Err(Error::Invalid(format!(
                 "request.op: needs a session; log in, or use one of {}",
                 TimFetch::OPERATIONS.join(", ")

@@ -27,7 +27,7 @@ mod typing;
 pub use crate::allow_list::edit_for_others;
 pub use crate::chat::{Chat, Visibility};
 pub use crate::edit::merge_edit;
-pub use dispatch::op_name;
+pub use dispatch::{policies, policy};
 
 use crate::service::Service;
 use std::sync::Arc;

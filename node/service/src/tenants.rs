@@ -13,6 +13,7 @@ pub use watch::{CrossingCount, watch};
 use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
+use crate::policy::MissingRoom;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_catalogue::protocol::CROSSES_TENANTS;
@@ -136,8 +137,13 @@ impl Service {
 
     /// Checks every ID in a request of command 98, except in the lists whose handlers omit what does not exist.
     #[crate::boxed]
-    pub(crate) async fn admit_request(&self, from: &Principal, request: &TimRequest) -> Result<(), Error> {
-        for (named, missing) in names::of_request(&self.runtime.ids, request) {
+    pub(crate) async fn admit_request(
+        &self,
+        from: &Principal,
+        request: &TimRequest,
+        missing_room: MissingRoom,
+    ) -> Result<(), Error> {
+        for (named, missing) in names::of_request(&self.runtime.ids, request, missing_room) {
             self.admit_id(from, &named, missing).await?;
         }
         Ok(())

@@ -8,6 +8,7 @@ use super::request::{Action, Proofs, Request};
 use super::subscriptions::{SUBSCRIPTIONS_MAX, Subscriptions, Ticket};
 use super::{Mailboxes, unix_seconds};
 use crate::error::Error;
+use crate::policy::Route;
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use futures::stream::FuturesUnordered;
@@ -97,8 +98,8 @@ impl<T: Send + 'static> Client<T> {
     }
 
     /// Takes a request, or the reason why it cannot be decoded. [`Self::poll`] starts it.
-    pub fn submit(&mut self, tag: T, request: Result<TimRequest, Error>) {
-        let request = request.and_then(|request| Request::parse(&request));
+    pub fn submit(&mut self, tag: T, route: Route, request: Result<TimRequest, Error>) {
+        let request = request.and_then(|request| Request::parse(route, &request));
         let valid = request.as_ref().ok().and_then(Option::as_ref);
         let turn = self.reserve(valid.map_or(1, |request| self.proofs.cost(request)));
         self.held = Some(Held { tag, request, turn });

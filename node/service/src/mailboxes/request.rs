@@ -2,7 +2,7 @@
 
 use super::errors::{invalid, refused};
 use crate::error::Error;
-use crate::route::{MailboxOp, Route};
+use crate::policy::{MailboxOp, Route};
 use aws_lc_rs::digest::{Context, SHA256};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use bytes::Bytes;
@@ -93,8 +93,8 @@ fn put(fields: &TimMailboxRequest, key: Option<Key>) -> Result<Operation, Error>
 
 impl Request {
     /// Returns `None` for `mailboxInfo`, which has no fields.
-    pub(super) fn parse(request: &TimRequest) -> Result<Option<Self>, Error> {
-        let op = match Route::of(&request.op) {
+    pub(super) fn parse(route: Route, request: &TimRequest) -> Result<Option<Self>, Error> {
+        let op = match route {
             Route::MailboxInfo => return Ok(None),
             Route::Mailbox(op) => op,
             Route::Service | Route::DeleteAccount | Route::Stream(_) => {

@@ -1,10 +1,13 @@
 //! Operations on accounts: finding one by name, issuing its mailbox tokens, and deleting it.
+//!
+//! It also declares the operations of a mailbox connection, which spend those tokens.
 
 use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare, guarded};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::Requester;
 use crate::error::Error;
 use crate::fields::required;
+use crate::policy::{Exclusive, MailboxOp, NoBots, NoFetch, NoSuchRoom, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -19,15 +22,27 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        guarded(op::FIND_ACCOUNT, require_credentials, |fields| {
-            let (name, domain) = (required(fields.name.clone(), "name")?, fields.domain.clone());
-            Ok(Self::Find { name, domain })
-        }),
-        declare(op::MAILBOX_TOKENS, |fields| {
+        declare(op::FIND_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
+            require_credentials,
+            |fields| {
+                let (name, domain) = (required(fields.name.clone(), "name")?, fields.domain.clone());
+                Ok(Self::Find { name, domain })
+            },
+        ),
+        declare(op::MAILBOX_TOKENS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let blinded = fields.mailbox.as_ref().and_then(|given| given.blinded.clone());
             let blinded = blinded.unwrap_or_default();
             Ok(Self::MailboxTokens { blinded })
         }),
+        declare(op::DELETE_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::DeleteAccount),
+        declare(op::MAILBOX_INFO, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::MailboxInfo),
+        declare(op::CREATE_MAILBOX, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .routed(Route::Mailbox(MailboxOp::Create)),
+        declare(op::PUT, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Put)),
+        declare(op::FETCH, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Fetch)),
+        declare(op::TRIM, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Trim)),
+        declare(op::DELETE_MAILBOX, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .routed(Route::Mailbox(MailboxOp::Delete)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

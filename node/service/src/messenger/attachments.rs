@@ -4,12 +4,13 @@ mod resume;
 mod revocation;
 
 use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare, guarded};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::access::Access;
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
 use crate::chat::{Chat, Visibility};
 use crate::error::{AttachmentError, Error};
 use crate::fields::{Fields, invalid, required};
+use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim;
@@ -53,8 +54,8 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::INFO, |_| Ok(Self::Info)),
-        declare(op::UPLOAD, |fields| {
+        declare(op::INFO, Exclusive, BotsToo, NoFetch, NoSuchRoom).decode(|_| Ok(Self::Info)),
+        declare(op::UPLOAD, Exclusive, BotsToo, NoFetch, NoSuchRoom).decode(|fields| {
             Ok(Self::Upload {
                 chat: fields.chat()?,
                 name: required(fields.name.clone(), "name")?,
@@ -62,13 +63,15 @@ impl Handler for Request {
                 size: size(fields)?,
             })
         }),
-        declare(op::DOWNLOAD, |fields| {
-            Ok(Self::Download(fields.chat()?, fields.mid()?))
-        }),
-        guarded(op::COPY_ATTACHMENT, require_credentials, |fields| {
-            let (source, target, mid) = (fields.chat()?, target(fields)?, fields.mid()?);
-            Ok(Self::Copy { source, mid, target })
-        }),
+        declare(op::DOWNLOAD, Exclusive, BotsToo, NoFetch, NotAMember)
+            .decode(|fields| Ok(Self::Download(fields.chat()?, fields.mid()?))),
+        declare(op::COPY_ATTACHMENT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
+            require_credentials,
+            |fields| {
+                let (source, target, mid) = (fields.chat()?, target(fields)?, fields.mid()?);
+                Ok(Self::Copy { source, mid, target })
+            },
+        ),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

@@ -3,6 +3,7 @@
 //! The rest of a call's signalling is messages between clients; see `docs/clients/calls.md`.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::signing;
@@ -18,7 +19,8 @@ const PSEUDONYM_BYTES: usize = 12;
 pub(super) struct Request;
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::ICE_SERVERS, |_| Ok(Self))];
+    const OPERATIONS: &[Declaration<Self>] =
+        &[declare(op::ICE_SERVERS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self))];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         let (config, now_ms) = (&service.runtime.config.calls, clock::wall_ms());

@@ -8,6 +8,7 @@ use crate::chat::Chat;
 use crate::error::Error;
 use crate::local_store::LocalStore;
 use crate::mentions::{drop_blocked, is_mention};
+use crate::policy::{Background, BotsToo, Fetchable, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::sync_points::SyncPoint;
@@ -78,13 +79,16 @@ pub(super) struct Request {
 }
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::CONVERSATIONS, |fields| {
-        Ok(Self {
-            token: fields.token.clone(),
-            limit: fields.limit()?,
-            with_hidden: fields.include_hidden == Some(true),
-        })
-    })];
+    const OPERATIONS: &[Declaration<Self>] =
+        &[
+            declare(op::CONVERSATIONS, Background, BotsToo, Fetchable, NoSuchRoom).decode(|fields| {
+                Ok(Self {
+                    token: fields.token.clone(),
+                    limit: fields.limit()?,
+                    with_hidden: fields.include_hidden == Some(true),
+                })
+            }),
+        ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let token = self.token.as_deref();

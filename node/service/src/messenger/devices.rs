@@ -1,9 +1,10 @@
 //! An account's named devices, and their login credentials.
 
 use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare, guarded};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::error::Error;
 use crate::fields::required;
+use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_node_runtime::databases::Databases;
@@ -17,13 +18,11 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::DEVICES, |_| Ok(Self::List)),
-        declare(op::REMOVE_DEVICE, |fields| {
-            required(fields.device.clone(), "device").map(Self::Remove)
-        }),
-        guarded(op::DEVICE_CREDENTIAL, require_credentials, |_| {
-            Ok(Self::IssueCredential)
-        }),
+        declare(op::DEVICES, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self::List)),
+        declare(op::REMOVE_DEVICE, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| required(fields.device.clone(), "device").map(Self::Remove)),
+        declare(op::DEVICE_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_credentials, |_| Ok(Self::IssueCredential)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

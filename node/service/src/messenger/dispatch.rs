@@ -8,34 +8,49 @@ use super::{
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
 use crate::mailboxes;
+use crate::policy::{Policy, Route};
 use crate::principal::Principal;
-use crate::route::Route;
 use crate::service::Service;
 use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use tim_wire::complete::{TimRequest, TimResponse, op};
 
-/// A running request, or why it was rejected. `None` if the feature does not declare the operation.
+/// A running request, or why it was rejected. `None` if the feature does not run the operation.
 type Started<'a> = Option<Result<BoxFuture<'a, Reply>, Error>>;
 type Start = for<'a> fn(&'a Service, &'a Principal, &TimRequest, usize) -> Started<'a>;
 
-const FEATURES: &[Start] = &[
-    start::<accounts::Request>,
-    start::<attachments::Request>,
-    start::<calls::Request>,
-    start::<conversations::Request>,
-    start::<devices::Request>,
-    start::<encryption::Request>,
-    start::<history::Request>,
-    start::<invitations::Request>,
-    start::<moderation::Request>,
-    start::<network::Request>,
-    start::<pins::Request>,
-    start::<push::Request>,
-    start::<receipts::Request>,
-    start::<search::Request>,
-    start::<streams::Request>,
-    start::<typing::Request>,
+/// A [`Handler`] without its type.
+struct Feature {
+    policies: fn() -> Vec<Policy>,
+    start: Start,
+}
+
+const FEATURES: &[Feature] = &[
+    feature::<accounts::Request>(),
+    feature::<attachments::Request>(),
+    feature::<calls::Request>(),
+    feature::<conversations::Request>(),
+    feature::<devices::Request>(),
+    feature::<encryption::Request>(),
+    feature::<history::Request>(),
+    feature::<invitations::Request>(),
+    feature::<moderation::Request>(),
+    feature::<network::Request>(),
+    feature::<pins::Request>(),
+    feature::<push::Request>(),
+    feature::<receipts::Request>(),
+    feature::<search::Request>(),
+    feature::<streams::Request>(),
+    feature::<typing::Request>(),
 ];
+
+const fn feature<T: Handler>() -> Feature {
+    Feature {
+        policies: || T::OPERATIONS.iter().map(|known| known.policy).collect(),
+        start: start::<T>,
+    }
+}
 
 fn start<'a, T: Handler>(
     service: &'a Service,
@@ -43,18 +58,32 @@ fn start<'a, T: Handler>(
     request: &TimRequest,
     bytes_max: usize,
 ) -> Started<'a> {
-    let declared = T::OPERATIONS.iter().find(|known| known.name == request.op)?;
+    let declared = T::OPERATIONS
+        .iter()
+        .find(|known| known.policy.name == request.op)?;
+    let (guard, decode) = declared.decoder?;
     let (ids, caller) = (&service.runtime.ids, &principal.account);
-    let decode = |()| (declared.decode)(&Fields { request, ids, caller });
-    Some(match (declared.guard)(service, principal).and_then(decode) {
+    let decode = |()| decode(&Fields { request, ids, caller });
+    Some(match guard(service, principal).and_then(decode) {
         Ok(decoded) => Ok(Box::pin(decoded.run(service, principal, bytes_max))),
         Err(error) => Err(error),
     })
 }
 
-/// Returns the name of an operation for telemetry, which must not hold a client's own text.
-pub fn op_name(op: &str) -> &'static str {
-    op::ALL.iter().find(|known| **known == op).unwrap_or(&"unknown")
+/// Returns the policy of an operation. That of an unknown name allows nothing.
+pub fn policy(op: &str) -> Policy {
+    static BY_NAME: LazyLock<BTreeMap<&str, Policy>> =
+        LazyLock::new(|| declared().map(|policy| (policy.name, policy)).collect());
+    BY_NAME.get(op).copied().unwrap_or(Policy::UNKNOWN)
+}
+
+/// Returns the policies of all operations, in the order of the protocol's list.
+pub fn policies() -> impl Iterator<Item = Policy> {
+    op::ALL.iter().copied().map(policy)
+}
+
+fn declared() -> impl Iterator<Item = Policy> {
+    FEATURES.iter().flat_map(|feature| (feature.policies)())
 }
 
 impl Service {
@@ -67,19 +96,55 @@ impl Service {
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
         self.require_messenger()?;
-        if let Route::MailboxInfo | Route::Mailbox(_) = Route::of(&request.op) {
+        let Policy {
+            route, missing_room, ..
+        } = policy(&request.op);
+        if let Route::MailboxInfo | Route::Mailbox(_) = route {
             return Err(mailboxes::logged_in());
         }
-        let Some(running) = (FEATURES.iter()).find_map(|start| start(self, principal, &request, bytes_max))
+        let Some(running) =
+            (FEATURES.iter()).find_map(|feature| (feature.start)(self, principal, &request, bytes_max))
         else {
             return Err(invalid("op", &format!("unknown; valid: {}", op::ALL.join(", "))));
         };
         let running = running?;
         if self.has_tenants() {
-            self.admit_request(principal, &request).await?;
+            self.admit_request(principal, &request, missing_room).await?;
         }
         let mut response = running.await?;
         response.id = Some(request.id);
         Ok(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy::{Fetchable, NoBots, NoFetch};
+    use tim_wire::extension::TimFetch;
+
+    #[test]
+    fn every_operation_has_one_declaration() {
+        let mut names = Vec::from_iter(declared().map(|policy| policy.name));
+        names.sort_by_key(|name| op::ALL.iter().position(|known| known == name));
+        assert_eq!(names, op::ALL);
+    }
+
+    #[test]
+    fn unknown_operation_is_closed_and_keeps_its_name_out_of_telemetry() {
+        let unknown = policy("History");
+        assert_eq!(
+            (unknown.name, unknown.bots, unknown.fetch),
+            ("unknown", NoBots, NoFetch)
+        );
+    }
+
+    #[test]
+    fn fetchable_operations_are_those_published_to_clients() {
+        let fetchable = policies().filter(|policy| policy.fetch == Fetchable);
+        assert_eq!(
+            Vec::from_iter(fetchable.map(|policy| policy.name)),
+            TimFetch::OPERATIONS
+        );
     }
 }

@@ -9,6 +9,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_own;
 use crate::network::Part;
+use crate::policy::{BotsToo, Exclusive, Fetchable, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -45,26 +46,26 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::KEYS, |_| Ok(Self::Keys)),
-        declare(op::PUT_KEYS, |fields| {
-            input::keys_update(fields).map(Self::PutKeys)
-        }),
-        declare(op::RECORDS, |fields| input::accounts(fields).map(Self::Records)),
-        declare(op::ENCRYPT, |fields| fields.chat().map(Self::Encrypt)),
-        declare(op::CONVERSATION_KEYS, |fields| {
-            fields.chat().map(Self::ConversationKeys)
-        }),
-        declare(op::PUT_MEMBER_LIST, |fields| {
+        declare(op::KEYS, Exclusive, NoBots, Fetchable, NoSuchRoom).decode(|_| Ok(Self::Keys)),
+        declare(op::PUT_KEYS, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| input::keys_update(fields).map(Self::PutKeys)),
+        declare(op::RECORDS, Exclusive, NoBots, Fetchable, NoSuchRoom)
+            .decode(|fields| input::accounts(fields).map(Self::Records)),
+        declare(op::ENCRYPT, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| fields.chat().map(Self::Encrypt)),
+        // The SDKs of bots check with it that a conversation is not encrypted.
+        declare(op::CONVERSATION_KEYS, Exclusive, BotsToo, Fetchable, NoSuchRoom)
+            .decode(|fields| fields.chat().map(Self::ConversationKeys)),
+        declare(op::PUT_MEMBER_LIST, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (room, list, epoch) = (fields.room()?, input::member_list(fields)?, input::epoch(fields)?);
             Ok(Self::PutMemberList { room, list, epoch })
         }),
-        declare(op::PUT_GRANTS, |fields| {
+        declare(op::PUT_GRANTS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (chat, grants, epoch) = (fields.chat()?, input::grants(fields)?, input::epoch(fields)?);
             Ok(Self::PutGrants { chat, grants, epoch })
         }),
-        declare(op::GRANTS, |fields| {
-            Ok(Self::Grants(fields.chat()?, input::sessions(fields)?))
-        }),
+        declare(op::GRANTS, Exclusive, NoBots, Fetchable, NoSuchRoom)
+            .decode(|fields| Ok(Self::Grants(fields.chat()?, input::sessions(fields)?))),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {

@@ -4,6 +4,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
 use crate::fields::invalid;
 use crate::history_item::items;
+use crate::policy::{Background, BotsToo, Fetchable, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::id::{AccountId, Mid};
@@ -22,16 +23,25 @@ pub(super) struct Request {
 }
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::HISTORY, |fields| {
-        let (chat, limit) = (fields.chat()?, fields.limit()?);
-        let range = match (fields.after, fields.optional_mid()?) {
-            (None, before) => HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1)))),
-            (Some(after @ 0..), None) => HistoryRange::After(Mid(after.cast_unsigned())),
-            (Some(_), Some(_)) => return Err(invalid("after", "cannot be combined with mid; omit one")),
-            (Some(after), None) => return Err(invalid("after", &format!("{after}; must not be negative"))),
-        };
-        Ok(Self { chat, range, limit })
-    })];
+    const OPERATIONS: &[Declaration<Self>] =
+        &[
+            declare(op::HISTORY, Background, BotsToo, Fetchable, NotAMember).decode(|fields| {
+                let (chat, limit) = (fields.chat()?, fields.limit()?);
+                let range = match (fields.after, fields.optional_mid()?) {
+                    (None, before) => {
+                        HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1))))
+                    }
+                    (Some(after @ 0..), None) => HistoryRange::After(Mid(after.cast_unsigned())),
+                    (Some(_), Some(_)) => {
+                        return Err(invalid("after", "cannot be combined with mid; omit one"));
+                    }
+                    (Some(after), None) => {
+                        return Err(invalid("after", &format!("{after}; must not be negative")));
+                    }
+                };
+                Ok(Self { chat, range, limit })
+            }),
+        ];
 
     /// Returns the first message even if it exceeds `bytes_max`.
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {

@@ -11,6 +11,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
 use crate::listing::list_room;
+use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::rooms::notice;
 use crate::service::Service;
@@ -85,9 +86,11 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::ACCEPT_INVITATION, |fields| fields.room().map(Self::Accept)),
-        declare(op::DECLINE_INVITATION, |fields| fields.room().map(Self::Decline)),
-        declare(op::INVITATIONS, |fields| {
+        declare(op::ACCEPT_INVITATION, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .decode(|fields| fields.room().map(Self::Accept)),
+        declare(op::DECLINE_INVITATION, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .decode(|fields| fields.room().map(Self::Decline)),
+        declare(op::INVITATIONS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (room, limit) = (fields.room()?, fields.limit()?);
             let after = match fields.token.as_deref() {
                 None => None,
@@ -95,15 +98,15 @@ impl Handler for Request {
             };
             Ok(Self::List { room, after, limit })
         }),
-        declare(op::CREATE_LINK, |fields| {
+        declare(op::CREATE_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (room, seconds) = (fields.room()?, required(fields.seconds, "seconds")?);
             Ok(Self::CreateLink { room, seconds })
         }),
-        declare(op::REVOKE_LINKS, |fields| fields.room().map(Self::RevokeLinks)),
-        declare(op::JOIN_BY_LINK, |fields| {
-            required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })
-        }),
-        declare(op::PREVIEW_LINK, |fields| {
+        declare(op::REVOKE_LINKS, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| fields.room().map(Self::RevokeLinks)),
+        declare(op::JOIN_BY_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })),
+        declare(op::PREVIEW_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             required(fields.token.clone(), "token").map(|token| Self::PreviewLink { token })
         }),
     ];

@@ -7,6 +7,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
 use crate::mention_rule::parse_rule;
+use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::reactions::{is_removed, reaction_of};
 use crate::service::Service;
@@ -43,14 +44,14 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::MUTE_MEMBER, |fields| {
+        declare(op::MUTE_MEMBER, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             Ok(Self::Mute {
                 room: fields.room()?,
                 member: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,
                 seconds: required(fields.seconds, "seconds")?,
             })
         }),
-        declare(op::CONFIGURE_ROOM, |fields| {
+        declare(op::CONFIGURE_ROOM, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let change = RoomConfiguration {
                 closed: fields.closed,
                 history_hidden: fields.history_hidden,
@@ -63,7 +64,7 @@ impl Handler for Request {
                 parse_rule(fields.mention_everyone.as_ref(), "request.mentionEveryone")?,
             ))
         }),
-        declare(op::REMOVE_REACTION, |fields| {
+        declare(op::REMOVE_REACTION, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (room, mid) = (fields.room()?, fields.mid()?);
             let author = tim::account(fields.ids, fields.account.as_deref(), "request.account")?;
             Ok(Self::RemoveReaction(room, mid, author))

@@ -1,8 +1,9 @@
 //! The operations on addresses and their hosts. [`crate::network`] implements them.
 
-use super::operation::{Declaration, Handler, Reply, guarded};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::error::Error;
 use crate::fields::{invalid, required};
+use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -31,11 +32,13 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        guarded(op::NETWORK, require_network, |_| Ok(Self::Status)),
-        guarded(op::FIND_ADDRESS, require_network, |fields| {
-            required(fields.peer.clone(), "peer").map(|address| Self::Find { address })
-        }),
-        guarded(op::JOIN_NETWORK, require_owner, |fields| {
+        declare(op::NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_network, |_| Ok(Self::Status)),
+        declare(op::FIND_ADDRESS, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_network, |fields| {
+                required(fields.peer.clone(), "peer").map(|address| Self::Find { address })
+            }),
+        declare(op::JOIN_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
             let room = |text: &str| RoomName::of(&RoomId::new(text).ok()?);
             Ok(Self::Join {
                 record: required(fields.record.clone(), "record")?,
@@ -46,10 +49,11 @@ impl Handler for Request {
                 ),
             })
         }),
-        guarded(op::LEAVE_NETWORK, require_owner, |fields| {
+        declare(op::LEAVE_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
             required(fields.record.clone(), "record").map(|record| Self::Leave { record })
         }),
-        guarded(op::ADDRESS_TOKEN, require_owner, |_| Ok(Self::Token)),
+        declare(op::ADDRESS_TOKEN, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_owner, |_| Ok(Self::Token)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::fields::Fields;
+use crate::policy::{Bots, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_wire::complete::TimResponse;
@@ -29,18 +30,59 @@ pub(super) trait Handler: Sized + 'static {
 
 /// One operation.
 pub(super) struct Declaration<T> {
-    /// The value of `request.op`, which is also the label in telemetry.
-    pub(super) name: &'static str,
-    pub(super) guard: Guard,
-    /// The first invalid field is reported, so clients can observe the order of the checks.
-    pub(super) decode: Decode<T>,
+    pub(super) policy: Policy,
+    /// Set if the route is [`Route::Service`].
+    pub(super) decoder: Option<(Guard, Decode<T>)>,
 }
 
-pub(super) const fn declare<T>(name: &'static str, decode: Decode<T>) -> Declaration<T> {
-    guarded(name, |_, _| Ok(()), decode)
+/// A declaration that still needs its route.
+pub(super) struct Unrouted(Policy);
+
+/// Begins a declaration. No part of the policy has a default.
+pub(super) const fn declare(
+    name: &'static str,
+    ordering: Ordering,
+    bots: Bots,
+    fetch: Fetch,
+    missing_room: MissingRoom,
+) -> Unrouted {
+    Unrouted(Policy {
+        name,
+        route: Route::Service,
+        ordering,
+        bots,
+        fetch,
+        missing_room,
+    })
 }
 
-/// Declares an operation with a check that takes precedence over invalid fields.
-pub(super) const fn guarded<T>(name: &'static str, guard: Guard, decode: Decode<T>) -> Declaration<T> {
-    Declaration { name, guard, decode }
+impl Unrouted {
+    /// Runs it in [`Handler::run`]. The first invalid field is reported, so clients can observe the order of the checks.
+    pub(super) const fn decode<T>(self, decode: Decode<T>) -> Declaration<T> {
+        self.guarded(|_, _| Ok(()), decode)
+    }
+
+    /// Like [`Self::decode`], with a check that takes precedence over invalid fields.
+    pub(super) const fn guarded<T>(self, guard: Guard, decode: Decode<T>) -> Declaration<T> {
+        Declaration {
+            policy: self.0,
+            decoder: Some((guard, decode)),
+        }
+    }
+
+    /// Leaves it to its connection. Declarations are constants, so a failed assertion is a compile error.
+    pub(super) const fn routed<T>(self, route: Route) -> Declaration<T> {
+        assert!(!matches!(route, Route::Service), "use `decode` or `guarded`");
+        assert!(
+            matches!(
+                (self.0.ordering, self.0.fetch),
+                (Ordering::Exclusive, Fetch::NoFetch)
+            ),
+            "an operation of a connection must be `Exclusive` and `NoFetch`"
+        );
+        Declaration {
+            policy: Policy { route, ..self.0 },
+            decoder: None,
+        }
+    }
 }

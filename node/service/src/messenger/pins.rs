@@ -7,6 +7,7 @@ use crate::chat::{Chat, Visibility};
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
+use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
@@ -20,11 +21,11 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::PIN_MESSAGE, |fields| {
+        declare(op::PIN_MESSAGE, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let (mid, pinned) = (fields.mid()?, required(fields.pinned, "pinned")?);
             Ok(Self::Change(fields.chat()?, PinChange { mid, pinned }))
         }),
-        declare(op::PINS, |fields| {
+        declare(op::PINS, Exclusive, BotsToo, NoFetch, NotAMember).decode(|fields| {
             let (before, chat) = (fields.optional_mid()?, fields.chat()?);
             Ok(Self::List { chat, before })
         }),

@@ -3,6 +3,7 @@
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
+use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
@@ -40,21 +41,20 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::READ, |fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
-        declare(op::RECEIPTS, |fields| {
+        declare(op::READ, Background, BotsToo, NoFetch, NotAMember)
+            .decode(|fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
+        declare(op::RECEIPTS, Background, BotsToo, NoFetch, NotAMember).decode(|fields| {
             let (limit, chat, token) = (fields.limit()?, fields.chat()?, fields.token.clone());
             Ok(Self::Receipts { chat, token, limit })
         }),
-        declare(op::PREFERENCES, |fields| {
+        declare(op::PREFERENCES, Exclusive, NoBots, NoFetch, NotAMember).decode(|fields| {
             let (chat, pinned, muted) = (fields.chat()?, fields.pinned, fields.muted);
             Ok(Self::Preferences { chat, pinned, muted })
         }),
-        declare(op::HIDE, |fields| {
-            Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))
-        }),
-        declare(op::CLEAR_HISTORY, |fields| {
-            Ok(Self::Clear(fields.chat()?, fields.mid()?))
-        }),
+        declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember)
+            .decode(|fields| Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))),
+        declare(op::CLEAR_HISTORY, Exclusive, NoBots, NoFetch, NotAMember)
+            .decode(|fields| Ok(Self::Clear(fields.chat()?, fields.mid()?))),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {

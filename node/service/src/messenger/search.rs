@@ -6,6 +6,7 @@ use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
 use crate::fields::required;
 use crate::history_item;
+use crate::policy::{Background, BotsToo, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::search_limits;
 use crate::service::Service;
@@ -39,15 +40,16 @@ pub(super) struct Request {
 }
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::SEARCH, |fields| {
-        let is_named = fields.peer.is_some() || fields.room.is_some();
-        Ok(Self {
-            chat: is_named.then(|| fields.chat()).transpose()?,
-            text: required(fields.text.clone(), "text")?,
-            token: fields.token.clone(),
-            limit: fields.limit()?,
-        })
-    })];
+    const OPERATIONS: &[Declaration<Self>] = &[declare(op::SEARCH, Background, BotsToo, NoFetch, NotAMember)
+        .decode(|fields| {
+            let is_named = fields.peer.is_some() || fields.room.is_some();
+            Ok(Self {
+                chat: is_named.then(|| fields.chat()).transpose()?,
+                text: required(fields.text.clone(), "text")?,
+                token: fields.token.clone(),
+                limit: fields.limit()?,
+            })
+        })];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let token = self.token.as_deref();

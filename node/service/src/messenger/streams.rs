@@ -1,7 +1,8 @@
-//! The `stopMessage` operation. A writer's operations belong to its connection, and have their own routes.
+//! The operations of streamed messages. Only `stopMessage` runs here: those of a writer belong to its connection.
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
+use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, Route, StreamStep};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::streamed::input;
@@ -16,13 +17,23 @@ pub(super) struct Request {
 }
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::STOP_MESSAGE, |fields| {
-        Ok(Self {
-            chat: fields.chat()?,
-            writer: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,
-            id: input::message_id(fields.request)?,
-        })
-    })];
+    const OPERATIONS: &[Declaration<Self>] = &[
+        declare(op::START_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .routed(Route::Stream(StreamStep::Start)),
+        declare(op::APPEND_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .routed(Route::Stream(StreamStep::Append)),
+        declare(op::FINISH_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .routed(Route::Stream(StreamStep::Finish)),
+        declare(op::ABORT_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
+            .routed(Route::Stream(StreamStep::Abort)),
+        declare(op::STOP_MESSAGE, Background, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+            Ok(Self {
+                chat: fields.chat()?,
+                writer: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,
+                id: input::message_id(fields.request)?,
+            })
+        }),
+    ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         service

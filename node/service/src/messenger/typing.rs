@@ -6,6 +6,7 @@ use super::events::{
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::Error;
+use crate::policy::{BotsToo, Immediate, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::id::{AccountId, SessionId};
@@ -14,7 +15,9 @@ use tim_wire::complete::{TimResponse, event, op};
 pub(super) struct Request(Chat);
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] = &[declare(op::TYPING, |fields| fields.chat().map(Self))];
+    const OPERATIONS: &[Declaration<Self>] =
+        &[declare(op::TYPING, Immediate, BotsToo, NoFetch, NoSuchRoom)
+            .decode(|fields| fields.chat().map(Self))];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         service.typing(principal, &self.0).await?;

@@ -5,6 +5,7 @@
 use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
+use crate::policy::MissingRoom;
 use crate::tim;
 use tim_core::conversation::{Operation, Refusal, RoomChange, RoomOperation};
 use tim_core::id::{AccountId, RoomId};
@@ -12,22 +13,9 @@ use tim_core::placement;
 use tim_node_runtime::session::Receiver;
 use tim_store::{Listed, ListedConversation};
 use tim_wire::IdScheme;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::complete::TimRequest;
 
 type Named = (Chat, Error);
-
-/// The operations for which a missing room is one that the caller is no member of.
-const READS: &[&str] = &[
-    op::HISTORY,
-    op::READ,
-    op::RECEIPTS,
-    op::PREFERENCES,
-    op::HIDE,
-    op::CLEAR_HISTORY,
-    op::SEARCH,
-    op::PINS,
-    op::DOWNLOAD,
-];
 
 pub(super) fn missing(chat: &Chat) -> Error {
     match chat {
@@ -135,9 +123,8 @@ pub(super) fn of_command(command: &Command) -> Vec<Named> {
 }
 
 /// Skips a malformed ID, which an operation that uses it has refused already.
-pub(super) fn of_request(ids: &IdScheme, request: &TimRequest) -> Vec<Named> {
+pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: MissingRoom) -> Vec<Named> {
     let TimRequest {
-        op: operation,
         peer,
         room,
         account,
@@ -159,6 +146,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest) -> Vec<Named> {
         // A mention reaches only a reader of the message.
         extend: _,
         // These name no account or room.
+        op: _,
         id: _,
         mid: _,
         limit: _,
@@ -191,12 +179,14 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest) -> Vec<Named> {
     } = request;
     let mut named = Vec::new();
     for text in [room, to_room].into_iter().flatten() {
-        named.extend(tim::room(ids, Some(text), "", Error::Invalid).ok().map(|room| {
-            match READS.contains(&operation.as_str()) {
-                true => joined_room(&room),
-                false => named_room(&room, None),
-            }
-        }));
+        named.extend(
+            tim::room(ids, Some(text), "", Error::Invalid)
+                .ok()
+                .map(|room| match missing_room {
+                    MissingRoom::NotAMember => joined_room(&room),
+                    MissingRoom::NoSuchRoom => named_room(&room, None),
+                }),
+        );
     }
     let readers = boxes.iter().flatten().map(|one| &one.account);
     for text in [peer, to_peer, account].into_iter().flatten().chain(readers) {
@@ -215,7 +205,6 @@ mod tests {
         let ids = IdScheme::default();
         let [room, peer, reader] = ["room", "peer", "reader"].map(|name| ids.account_id(name, ""));
         let request = TimRequest {
-            op: op::HISTORY.to_owned(),
             room: Some(room.clone()),
             to_peer: Some(peer.clone()),
             account: Some("not an ID".to_owned()),
@@ -230,7 +219,7 @@ mod tests {
             named_account(&AccountId::new(peer).unwrap()),
             named_account(&AccountId::new(reader).unwrap()),
         ];
-        assert_eq!(of_request(&ids, &request), expected);
+        assert_eq!(of_request(&ids, &request, MissingRoom::NotAMember), expected);
     }
 
     #[test]

@@ -5,8 +5,8 @@ use tim_core::conversation::{Operation, Refusal, RoomConfiguration, RoomOperatio
 use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_node_service::history::{HistoryScope, PageRange};
-use tim_node_service::messenger::Chat;
-use tim_node_service::route::Route;
+use tim_node_service::messenger::{Chat, policy};
+use tim_node_service::policy::Route;
 use tim_node_service::{Error, Outcome, Principal, Service, tim};
 use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::{EDIT, REACTION};
@@ -116,7 +116,7 @@ async fn everything_new_needs_the_feature_level() {
 async fn every_operation_has_a_declaration() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;
-    for op in op::ALL.iter().filter(|op| Route::of(op) == Route::Service) {
+    for op in op::ALL.iter().filter(|op| policy(op).route == Route::Service) {
         let request = TimRequest {
             op: (*op).to_owned(),
             ..TimRequest::default()

@@ -1,33 +1,16 @@
 //! The allow-list of frames that a bot's session may send.
 //!
-//! A new command or operation is refused until it is listed here. An ordinary user's permissions apply on top.
+//! A new command is refused until it is listed here, and an operation of command 98 declares its own policy.
+//! An ordinary user's permissions apply on top.
 
-use tim_node_service::Error;
 use tim_node_service::bot_scope::refusal;
-use tim_node_service::route::Route;
-use tim_wire::complete::{COMMAND, TimRequest, op};
+use tim_node_service::policy::Bots;
+use tim_node_service::{Error, messenger};
+use tim_wire::complete::{COMMAND, TimRequest};
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::structs::operation::{APPLICATION_FIRST, NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{ClientFrame, ClientRequest};
-
-/// The operations of command 98, besides those of a stream's writer.
-const OPERATIONS: &[&str] = &[
-    op::INFO,
-    op::CONVERSATIONS,
-    op::HISTORY,
-    op::SEARCH,
-    op::PINS,
-    op::READ,
-    op::RECEIPTS,
-    op::TYPING,
-    op::UPLOAD,
-    op::DOWNLOAD,
-    op::ACCEPT_INVITATION,
-    op::DECLINE_INVITATION,
-    // The SDKs check with it that a conversation is not encrypted.
-    op::CONVERSATION_KEYS,
-];
 
 /// The operations of command 41. The service lets a bot add only an account that has sent it a friend request.
 const BUSINESS: &[i32] = &[
@@ -45,7 +28,7 @@ pub(super) fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
         COMMAND => frame
             .decode::<TimRequest>()
             .ok()
-            .map(|request| allows_operation(&request.op)),
+            .map(|request| messenger::policy(&request.op).bots == Bots::BotsToo),
         _ => frame.request().ok().as_ref().map(allows_request),
     };
     match is_allowed {
@@ -54,10 +37,6 @@ pub(super) fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
         )),
         Some(true) | None => Ok(()),
     }
-}
-
-fn allows_operation(name: &str) -> bool {
-    OPERATIONS.contains(&name) || matches!(Route::of(name), Route::Stream(_))
 }
 
 fn allows_request(request: &ClientRequest) -> bool {

@@ -8,7 +8,7 @@ use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
 use tim_node_service::accounts::{Requester, blocks};
-use tim_node_service::route::{Ordering, Route};
+use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::complete::{TimRequest, TimResponse, op};
@@ -22,7 +22,7 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Call {
     /// `None` if not even the ID can be decoded.
     pub(super) id: Option<i64>,
-    op: &'static str,
+    pub(super) policy: Policy,
     since: Instant,
     span: Span,
 }
@@ -40,7 +40,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let kind = (frame.payload.len(), request.op == op::READ);
     super::after_outcomes(connection, move |connection| {
         let Some(live) = &connection.live else { return };
-        let ordering = Ordering::of(&request.op);
+        let ordering = call.policy.ordering;
         if ordering == Ordering::Exclusive {
             return connection
                 .after_background(move |connection| run_exclusive(connection, call, request, bytes_max));
@@ -64,7 +64,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
 }
 
 fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, bytes_max: usize) {
-    match Route::of(&request.op) {
+    match call.policy.route {
         Route::DeleteAccount => delete_account(connection, call, request),
         Route::Stream(step) => {
             let respond: streamed::Respond =
@@ -107,16 +107,16 @@ impl Call {
         let mut request = TimRequest::decode_payload(&frame.payload, frame.encoding)
             .map_err(|error| Error::Invalid(format!("request: cannot decode the payload: {error}")));
         request.iter_mut().for_each(TimRequest::read_older_forms);
-        let op = messenger::op_name(request.as_ref().map_or("", |request| &request.op));
+        let policy = messenger::policy(request.as_ref().map_or("", |request| &request.op));
         let mut span = Span::root(&names::FRAME_REQUEST, Kind::Server);
         if span.is_recording() {
-            span.set(attribute(&names::REQUEST_OP, op));
+            span.set(attribute(&names::REQUEST_OP, policy.name));
         }
         let call = Self {
             id: request
                 .as_ref()
                 .map_or_else(|_| frame_id::of(frame), |request| Some(request.id)),
-            op,
+            policy,
             since: Instant::now(),
             span,
         };
@@ -150,7 +150,7 @@ impl Call {
         }
         edge.runtime
             .metrics
-            .request_answered(self.op, self.since, error_type);
+            .request_answered(self.policy.name, self.since, error_type);
         frame.unwrap_or_else(|refusal| refusal.response(self.id, encoding))
     }
 }

@@ -9,7 +9,7 @@ use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::CloseReason;
 use tim_node_service::mailboxes::{Client, Output};
-use tim_node_service::route::Route;
+use tim_node_service::policy::Route;
 use tim_wire::complete::{COMMAND, response_frame};
 use tim_wire::{ClientFrame, Command, Encoding};
 
@@ -39,10 +39,8 @@ impl MailboxUse {
 /// Handles the first frame of command 98.
 pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let (call, request) = Call::decode(frame);
-    if !request
-        .as_ref()
-        .is_ok_and(|request| Route::of(&request.op) == Route::MailboxInfo)
-    {
+    let route = call.policy.route;
+    if route != Route::MailboxInfo {
         return connection.out.close(CloseReason::Unauthenticated);
     }
     let mailboxes = &connection.edge.service.mailboxes;
@@ -56,7 +54,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     }
     match client {
         Ok(mut client) => {
-            client.submit(call, request);
+            client.submit(call, route, request);
             connection.use_mailboxes(MailboxUse {
                 client,
                 encoding: frame.encoding,
@@ -85,7 +83,8 @@ pub(super) fn handle(connection: &mut Connection, frame: &ClientFrame) {
         connection.out.close(CloseReason::Restart);
     } else if frame.number == COMMAND {
         let (call, request) = Call::decode(frame);
-        mailboxes.client.submit(call, request);
+        let route = call.policy.route;
+        mailboxes.client.submit(call, route, request);
     } else if frame.command() == Some(Command::Ping) {
         connection.out.push(frames::ping());
     } else {

@@ -6,9 +6,9 @@ use futures::{FutureExt as _, StreamExt as _};
 use std::collections::HashMap;
 use std::task::{Context, Poll};
 use tim_catalogue::protocol::STREAM_INTERRUPTED;
-use tim_node_service::Error;
-use tim_node_service::route::{Route, StreamStep};
+use tim_node_service::policy::{Route, StreamStep};
 use tim_node_service::streamed::{Writer, input};
+use tim_node_service::{Error, messenger};
 use tim_wire::complete::{COMMAND, TimEvent, TimRequest, TimResponse, response_frame};
 use tim_wire::{ClientFrame, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
@@ -46,7 +46,8 @@ pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bo
         return false;
     };
     let request = TimRequest::decode_payload(&frame.payload, frame.encoding).ok();
-    let is_piece = |request: &TimRequest| Route::of(&request.op) == Route::Stream(StreamStep::Append);
+    let is_piece =
+        |request: &TimRequest| messenger::policy(&request.op).route == Route::Stream(StreamStep::Append);
     let Some(request) = request.filter(is_piece) else {
         return false;
     };
