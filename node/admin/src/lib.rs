@@ -17,8 +17,8 @@ mod web_console;
 
 use tim_macros::boxed;
 
-pub use access::{Access, AdminState, NewToken, new_token};
-pub use api::document as api_document;
+pub use access::{Access, AdminState, Bots, NewToken, Scope, Tenants, new_token};
+pub use api::{Route, document as api_document, routes};
 
 use axum::Router;
 use axum::routing::get;
@@ -27,7 +27,7 @@ use axum::routing::get;
 pub fn router<S>(state: AdminState) -> Router<S> {
     Router::new()
         .route("/tim", get(socket::upgrade))
-        .nest("/api/v1", api::router(state.clone()))
+        .nest(api::PREFIX, api::router(state.clone()))
         .merge(tim_2_0::router(state.clone()))
         .merge(web_console::router())
         .with_state(state)

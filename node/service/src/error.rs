@@ -130,6 +130,11 @@ impl Error {
         Self::Refused(Refused { code, cause, detail })
     }
 
+    /// The error for anything that a bot may not do.
+    pub fn not_for_bots(detail: &str) -> Self {
+        Self::refused(ErrorCode::PermissionDenied, &protocol::NOT_FOR_BOTS, detail)
+    }
+
     pub fn overloaded(detail: &str) -> Self {
         Self::Unavailable(&node::OVERLOADED, detail.to_owned())
     }

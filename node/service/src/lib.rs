@@ -11,7 +11,6 @@ pub mod address_rate;
 mod allow_list;
 pub mod attachments;
 mod audience;
-pub mod bot_scope;
 pub mod bots;
 mod budget;
 mod ceiling;

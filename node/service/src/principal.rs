@@ -18,7 +18,7 @@ pub struct Principal {
     /// An administrator acts for the account, which may therefore not exist.
     pub(crate) is_administered: bool,
     /// The account is a bot account. A bot credential of an ordinary account does not set it.
-    pub(crate) is_bot: bool,
+    pub is_bot: bool,
     pub(crate) local_store: Option<LocalStore>,
     tenant: Tenant,
     /// False for the system, and for an administrator without a tenant.

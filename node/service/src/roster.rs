@@ -1,6 +1,5 @@
 //! Friends and blocked accounts.
 
-use crate::bot_scope;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -73,7 +72,7 @@ impl Service {
         let state = self.runtime.databases.conversation_state(&conversation).await?;
         match state.relations.get(Side::of(sender, bot)) {
             Relation::Added => Ok(()),
-            Relation::None | Relation::Blocked => Err(bot_scope::refusal(
+            Relation::None | Relation::Blocked => Err(Error::not_for_bots(
                 "a bot only accepts friend requests: let the other account send one",
             )),
         }

@@ -1,7 +1,9 @@
 //! The extractor for routes that act as the account in their path.
 
 use super::caller::path_params;
-use super::{Admin, AdminState, Caller, Confinement, Interface, Needs, Observed, address, started};
+use super::{
+    Admin, AdminState, Bots, Caller, Confinement, Interface, Needs, Observed, Scope, address, started,
+};
 use crate::problem::Problem;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::StatusCode;
@@ -9,13 +11,12 @@ use axum::http::request::Parts;
 use std::net::IpAddr;
 use tim_catalogue::{administration as causes, protocol};
 use tim_core::id::AccountId;
-use tim_node_service::bot_scope;
 use tim_node_service::{Error, Principal, Service};
 
 /// In a bot's request, `{account}` may be this instead of its ID.
 const OWN_ACCOUNT: &str = "me";
 
-/// An administrator with the role `N` who acts for `{account}`, or that account's bot if [`scope`] lists the route.
+/// An administrator with the role `N` who acts for `{account}`, or that account's bot if the route's [`Scope`] accepts it.
 #[derive(Debug)]
 pub(crate) struct Actor<N = Admin> {
     /// Audits the call. For a bot it grants nothing, so the route must act only through `principal`.
@@ -45,14 +46,14 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
             .ok()
             .flatten()
             .and_then(|account| AccountId::new(account).ok());
-        let route = (parts.method.as_str(), parts.uri.path());
-        let principal = admit_bot(&service, (token, from), account, route).await;
+        let principal = admit_bot(&service, (token, from), account, Scope::of(parts).bots).await;
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
         })?;
         let tenant = service.has_tenants().then(|| principal.tenant().clone());
         if let Some(tenant) = &tenant {
-            let (confinement, mut named) = (Confinement::new(&service, tenant), path_params(parts).await);
+            let confinement = Confinement::new(&service, tenant);
+            let mut named = path_params(parts).await.ok_or_else(not_for_bots)?;
             // It is the bot's own, and may be `me`.
             named.retain(|(name, _)| name != "account");
             confinement.check_all(&named).await?;
@@ -68,12 +69,11 @@ pub(super) fn not_for_bots() -> Problem {
     Problem::new(StatusCode::FORBIDDEN, &causes::ROLE_TOO_LOW, observed)
 }
 
-/// `path` is below `/api/v1`.
 async fn admit_bot(
     service: &Service,
     (token, from): (&str, IpAddr),
     account: Option<AccountId>,
-    (method, path): (&str, &str),
+    accepted: Bots,
 ) -> Result<Principal, Problem> {
     let bot = service.authenticate_bot(token, from).await;
     let bot = bot.map_err(|error| match error {
@@ -98,8 +98,9 @@ async fn admit_bot(
             observed,
         ));
     }
-    match bot_scope::allows_route(&bot, method, path) {
-        true => Ok(bot),
-        false => Err(not_for_bots()),
+    match accepted {
+        Bots::AnyBot => Ok(bot),
+        Bots::BotAccounts if bot.is_bot => Ok(bot),
+        Bots::BotAccounts | Bots::NoBots => Err(not_for_bots()),
     }
 }

@@ -1,6 +1,6 @@
 //! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its calls.
 
-use super::{Concerned, Confinement, Interface, Observed, Token, tenant_routes};
+use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants, Token};
 use crate::access::AdminState;
 use crate::problem::Problem;
 use axum::extract::{FromRequestParts, RawPathParams};
@@ -72,16 +72,9 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
         } = known.inspect_err(|problem| refused(None, problem))?;
         is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
         if let Some(tenant) = &tenant {
-            let params = path_params(parts).await;
-            let route = tenant_routes::find(parts.method.as_str(), parts.uri.path(), &params);
-            let route = route.inspect_err(|problem| refused(Some(&name), problem))?;
+            let named = named_by_tenant(parts).await;
+            let named = named.inspect_err(|problem| refused(Some(&name), problem))?;
             let confinement = Confinement::new(&service, tenant);
-            // The ID of a virtual room counts only within its owner's tenant.
-            let named = if route == tenant_routes::VIRTUAL_ROOM {
-                Vec::new()
-            } else {
-                params
-            };
             confinement.check_all(&named).await?;
             parts.extensions.insert(confinement);
         }
@@ -96,13 +89,28 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     }
 }
 
-/// Returns the names and decoded values of the path parameters. There are none if one is not UTF-8.
-pub(super) async fn path_params(parts: &mut Parts) -> Vec<(String, String)> {
-    let params = RawPathParams::from_request_parts(parts, &()).await.ok();
-    let params = params.iter().flatten();
-    params
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect()
+/// Returns the path parameters that must be within a token's tenant, or refuses the route.
+async fn named_by_tenant(parts: &mut Parts) -> Result<Vec<(String, String)>, Problem> {
+    match (Scope::of(parts).tenants, path_params(parts).await) {
+        (Tenants::OwnTenant, Some(params)) => Ok(params),
+        (Tenants::OwnNamespace, Some(_)) => Ok(Vec::new()),
+        (Tenants::NoTenants, _) | (_, None) => {
+            let observed =
+                "this route is not open to the token of a tenant; docs/how-to/tenants.md lists its routes";
+            Err(Problem::new(
+                StatusCode::FORBIDDEN,
+                &causes::OUTSIDE_TENANT,
+                observed,
+            ))
+        }
+    }
+}
+
+/// Returns the names and decoded values of the path parameters, or `None` if one is not UTF-8.
+pub(super) async fn path_params(parts: &mut Parts) -> Option<Vec<(String, String)>> {
+    let params = RawPathParams::from_request_parts(parts, &()).await.ok()?;
+    let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+    Some(params.iter().map(owned).collect())
 }
 
 /// Returns the token of a request.

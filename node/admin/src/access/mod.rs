@@ -7,14 +7,15 @@ mod concerned;
 mod console;
 mod file;
 mod observed;
+mod scope;
 mod state;
 mod tenant;
-mod tenant_routes;
 
 pub(super) use actor::Actor;
 pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
+pub use scope::{Bots, Scope, Tenants};
 pub use state::AdminState;
 pub(super) use tenant::Confinement;
 

@@ -127,7 +127,7 @@ impl From<TimUserBean> for Profile {
 }
 
 /// Creates an account.
-#[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["admin"])), request_body = Registration,
+#[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", request_body = Registration,
     operation_id = "registerAccount", responses((status = 201, description = "The ID of the new account.", body = Account), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Admin>,
@@ -143,7 +143,7 @@ pub(super) async fn register(
 }
 
 /// Looks up an account ID by login name.
-#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", security(("token" = ["read"])), params(Named),
+#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", params(Named),
     operation_id = "findAccount", responses((status = 200, description = "Account ID.", body = Account), OrProblem))]
 pub(super) async fn find(
     caller: Caller<Read>,
@@ -164,7 +164,7 @@ pub(super) async fn find(
 ///
 /// Other names with the same derived ID are then refused. If the account was bound to another name, its sessions and login tokens
 /// are revoked.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/name", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/name", tag = "accounts",
     operation_id = "bindName", params(("account" = String, Path, description = "Account ID.")), request_body = Named,
     responses((status = 204, description = "The name is bound."), OrProblem))]
 pub(super) async fn bind_name(
@@ -186,7 +186,7 @@ pub(super) async fn bind_name(
 }
 
 /// Resets an account's password. Closes its sessions and revokes its login tokens.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts",
     operation_id = "setPassword", params(("account" = String, Path, description = "Account ID.")), request_body = Password,
     responses((status = 204, description = "The password is set."), OrProblem))]
 pub(super) async fn set_password(
@@ -201,7 +201,7 @@ pub(super) async fn set_password(
 }
 
 /// Returns an account's profile.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts",
     operation_id = "readProfile", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
 pub(super) async fn profile(
@@ -215,7 +215,7 @@ pub(super) async fn profile(
 }
 
 /// Updates an account's profile.
-#[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts", security(("token" = ["operate"])),
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts",
     operation_id = "changeProfile", params(("account" = String, Path, description = "Account ID.")), request_body = Profile,
     responses((status = 200, description = "The complete updated profile.", body = Profile), OrProblem))]
 pub(super) async fn change_profile(
@@ -230,7 +230,7 @@ pub(super) async fn change_profile(
 }
 
 /// Creates a login token for one session of an account, valid on any node.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts",
     operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
 pub(super) async fn make_token(

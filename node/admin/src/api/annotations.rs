@@ -67,7 +67,7 @@ impl NewReaction {
 }
 
 /// Edits a direct message on behalf of its author.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages",
     operation_id = "editMessage", params(("account" = String, Path, description = "Account ID of the author."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit(
@@ -80,7 +80,7 @@ pub(super) async fn edit(
 }
 
 /// Edits a room message on behalf of its author, who must be allowed to send to the room.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages",
     operation_id = "editRoomMessage", params(("account" = String, Path, description = "Account ID of the author."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit_in_room(
@@ -93,7 +93,7 @@ pub(super) async fn edit_in_room(
 }
 
 /// Sets or removes an account's reaction to a direct message.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages",
     operation_id = "reactToMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react(
@@ -106,7 +106,7 @@ pub(super) async fn react(
 }
 
 /// Sets or removes a member's reaction to a room message.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages",
     operation_id = "reactToRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react_in_room(
@@ -119,7 +119,7 @@ pub(super) async fn react_in_room(
 }
 
 /// Deletes a room message on behalf of its author, or of a leader of higher rank.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages",
     operation_id = "revokeRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn revoke_in_room(

@@ -146,7 +146,7 @@ fn target(
 }
 
 /// Returns the attachment limits and an account's usage.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/attachments", tag = "attachments",
     operation_id = "readAttachmentUsage", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The limits and the usage.", body = AttachmentUsage), OrProblem))]
 pub(super) async fn usage(
@@ -175,7 +175,7 @@ pub(super) async fn usage(
 /// Begins an upload on behalf of an account.
 ///
 /// The account's quota applies. `PUT` the content to the returned path, then send its message.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments",
     operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewUpload, responses((status = 201, description = "The reserved attachment.", body = Attachment), OrProblem))]
 pub(super) async fn begin_upload(
@@ -199,7 +199,7 @@ pub(super) async fn begin_upload(
 /// Copies a message's attachment into a completed upload, to forward it.
 ///
 /// The account must be allowed to read the message and to send to the target, and its quota applies. Send the upload's message next.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments",
     operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewCopy, responses((status = 201, description = "The completed upload.", body = Attachment), OrProblem))]
 pub(super) async fn copy(
@@ -228,7 +228,7 @@ pub(super) async fn copy(
 /// Sends a completed upload as a message from its account.
 ///
 /// Repeating the request does not duplicate the message.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments/{id}/message", tag = "attachments", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments/{id}/message", tag = "attachments",
     operation_id = "sendUpload", params(("account" = String, Path, description = "Account ID of the sender."), ("id" = String, Path, description = "Attachment ID.")),
     request_body = UploadMessage, responses((status = 200, description = "The message is stored.", body = SentUpload), OrProblem))]
 pub(super) async fn send(
@@ -269,7 +269,7 @@ pub(super) async fn send(
 }
 
 /// Returns the attachment of a message between two accounts, with the path to `GET` it from.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments",
     operation_id = "readAttachment", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_accounts(
@@ -283,7 +283,7 @@ pub(super) async fn of_accounts(
 /// Returns the attachment of a message in an account's room, with the path to `GET` it from.
 ///
 /// A bot must be able to read the message.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/attachment", tag = "attachments", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/attachment", tag = "attachments",
     operation_id = "readRoomAttachmentAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_member(
@@ -295,7 +295,7 @@ pub(super) async fn of_member(
 }
 
 /// Returns the attachment of a message in a room, with the path to `GET` it from.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/history/{number}/attachment", tag = "attachments", security(("token" = ["admin"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/history/{number}/attachment", tag = "attachments",
     operation_id = "readRoomAttachment", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_room(

@@ -99,7 +99,7 @@ pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
 }
 
 /// Blocks an account from logging in and closes its sessions on all nodes.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks",
     operation_id = "blockAccount", params(("account" = String, Path, description = "Account ID.")), request_body = BlockUntil,
     responses((status = 200, description = "The account is blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn block(
@@ -115,7 +115,7 @@ pub(super) async fn block(
 }
 
 /// Unblocks an account. Has no effect if the account is not blocked.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks",
     operation_id = "unblockAccount", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account is not blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn unblock(
@@ -130,7 +130,7 @@ pub(super) async fn unblock(
 }
 
 /// Lists blocked accounts.
-#[utoipa::path(get, path = "/api/v1/blocks", tag = "blocks", security(("token" = ["read"])), params(Page),
+#[utoipa::path(get, path = "/api/v1/blocks", tag = "blocks", params(Page),
     operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {
     let (limit, after) = page.bounds()?;

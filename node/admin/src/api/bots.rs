@@ -2,12 +2,11 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Admin, AdminState, Caller};
+use crate::access::{Admin, Caller};
 use crate::operations;
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::{post, put};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_node_service::accounts::credentials::LIFETIME_SECONDS_MAX;
@@ -81,20 +80,10 @@ pub(super) struct BotCredential {
     expires_unix_millis: i64,
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/bots", post(create))
-        .route("/accounts/{account}/bot-credentials", post(issue))
-        .route(
-            "/accounts/{account}/webhook",
-            put(set_webhook).delete(remove_webhook),
-        )
-}
-
 /// Creates a bot account with a credential, and optionally a webhook.
 ///
 /// If the request fails after the account was created, issue a credential and set the webhook separately.
-#[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", security(("token" = ["admin"])), operation_id = "createBot",
+#[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", operation_id = "createBot",
     request_body = NewBot, responses((status = 201, description = "The bot.", body = CreatedBot), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Admin>,
@@ -131,7 +120,7 @@ pub(super) async fn create(
 }
 
 /// Sets or replaces a bot account's webhook, with a new signing secret.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/webhook", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
     operation_id = "setBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
     request_body = NewWebhook, responses((status = 200, description = "The secret.", body = WebhookSecret), OrProblem))]
 pub(super) async fn set_webhook(
@@ -147,7 +136,7 @@ pub(super) async fn set_webhook(
 }
 
 /// Removes a bot account's webhook.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/webhook", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
     operation_id = "removeBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
     responses((status = 204, description = "The account has no webhook."), OrProblem))]
 pub(super) async fn remove_webhook(
@@ -165,7 +154,7 @@ pub(super) async fn remove_webhook(
 ///
 /// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an ordinary user. That of a
 /// bot account also has the role `botAccount`, and logs in. To revoke it, remove its device.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts",
     operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID.")),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]
 pub(super) async fn issue(

@@ -44,7 +44,7 @@ pub(super) struct FileOptions {
 ///
 /// The call is idempotent, and causes no delivery, push or webhook. A refused line does not affect the others. Wait for the
 /// result before sending a batch that refers to this one or continues one of its conversations. `tim bulk-import` does that.
-#[utoipa::path(post, path = "/api/v1/import", tag = "import", security(("token" = ["admin"])), operation_id = "importRecords",
+#[utoipa::path(post, path = "/api/v1/import", tag = "import", operation_id = "importRecords",
     params(("mode" = Option<String>, Query, description = "`apply` (the default), `validate` or `compare`. Only `apply` writes.")),
     request_body(content = String, content_type = "application/x-ndjson",
         description = "One record per line, as in docs/reference/import.md. At most 10000 lines and 12 MiB."),
@@ -76,7 +76,7 @@ pub(super) async fn records(
 /// Uploads the file of a message that a later batch imports.
 ///
 /// The batch must follow within `attachments.pending_seconds`. The sender's quota does not limit the upload.
-#[utoipa::path(post, path = "/api/v1/import/files", tag = "import", security(("token" = ["admin"])), operation_id = "importFile",
+#[utoipa::path(post, path = "/api/v1/import/files", tag = "import", operation_id = "importFile",
     params(("size" = u64, Query, description = "Size of the file in bytes.")),
     request_body(content = String, content_type = "application/octet-stream",
         description = "The message's record as one line of at most 64 KiB, followed by the file's content."),

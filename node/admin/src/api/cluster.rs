@@ -13,7 +13,7 @@ use tim_catalogue::node::STARTING;
 /// Returns the cluster's nodes, slot map and latest repartition.
 ///
 /// The node queries its peers with a timeout of 2 s and caches the result for 1 s.
-#[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", security(("token" = ["read"])), operation_id = "getCluster",
+#[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", operation_id = "getCluster",
     responses((status = 200, description = "The cluster as this node sees it.", body = ClusterOverview), OrProblem))]
 pub(super) async fn overview(
     caller: Caller<Read>,

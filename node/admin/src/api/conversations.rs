@@ -3,12 +3,11 @@
 use super::OrProblem;
 use super::body::{Body, Integer, Params, Path};
 use super::history::{Message, shown};
-use crate::access::{Actor, Admin, AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Actor, Admin, Caller, Concerned, Operate, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::{get, patch, post};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::{AccountId, Mid};
@@ -229,22 +228,6 @@ pub(super) struct Receipt {
     read_number: i64,
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/accounts/{account}/conversations", post(list))
-        .route("/accounts/{account}/search", post(search))
-        .route("/accounts/{account}/conversations/{peer}", patch(change_direct))
-        .route(
-            "/accounts/{account}/conversations/{peer}/receipts",
-            get(direct_receipts),
-        )
-        .route(
-            "/accounts/{account}/rooms/{room}/conversation",
-            patch(change_room),
-        )
-        .route("/accounts/{account}/rooms/{room}/receipts", get(room_receipts))
-}
-
 fn page_size(limit: Option<u32>, default: u32, max: u32) -> Result<u32, Problem> {
     match limit.unwrap_or(default) {
         limit if (1..=max).contains(&limit) => Ok(limit),
@@ -255,7 +238,7 @@ fn page_size(limit: Option<u32>, default: u32, max: u32) -> Result<u32, Problem>
 /// Lists an account's conversations, or those that have changed since a token.
 ///
 /// It changes nothing. The method is POST because a token can be too long for a URL.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations",
     operation_id = "listConversations", params(("account" = String, Path, description = "Account ID.")), request_body = ConversationQuery,
     responses((status = 200, description = "A page of conversations.", body = Conversations), OrProblem))]
 pub(super) async fn list(
@@ -291,7 +274,7 @@ pub(super) async fn list(
 /// Searches the messages that an account can read, except in encrypted conversations.
 ///
 /// It changes nothing. The method is POST so that the text stays out of access logs.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/search", tag = "history", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/search", tag = "history",
     operation_id = "searchMessages", params(("account" = String, Path, description = "Account ID.")), request_body = SearchQuery,
     responses((status = 200, description = "A page of messages.", body = SearchResults), OrProblem))]
 pub(super) async fn search(
@@ -389,7 +372,7 @@ async fn change(
 }
 
 /// Sets an account's read position or preferences in a direct conversation, or clears or hides it.
-#[utoipa::path(patch, path = "/api/v1/accounts/{account}/conversations/{peer}", tag = "conversations", security(("token" = ["operate"])),
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/conversations/{peer}", tag = "conversations",
     operation_id = "changeConversation", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]
 pub(super) async fn change_direct(
@@ -402,7 +385,7 @@ pub(super) async fn change_direct(
 }
 
 /// Sets a member's read position or preferences in a room, or clears or hides it.
-#[utoipa::path(patch, path = "/api/v1/accounts/{account}/rooms/{room}/conversation", tag = "conversations", security(("token" = ["operate"])),
+#[utoipa::path(patch, path = "/api/v1/accounts/{account}/rooms/{room}/conversation", tag = "conversations",
     operation_id = "changeRoomConversation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]
 pub(super) async fn change_room(
@@ -440,7 +423,7 @@ async fn list_receipts(
 }
 
 /// Lists the read positions in a direct conversation, as one account sees them.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/conversations/{peer}/receipts", tag = "conversations", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/conversations/{peer}/receipts", tag = "conversations",
     operation_id = "listReceipts", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ReceiptQuery),
     responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
 pub(super) async fn direct_receipts(
@@ -453,7 +436,7 @@ pub(super) async fn direct_receipts(
 }
 
 /// Lists the read positions of a room's members. The account must be a member.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/receipts", tag = "conversations", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/receipts", tag = "conversations",
     operation_id = "listRoomReceipts", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ReceiptQuery),
     responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
 pub(super) async fn room_receipts(

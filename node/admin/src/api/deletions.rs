@@ -109,7 +109,7 @@ async fn begin(
 ///
 /// Logins are disabled and sessions are closed immediately. The running nodes then erase the account's data
 /// in the background. The call is idempotent, and the account ID is never reused.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts",
     operation_id = "deleteAccount", params(("account" = String, Path, description = "Account ID."), How),
     responses((status = 202, description = "The deletion has started.", body = Begun), OrProblem))]
 pub(super) async fn delete(
@@ -129,7 +129,7 @@ pub(super) async fn delete(
 }
 
 /// Lists account deletions in progress.
-#[utoipa::path(get, path = "/api/v1/deletions", tag = "accounts", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/deletions", tag = "accounts",
     operation_id = "listDeletions", responses((status = 200, description = "The deletions in progress.", body = Deletions), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Problem> {
     let service = Arc::clone(&caller.service);

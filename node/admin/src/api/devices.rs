@@ -43,7 +43,7 @@ pub(super) struct Device {
 }
 
 /// Lists an account's named devices.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/devices", tag = "sessions", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/devices", tag = "sessions",
     operation_id = "listDevices", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's devices.", body = Devices), OrProblem))]
 pub(super) async fn list(
@@ -83,7 +83,7 @@ pub(super) async fn list(
 ///
 /// Its credential is revoked, and its login token no longer resumes a session. It can log in again with the account's password, as a new device.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/devices/{device}", tag = "sessions",
-    security(("token" = ["operate"])), operation_id = "removeDevice",
+    operation_id = "removeDevice",
     params(("account" = String, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),
     responses((status = 204, description = "The device is removed."), OrProblem))]
 pub(super) async fn remove(

@@ -56,7 +56,7 @@ fn consumers(all: Vec<Consumer>) -> Vec<RemoteConsumer> {
 /// Returns how much other clusters store here.
 ///
 /// The node measures all databases every 10 s, or less often if that takes longer than 0.2 s.
-#[utoipa::path(get, path = "/api/v1/federation/storage", tag = "cluster", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/federation/storage", tag = "cluster",
     operation_id = "getRemoteStorage",
     responses((status = 200, description = "The last measurement.", body = RemoteStorage), OrProblem))]
 pub(super) async fn storage(caller: Caller<Read>) -> Result<Json<RemoteStorage>, Problem> {

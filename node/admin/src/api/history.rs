@@ -151,7 +151,7 @@ fn page(part: &Part, messages: Vec<TimHistoryItem>) -> Json<History> {
 }
 
 /// Lists the messages between two accounts, newest first.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history",
     operation_id = "readHistory", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_accounts(
@@ -178,7 +178,7 @@ pub(super) async fn of_accounts(
 }
 
 /// Lists the messages in a room that a member can read, newest first.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history", tag = "history", security(("token" = ["admin"]), ("token" = ["botAccount"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history", tag = "history",
     operation_id = "readRoomHistoryAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_member(
@@ -195,7 +195,7 @@ pub(super) async fn of_member(
 }
 
 /// Lists the messages in a room, newest first.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history", security(("token" = ["admin"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history",
     operation_id = "readRoomHistory", params(("room" = String, Path, description = "Room ID."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_room(

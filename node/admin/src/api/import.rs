@@ -72,7 +72,7 @@ pub(super) struct Imported {
 ///
 /// The call is idempotent: existing accounts are left unchanged. Password hashes from upstream tim are
 /// replaced with argon2id hashes at first login.
-#[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts",
     operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "One account per line, at most 10000 lines."),
     responses((status = 200, description = "The import result.", body = Imported), OrProblem))]
 pub(super) async fn import(

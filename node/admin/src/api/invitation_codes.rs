@@ -2,11 +2,10 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Admin, AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::{delete, post};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::invitation_code::Code;
@@ -72,16 +71,10 @@ impl From<Code> for InvitationCode {
     }
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/invitation-codes", post(create).get(list))
-        .route("/invitation-codes/{id}", delete(revoke))
-}
-
 /// Creates an invitation code.
 ///
 /// Only its hash is stored, so it cannot be read again.
-#[utoipa::path(post, path = "/api/v1/invitation-codes", tag = "accounts", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/invitation-codes", tag = "accounts",
     operation_id = "createInvitationCode", request_body = NewInvitationCode,
     responses((status = 201, description = "The code.", body = InvitationCode), OrProblem))]
 pub(super) async fn create(
@@ -108,7 +101,7 @@ pub(super) async fn create(
 }
 
 /// Lists the invitation codes that are not expired, revoked or used up.
-#[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts",
     operation_id = "listInvitationCodes",
     responses((status = 200, description = "The codes.", body = InvitationCodes), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>) -> Result<Json<InvitationCodes>, Problem> {
@@ -123,7 +116,7 @@ pub(super) async fn list(caller: Caller<Read>) -> Result<Json<InvitationCodes>, 
 /// Revokes an invitation code.
 ///
 /// The accounts that it has created stay.
-#[utoipa::path(delete, path = "/api/v1/invitation-codes/{id}", tag = "accounts", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/invitation-codes/{id}", tag = "accounts",
     operation_id = "revokeInvitationCode", params(("id" = String, Path, description = "The code's ID, or the code itself.")),
     responses((status = 200, description = "The revoked code.", body = InvitationCode), OrProblem))]
 pub(super) async fn revoke(

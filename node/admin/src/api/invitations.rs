@@ -4,12 +4,11 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::rooms::{Accounts, accounts};
-use crate::access::{Actor, AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Actor, Caller, Concerned, Operate, Read};
 use crate::operations::rooms;
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::{get, post, put};
-use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_node_service::Principal;
@@ -48,19 +47,8 @@ pub(super) struct JoinedRoom {
     room: String,
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/rooms/{room}/invitations", get(list))
-        .route(
-            "/accounts/{account}/invitations/{room}",
-            put(accept).delete(decline),
-        )
-        .route("/rooms/{room}/links", post(create_link).delete(revoke_links))
-        .route("/accounts/{account}/links", post(join_by_link))
-}
-
 /// Lists the accounts that have an open invitation to a room.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/invitations", tag = "rooms", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/invitations", tag = "rooms",
     operation_id = "listRoomInvitations", params(("room" = String, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn list(
@@ -75,7 +63,7 @@ pub(super) async fn list(
 }
 
 /// Accepts an account's invitation to a room.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms",
     operation_id = "acceptInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn accept(
@@ -94,7 +82,7 @@ pub(super) async fn accept(
 }
 
 /// Declines an account's invitation to a room.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms",
     operation_id = "declineInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The invitation was declined."), OrProblem))]
 pub(super) async fn decline(
@@ -115,7 +103,7 @@ pub(super) async fn decline(
 /// Creates an invitation link.
 ///
 /// A private room needs the `admin` role.
-#[utoipa::path(post, path = "/api/v1/rooms/{room}/links", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(post, path = "/api/v1/rooms/{room}/links", tag = "rooms",
     operation_id = "createLink", params(("room" = String, Path, description = "Room ID.")),
     request_body = NewLink, responses((status = 201, description = "The link.", body = Link), OrProblem))]
 pub(super) async fn create_link(
@@ -141,7 +129,7 @@ pub(super) async fn create_link(
 }
 
 /// Invalidates all links to a room.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/links", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/links", tag = "rooms",
     operation_id = "revokeLinks", params(("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The links were revoked."), OrProblem))]
 pub(super) async fn revoke_links(
@@ -157,7 +145,7 @@ pub(super) async fn revoke_links(
 }
 
 /// Adds an account to the room of a link.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/links", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/links", tag = "rooms",
     operation_id = "joinByLink", params(("account" = String, Path, description = "Account ID.")),
     request_body = LinkToken, responses((status = 200, description = "The account is a member.", body = JoinedRoom), OrProblem))]
 pub(super) async fn join_by_link(

@@ -104,7 +104,7 @@ fn untold((account, problem): (AccountId, Problem)) -> Untold {
 /// Sends a system message to accounts.
 ///
 /// Devices receive it immediately, or when they next connect. It does not appear in message history.
-#[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages", security(("token" = ["operate"])),
+#[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages",
     operation_id = "sendSystemMessage", request_body = SystemMessage,
     responses((status = 200, description = "The number of successful recipients, and any failures.", body = ToldAccounts), OrProblem))]
 pub(super) async fn tell(
@@ -134,7 +134,7 @@ pub(super) async fn tell(
 ///
 /// The account's permissions and rate limits apply as if its client had sent the message. Responses go to the
 /// connection.
-#[utoipa::path(post, path = "/api/v1/connections/{connection}/messages", tag = "messages", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/connections/{connection}/messages", tag = "messages",
     operation_id = "sendAsConnection", params(("connection" = String, Path, description = "Connection ID (`n2` in the login response).")),
     request_body = Frame,
     responses((status = 202, description = "The connection accepted the message. Its client receives the result."), OrProblem))]

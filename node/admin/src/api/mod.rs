@@ -1,7 +1,6 @@
 //! The admin API under `/api/v1`: HTTP and JSON, described by OpenAPI.
 //!
-//! Every endpoint's signature names the role it needs ([`Caller`](super::access::Caller)). The caller is authenticated
-//! before the request body is read.
+//! `routes.rs` lists the endpoints with their access. The caller is authenticated before the request body is read.
 
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod accounts;
@@ -45,6 +44,8 @@ mod push;
 mod rooms;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rosters;
+mod route;
+mod routes;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod send;
 mod sessions;
@@ -57,12 +58,16 @@ mod tenants;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
+pub(super) use route::PREFIX;
+pub use route::Route;
+pub use routes::routes;
+
 use crate::access::AdminState;
 use crate::limits;
 use crate::problem::{self, Problem};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, patch, post, put};
+use axum::routing::get;
 use axum::{Router, middleware};
 use std::collections::BTreeMap;
 use tim_catalogue::administration as causes;
@@ -70,7 +75,7 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, ResponseBuilder};
 use utoipa::{IntoResponses, Modify, OpenApi};
 
-/// The OpenAPI description.
+/// The OpenAPI description without its paths.
 #[derive(Debug, OpenApi)]
 #[openapi(
     info(
@@ -82,108 +87,6 @@ use utoipa::{IntoResponses, Modify, OpenApi};
          botAccount that of a bot account. Both may write me for their account. A token with a \
                        tenant reaches only the accounts and rooms of that tenant.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
-    ),
-    paths(
-        accounts::register,
-        accounts::find,
-        import::import,
-        bulk_import::records,
-        bulk_import::file,
-        invitation_codes::create,
-        invitation_codes::list,
-        invitation_codes::revoke,
-        accounts::bind_name,
-        accounts::set_password,
-        accounts::profile,
-        accounts::change_profile,
-        accounts::make_token,
-        deletions::delete,
-        deletions::list,
-        blocks::block,
-        blocks::unblock,
-        blocks::list,
-        sessions::of_account,
-        sessions::end,
-        sessions::list,
-        devices::list,
-        devices::remove,
-        push::list,
-        push::register,
-        push::unregister,
-        bots::create,
-        bots::issue,
-        bots::set_webhook,
-        bots::remove_webhook,
-        send::send,
-        messages::tell,
-        messages::send_as,
-        virtual_rooms::create,
-        virtual_rooms::remove,
-        rosters::friends,
-        rosters::add,
-        rosters::remove,
-        rosters::blocked,
-        rosters::block,
-        rosters::unblock,
-        rosters::rooms_of,
-        rosters::join,
-        rosters::leave,
-        rosters::blocked_rooms,
-        rosters::block_room,
-        rooms::create,
-        rooms::find,
-        rooms::change,
-        rooms::cancel,
-        rooms::members,
-        rooms::pull,
-        rooms::kick,
-        rooms::reject,
-        rooms::banned,
-        rooms::ban,
-        history::of_accounts,
-        history::of_member,
-        history::of_room,
-        conversations::list,
-        conversations::change_direct,
-        conversations::change_room,
-        conversations::direct_receipts,
-        conversations::room_receipts,
-        annotations::edit,
-        annotations::edit_in_room,
-        annotations::react,
-        annotations::react_in_room,
-        annotations::revoke_in_room,
-        moderation::delete_message,
-        moderation::delete_room_message,
-        moderation::mute,
-        moderation::configure,
-        moderation::remove_reaction,
-        invitations::list,
-        invitations::accept,
-        invitations::decline,
-        invitations::create_link,
-        invitations::revoke_links,
-        invitations::join_by_link,
-        pins::list,
-        pins::pin,
-        pins::unpin,
-        pins::list_in_room,
-        pins::pin_in_room,
-        pins::unpin_in_room,
-        attachments::usage,
-        storage::usage,
-        attachments::begin_upload,
-        attachments::send,
-        attachments::of_accounts,
-        attachments::of_member,
-        attachments::of_room,
-        conversations::search,
-        streamed_messages::write,
-        attachments::copy,
-        federation::storage,
-        tenants::crossings,
-        tenants::infer,
-        cluster::overview,
     ),
     components(schemas(problem::Document)),
     modifiers(&Token),
@@ -219,168 +122,27 @@ impl IntoResponses for OrProblem {
 
 /// Returns the OpenAPI document, as it is served and committed.
 pub fn document() -> String {
-    let text = Api::openapi().to_pretty_json();
+    let mut api = Api::openapi().merge_from(routes::Paths::openapi());
+    for route in routes() {
+        route.describe_access(&mut api.paths);
+    }
+    let text = api.to_pretty_json();
     // Serialising plain data cannot fail.
     text.map_or_else(|error| error.to_string(), |text| text + "\n")
 }
 
 /// The routes below `/api/v1`.
 pub(super) fn router(state: AdminState) -> Router<AdminState> {
-    Router::new()
+    let (streaming, limited): (Vec<_>, Vec<_>) = routes().into_iter().partition(|route| route.is_streaming);
+    let serve =
+        |routes: Vec<Route>| (routes.into_iter()).fold(Router::new(), |router, route| route.add_to(router));
+    serve(limited)
         .route("/openapi.json", get(described))
-        .route("/cluster", get(cluster::overview))
-        .route("/federation/storage", get(federation::storage))
-        .route("/accounts", post(accounts::register).get(accounts::find))
-        .route("/accounts/{account}", delete(deletions::delete))
-        .route("/accounts/import", post(import::import))
-        .route("/import", post(bulk_import::records))
-        .route("/deletions", get(deletions::list))
-        .route("/accounts/{account}/name", put(accounts::bind_name))
-        .route("/accounts/{account}/password", put(accounts::set_password))
-        .route(
-            "/accounts/{account}/profile",
-            get(accounts::profile).patch(accounts::change_profile),
-        )
-        .route("/accounts/{account}/tokens", post(accounts::make_token))
-        .route(
-            "/accounts/{account}/block",
-            put(blocks::block).delete(blocks::unblock),
-        )
-        .route("/blocks", get(blocks::list))
-        .route(
-            "/accounts/{account}/sessions",
-            get(sessions::of_account).delete(sessions::end),
-        )
-        .route("/sessions", get(sessions::list))
-        .route("/accounts/{account}/devices", get(devices::list))
-        .route("/accounts/{account}/devices/{device}", delete(devices::remove))
-        .route("/accounts/{account}/push", get(push::list))
-        .route(
-            "/accounts/{account}/push/{device}",
-            put(push::register).delete(push::unregister),
-        )
-        .route("/system-messages", post(messages::tell))
-        .route("/connections/{connection}/messages", post(messages::send_as))
-        .route("/virtual-rooms", post(virtual_rooms::create))
-        .route("/virtual-rooms/{room}", delete(virtual_rooms::remove))
-        .merge(invitation_codes::routes())
-        .merge(bots::routes())
-        .merge(people())
-        .merge(files())
-        .merge(conversations::routes())
-        .merge(content())
-        .merge(invitations::routes())
-        .merge(pins::routes())
-        .merge(tenants::routes())
         .fallback(nothing)
         .method_not_allowed_fallback(no_such_method)
         .layer(middleware::from_fn_with_state(state, limits::within))
-        // A streamed body has its own limits.
-        .merge(streamed_messages::routes())
-        .route("/import/files", post(bulk_import::file))
+        .merge(serve(streaming))
         .method_not_allowed_fallback(no_such_method)
-}
-
-/// Rosters, rooms and history.
-fn people() -> Router<AdminState> {
-    Router::new()
-        .route("/accounts/{account}/roster", get(rosters::friends))
-        .route(
-            "/accounts/{account}/roster/{peer}",
-            put(rosters::add).delete(rosters::remove),
-        )
-        .route("/accounts/{account}/blocked-accounts", get(rosters::blocked))
-        .route(
-            "/accounts/{account}/blocked-accounts/{peer}",
-            put(rosters::block).delete(rosters::unblock),
-        )
-        .route("/accounts/{account}/rooms", get(rosters::rooms_of))
-        .route(
-            "/accounts/{account}/rooms/{room}",
-            put(rosters::join).delete(rosters::leave),
-        )
-        .route("/accounts/{account}/blocked-rooms", get(rosters::blocked_rooms))
-        .route(
-            "/accounts/{account}/blocked-rooms/{room}",
-            put(rosters::block_room),
-        )
-        .route("/accounts/{account}/history/{peer}", get(history::of_accounts))
-        .route(
-            "/accounts/{account}/rooms/{room}/history",
-            get(history::of_member),
-        )
-        .route("/rooms", post(rooms::create))
-        .route(
-            "/rooms/{room}",
-            get(rooms::find).patch(rooms::change).delete(rooms::cancel),
-        )
-        .route("/rooms/{room}/members", get(rooms::members))
-        .route(
-            "/rooms/{room}/members/{account}",
-            put(rooms::pull).delete(rooms::kick),
-        )
-        .route("/rooms/{room}/applications/{account}", delete(rooms::reject))
-        .route("/rooms/{room}/banned", get(rooms::banned))
-        .route("/rooms/{room}/banned/{account}", put(rooms::ban))
-        .route("/rooms/{room}/history", get(history::of_room))
-}
-
-/// Messages, edits, reactions and moderation.
-fn content() -> Router<AdminState> {
-    Router::new()
-        .route("/accounts/{account}/messages", post(send::send))
-        .route(
-            "/accounts/{account}/history/{peer}/{number}",
-            put(annotations::edit).delete(moderation::delete_message),
-        )
-        .route(
-            "/accounts/{account}/history/{peer}/{number}/reaction",
-            put(annotations::react),
-        )
-        .route(
-            "/accounts/{account}/rooms/{room}/history/{number}",
-            put(annotations::edit_in_room).delete(annotations::revoke_in_room),
-        )
-        .route(
-            "/accounts/{account}/rooms/{room}/history/{number}/reaction",
-            put(annotations::react_in_room),
-        )
-        .route(
-            "/rooms/{room}/history/{number}",
-            delete(moderation::delete_room_message),
-        )
-        .route(
-            "/rooms/{room}/history/{number}/reactions/{account}",
-            delete(moderation::remove_reaction),
-        )
-        .route("/rooms/{room}/muted/{account}", put(moderation::mute))
-        .route("/rooms/{room}/settings", patch(moderation::configure))
-}
-
-fn files() -> Router<AdminState> {
-    Router::new()
-        .route("/accounts/{account}/storage", get(storage::usage))
-        .route("/accounts/{account}/attachment-copies", post(attachments::copy))
-        .route(
-            "/accounts/{account}/attachments",
-            get(attachments::usage).post(attachments::begin_upload),
-        )
-        .route(
-            "/accounts/{account}/attachments/{id}/message",
-            post(attachments::send),
-        )
-        .route(
-            "/accounts/{account}/history/{peer}/{number}/attachment",
-            get(attachments::of_accounts),
-        )
-        .route(
-            "/accounts/{account}/rooms/{room}/history/{number}/attachment",
-            get(attachments::of_member),
-        )
-        .route(
-            "/rooms/{room}/history/{number}/attachment",
-            get(attachments::of_room),
-        )
 }
 
 async fn described() -> Response {

@@ -37,7 +37,7 @@ pub(super) struct RoomSettings {
 ///
 /// Either account may be its author, but a bot deletes only its own. Devices receive a revoke from the author. Its edits,
 /// reactions and attachment are deleted too.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation",
     operation_id = "deleteMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn delete_message(
@@ -56,7 +56,7 @@ pub(super) async fn delete_message(
 /// Deletes a message in a room.
 ///
 /// Members receive a revoke from its author. Its edits, reactions and attachment are deleted too.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}", tag = "moderation", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}", tag = "moderation",
     operation_id = "deleteRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn delete_room_message(
@@ -87,7 +87,7 @@ async fn delete(
 /// Removes an account's reaction to a message in a room.
 ///
 /// Members receive an empty reaction from that account.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}/reactions/{account}", tag = "moderation", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}/reactions/{account}", tag = "moderation",
     operation_id = "removeReaction", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`)."), ("account" = String, Path, description = "Account ID of the reaction's author.")),
     responses((status = 204, description = "The account has no reaction to the message."), OrProblem))]
 pub(super) async fn remove_reaction(
@@ -113,7 +113,7 @@ pub(super) async fn remove_reaction(
 /// Mutes a member of a room, or ends the mute.
 ///
 /// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and rejoins.
-#[utoipa::path(put, path = "/api/v1/rooms/{room}/muted/{account}", tag = "moderation", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/muted/{account}", tag = "moderation",
     operation_id = "muteRoomMember", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID.")),
     request_body = Mute, responses((status = 204, description = "The mute was set."), OrProblem))]
 pub(super) async fn mute(
@@ -136,7 +136,7 @@ pub(super) async fn mute(
 }
 
 /// Closes or reopens a room, hides its earlier history from new members, or lets only its leaders send.
-#[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation", security(("token" = ["operate"])),
+#[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation",
     operation_id = "configureRoom", params(("room" = String, Path, description = "Room ID.")),
     request_body = RoomSettings, responses((status = 204, description = "The settings were changed."), OrProblem))]
 pub(super) async fn configure(

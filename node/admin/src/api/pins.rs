@@ -2,12 +2,11 @@
 
 use super::OrProblem;
 use super::body::Path;
-use crate::access::{AdminState, Caller, Concerned, Operate, Read};
+use crate::access::{Caller, Concerned, Operate, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::{get, put};
-use axum::{Json, Router};
 use serde::Serialize;
 use std::sync::Arc;
 use tim_core::conversation::PinChange;
@@ -22,19 +21,8 @@ pub(super) struct Pins {
     numbers: Vec<u64>,
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/accounts/{account}/pins/{peer}", get(list))
-        .route("/accounts/{account}/pins/{peer}/{number}", put(pin).delete(unpin))
-        .route("/rooms/{room}/pins", get(list_in_room))
-        .route(
-            "/rooms/{room}/pins/{number}",
-            put(pin_in_room).delete(unpin_in_room),
-        )
-}
-
 /// Lists the pinned messages between two accounts.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/pins/{peer}", tag = "messages", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/pins/{peer}", tag = "messages",
     operation_id = "listPins", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 200, description = "The pinned messages.", body = Pins), OrProblem))]
 pub(super) async fn list(
@@ -45,7 +33,7 @@ pub(super) async fn list(
 }
 
 /// Pins a message for both accounts. A conversation has at most 10 pins.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages",
     operation_id = "pinMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is pinned."), OrProblem))]
 pub(super) async fn pin(
@@ -56,7 +44,7 @@ pub(super) async fn pin(
 }
 
 /// Unpins a message between two accounts.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages",
     operation_id = "unpinMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is not pinned."), OrProblem))]
 pub(super) async fn unpin(
@@ -67,7 +55,7 @@ pub(super) async fn unpin(
 }
 
 /// Lists the pinned messages of a room.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/pins", tag = "messages", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/pins", tag = "messages",
     operation_id = "listRoomPins", params(("room" = String, Path, description = "Room ID.")),
     responses((status = 200, description = "The pinned messages.", body = Pins), OrProblem))]
 pub(super) async fn list_in_room(
@@ -78,7 +66,7 @@ pub(super) async fn list_in_room(
 }
 
 /// Pins a message in a room. A room has at most 10 pins.
-#[utoipa::path(put, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages",
     operation_id = "pinRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is pinned."), OrProblem))]
 pub(super) async fn pin_in_room(
@@ -89,7 +77,7 @@ pub(super) async fn pin_in_room(
 }
 
 /// Unpins a message in a room.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages",
     operation_id = "unpinRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is not pinned."), OrProblem))]
 pub(super) async fn unpin_in_room(

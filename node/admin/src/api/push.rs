@@ -49,7 +49,7 @@ pub(super) struct PushAddress {
 }
 
 /// Lists an account's push registrations.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/push", tag = "sessions", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/push", tag = "sessions",
     operation_id = "listPushRegistrations", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The registrations.", body = PushRegistrations), OrProblem))]
 pub(super) async fn list(
@@ -81,7 +81,7 @@ pub(super) async fn list(
 ///
 /// It replaces the device's registration, and lasts 60 days unless it is repeated.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/push/{device}", tag = "sessions",
-    security(("token" = ["operate"])), operation_id = "registerPush", request_body = PushAddress,
+    operation_id = "registerPush", request_body = PushAddress,
     params(("account" = String, Path, description = "Account ID."),
         ("device" = String, Path, description = "Device ID, or the `termtyp` of clients that do not name their device.")),
     responses((status = 204, description = "The device is registered."), OrProblem))]
@@ -104,7 +104,7 @@ pub(super) async fn register(
 
 /// Deletes a device's push registration.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/push/{device}", tag = "sessions",
-    security(("token" = ["operate"])), operation_id = "unregisterPush",
+    operation_id = "unregisterPush",
     params(("account" = String, Path, description = "Account ID."),
         ("device" = String, Path, description = "Device ID, or the `termtyp` of clients that do not name their device.")),
     responses((status = 204, description = "The device has no registration."), OrProblem))]

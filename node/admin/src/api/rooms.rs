@@ -167,7 +167,7 @@ impl RoomChange {
 }
 
 /// Creates a room.
-#[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", security(("token" = ["operate"])), request_body = NewRoom,
+#[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", request_body = NewRoom,
     operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
@@ -189,7 +189,7 @@ pub(super) async fn create(
 }
 
 /// Returns a room, unless it was cancelled.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms",
     operation_id = "findRoom", params(("room" = String, Path, description = "Room ID.")),
     responses((status = 200, description = "The room.", body = Room), OrProblem))]
 pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Result<Json<Room>, Problem> {
@@ -219,7 +219,7 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
 }
 
 /// Updates a room's details, managers or owner. `founder` and `managers` need the `admin` role.
-#[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms",
     operation_id = "changeRoom", params(("room" = String, Path, description = "Room ID.")), request_body = RoomChange,
     responses((status = 204, description = "The room was updated."), OrProblem))]
 pub(super) async fn change(
@@ -238,7 +238,7 @@ pub(super) async fn change(
 }
 
 /// Cancels a room. The founder must be its only member, unless `removeMembers` is set.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms",
     operation_id = "endRoom", params(("room" = String, Path, description = "Room ID."), Cancellation),
     responses((status = 204, description = "The room was cancelled."), OrProblem))]
 pub(super) async fn cancel(
@@ -259,7 +259,7 @@ pub(super) async fn cancel(
 }
 
 /// Lists a room's members.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms",
     operation_id = "listRoomMembers", params(("room" = String, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn members(
@@ -274,7 +274,7 @@ pub(super) async fn members(
 }
 
 /// Lists the accounts banned from a room.
-#[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms",
     operation_id = "listRoomBans", params(("room" = String, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn banned(
@@ -292,7 +292,7 @@ pub(super) async fn banned(
 ///
 /// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a friend of `by` is
 /// only invited; `acceptInvitation` makes it a member.
-#[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
     operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member, or invited."), OrProblem))]
 pub(super) async fn pull(
@@ -305,7 +305,7 @@ pub(super) async fn pull(
 }
 
 /// Removes a member from a room, or withdraws an invitation. The account can rejoin.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
     operation_id = "kickFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is no longer a member."), OrProblem))]
 pub(super) async fn kick(
@@ -318,7 +318,7 @@ pub(super) async fn kick(
 }
 
 /// Rejects a request to join a private room.
-#[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms",
     operation_id = "rejectApplication", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The join request was rejected."), OrProblem))]
 pub(super) async fn reject(
@@ -331,7 +331,7 @@ pub(super) async fn reject(
 }
 
 /// Removes an account from a room and bans it.
-#[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms",
     operation_id = "banFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is banned."), OrProblem))]
 pub(super) async fn ban(

@@ -66,7 +66,7 @@ async fn listed(
 }
 
 /// Lists an account's friends.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters",
     operation_id = "listRoster", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of friends.", body = Roster), OrProblem))]
 pub(super) async fn friends(
@@ -79,7 +79,7 @@ pub(super) async fn friends(
 }
 
 /// Lists the accounts that an account has blocked.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters",
     operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Roster), OrProblem))]
 pub(super) async fn blocked(
@@ -93,7 +93,7 @@ pub(super) async fn blocked(
 }
 
 /// Lists the rooms that an account belongs to.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters",
     operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn rooms_of(
@@ -106,7 +106,7 @@ pub(super) async fn rooms_of(
 }
 
 /// Lists the rooms that an account has blocked.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters",
     operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn blocked_rooms(
@@ -139,7 +139,7 @@ async fn with_peer(
 /// Sends or accepts a friend request.
 ///
 /// A bot can only accept one.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters",
     operation_id = "addToRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Words),
     responses((status = 204, description = "The friend request was sent or accepted."), OrProblem))]
 pub(super) async fn add(
@@ -152,7 +152,7 @@ pub(super) async fn add(
 }
 
 /// Removes a friendship from both rosters.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters",
     operation_id = "removeFromRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The accounts are no longer friends."), OrProblem))]
 pub(super) async fn remove(
@@ -164,7 +164,7 @@ pub(super) async fn remove(
 }
 
 /// Blocks another account on behalf of an account, and removes any friendship between them.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters",
     operation_id = "blockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is blocked."), OrProblem))]
 pub(super) async fn block(
@@ -176,7 +176,7 @@ pub(super) async fn block(
 }
 
 /// Unblocks another account on behalf of an account.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters",
     operation_id = "unblockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is not blocked."), OrProblem))]
 pub(super) async fn unblock(
@@ -208,7 +208,7 @@ async fn with_room(
 
 /// Joins an open room, or requests to join a private one, on behalf of an account. Also removes the account's
 /// block on the room.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters",
     operation_id = "joinRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), Words),
     responses((status = 204, description = "The account joined the room or requested to join."), OrProblem))]
 pub(super) async fn join(
@@ -220,7 +220,7 @@ pub(super) async fn join(
 }
 
 /// Leaves a room on behalf of an account.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters", security(("token" = ["operate"]), ("token" = ["botAccount"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters",
     operation_id = "leaveRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left."), OrProblem))]
 pub(super) async fn leave(
@@ -232,7 +232,7 @@ pub(super) async fn leave(
 
 /// Leaves and blocks a room on behalf of an account. The account cannot be added again until it joins by
 /// itself.
-#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters", security(("token" = ["operate"])),
+#[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters",
     operation_id = "blockRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left and blocked the room."), OrProblem))]
 pub(super) async fn block_room(

@@ -123,7 +123,7 @@ impl NewMessage {
 /// The first request with an `id` wins. Any later one for the same conversation stores nothing, whatever its content, and
 /// returns the stored message with status 200. An administrator needs no friendship between the accounts; a bot has an
 /// ordinary user's permissions.
-#[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages", security(("token" = ["admin"]), ("token" = ["bot"])),
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages",
     operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),
         (status = 200, description = "An earlier request has stored a message with this `id`.", body = SentMessage), OrProblem))]

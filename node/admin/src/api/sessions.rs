@@ -85,7 +85,7 @@ fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
 }
 
 /// Returns an account's online status and sessions.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions",
     operation_id = "listSessions", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's sessions on all nodes.", body = Sessions), OrProblem))]
 pub(super) async fn of_account(
@@ -122,7 +122,7 @@ pub(super) async fn of_account(
 ///
 /// Other data centres close theirs when the logout reaches them; the response does not count those.
 /// Clients are instructed not to reconnect automatically (ack 20). The account can still log in.
-#[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions",
     operation_id = "endSessions", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The number of sessions closed.", body = Ended), OrProblem))]
 pub(super) async fn end(
@@ -139,7 +139,7 @@ pub(super) async fn end(
 }
 
 /// Lists online accounts across the cluster.
-#[utoipa::path(get, path = "/api/v1/sessions", tag = "sessions", security(("token" = ["read"])), params(Page),
+#[utoipa::path(get, path = "/api/v1/sessions", tag = "sessions", params(Page),
     operation_id = "listOnline", responses((status = 200, description = "A page of accounts.", body = WhoIsOnline), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,

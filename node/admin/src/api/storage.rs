@@ -24,7 +24,7 @@ pub(super) struct AccountStorage {
 /// Counts an account's stored data.
 ///
 /// It reads all of the account's conversations, and waits up to 5 s for the result. A node reuses a result for 10 s.
-#[utoipa::path(get, path = "/api/v1/accounts/{account}/storage", tag = "accounts", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/storage", tag = "accounts",
     operation_id = "getAccountStorage", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's usage and limit.", body = AccountStorage), OrProblem))]
 pub(super) async fn usage(

@@ -3,12 +3,11 @@
 use super::OrProblem;
 use super::body::{Integer, Params};
 use super::send::References;
-use crate::access::{Actor, AdminState, Concerned};
+use crate::access::{Actor, Concerned};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
+use axum::Json;
 use axum::body::{Body, BodyDataStream, Bytes};
-use axum::routing::post;
-use axum::{Json, Router};
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -131,18 +130,13 @@ impl Drop for Upload {
     }
 }
 
-/// These routes must stay outside the admin API's limits on time and concurrency. `[streamed_messages]` limits them instead.
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new().route("/accounts/{account}/streamed-messages", post(write))
-}
-
 /// Streams a message as an account.
 ///
 /// Send the text as a chunked body. Online devices show each chunk as it arrives, and the end of the body stores the message.
 /// If the request breaks off or reaches a limit of `[streamed_messages]`, the text so far is stored and marked as incomplete.
 /// If a reader stops the message, the same holds, and the response is sent at once: 409 with `TIM-P180`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
-    security(("token" = ["admin"]), ("token" = ["bot"])), operation_id = "streamMessage",
+    operation_id = "streamMessage",
     params(("account" = String, Path, description = "Account ID of the author."), StreamTarget),
     request_body(content = String, content_type = "text/plain", description = "The text in UTF-8."),
     responses((status = 200, description = "The complete message was stored.", body = StreamedMessage), OrProblem))]

@@ -2,10 +2,9 @@
 
 use super::OrProblem;
 use super::body::Params;
-use crate::access::{Admin, AdminState, Caller, Concerned, Read};
+use crate::access::{Admin, Caller, Concerned, Read};
 use crate::problem::Problem;
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::Json;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::Slot;
@@ -112,12 +111,6 @@ impl From<tenants::Inferred> for InferredDomain {
     }
 }
 
-pub(super) fn routes() -> Router<AdminState> {
-    Router::new()
-        .route("/tenants/crossings", get(crossings))
-        .route("/tenants/inferences", post(infer))
-}
-
 fn token(position: AccountPosition) -> String {
     format!("{:x}-{:x}", position.slot.0, u128::from_be_bytes(position.key))
 }
@@ -141,7 +134,7 @@ fn position(after: Option<&str>) -> Result<AccountPosition, Problem> {
 ///
 /// With `tenants.enabled` they are suspended; without it, they are those that the setting would suspend. A page covers a
 /// bounded number of accounts, and changes nothing.
-#[utoipa::path(get, path = "/api/v1/tenants/crossings", tag = "tenants", security(("token" = ["read"])),
+#[utoipa::path(get, path = "/api/v1/tenants/crossings", tag = "tenants",
     operation_id = "listCrossings", params(CrossingsQuery),
     responses((status = 200, description = "One page.", body = Crossings), OrProblem))]
 pub(super) async fn crossings(
@@ -161,7 +154,7 @@ pub(super) async fn crossings(
 ///
 /// A client that logged in with a login token could claim any domain there, so review a dry run first. A later login with a
 /// name and password corrects the domain.
-#[utoipa::path(post, path = "/api/v1/tenants/inferences", tag = "tenants", security(("token" = ["admin"])),
+#[utoipa::path(post, path = "/api/v1/tenants/inferences", tag = "tenants",
     operation_id = "inferDomains", params(InferenceQuery),
     responses((status = 200, description = "One page.", body = InferredDomains), OrProblem))]
 pub(super) async fn infer(

@@ -29,7 +29,7 @@ pub(super) struct VirtualRoom {
 
 /// Creates a virtual room for an account. It expires when nothing is published to it for
 /// `sessions.virtual_room_idle_seconds`.
-#[utoipa::path(post, path = "/api/v1/virtual-rooms", tag = "virtual rooms", security(("token" = ["operate"])),
+#[utoipa::path(post, path = "/api/v1/virtual-rooms", tag = "virtual rooms",
     operation_id = "createVirtualRoom", request_body = Owner,
     responses((status = 201, description = "The ID of the new room.", body = VirtualRoom), OrProblem))]
 pub(super) async fn create(
@@ -46,7 +46,7 @@ pub(super) async fn create(
 }
 
 /// Deletes an account's virtual room. Has no effect if the room does not exist or belongs to another account.
-#[utoipa::path(delete, path = "/api/v1/virtual-rooms/{room}", tag = "virtual rooms", security(("token" = ["operate"])),
+#[utoipa::path(delete, path = "/api/v1/virtual-rooms/{room}", tag = "virtual rooms",
     operation_id = "removeVirtualRoom", params(("room" = String, Path, description = "Virtual room ID."), Owner),
     responses((status = 204, description = "The virtual room was deleted, or the account did not own it."), OrProblem))]
 pub(super) async fn remove(

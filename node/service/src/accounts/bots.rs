@@ -2,7 +2,6 @@
 
 use super::credentials::{Issued, LIFETIME_SECONDS_MAX};
 use super::{Accounts, parameters, verification};
-use crate::bot_scope;
 use crate::error::Error;
 use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::feature::Feature;
@@ -68,7 +67,7 @@ impl Accounts {
     /// Fails for a bot account, whose sessions must all begin with a bot credential. `secret` is a noun.
     pub(super) async fn refuse_bot(&self, account: &AccountId, secret: &str) -> Result<(), Error> {
         match self.is_bot(account).await? {
-            true => Err(bot_scope::refusal(&format!(
+            true => Err(Error::not_for_bots(&format!(
                 "a bot has no {secret}: issue a bot credential instead"
             ))),
             false => Ok(()),

@@ -3,7 +3,6 @@
 //! A new command is refused until it is listed here, and an operation of command 98 declares its own policy.
 //! An ordinary user's permissions apply on top.
 
-use tim_node_service::bot_scope::refusal;
 use tim_node_service::policy::Bots;
 use tim_node_service::{Error, messenger};
 use tim_wire::complete::{COMMAND, TimRequest};
@@ -32,7 +31,7 @@ pub(super) fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
         _ => frame.request().ok().as_ref().map(allows_request),
     };
     match is_allowed {
-        Some(false) => Err(refusal(
+        Some(false) => Err(Error::not_for_bots(
             "a bot cannot make this request: see docs/how-to/bots.md for its permissions",
         )),
         Some(true) | None => Ok(()),

@@ -1,0 +1,114 @@
+//! One route of the admin API.
+
+use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope};
+use crate::problem::Problem;
+use axum::handler::Handler;
+use axum::http::Method;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use axum::{Extension, Router};
+use tim_config::Role;
+use utoipa::openapi::{HttpMethod, PathItem, Paths, SecurityRequirement};
+
+/// The start of every path.
+pub(crate) const PREFIX: &str = "/api/v1";
+
+/// A handler with its access.
+#[derive(Debug)]
+pub struct Route {
+    pub method: Method,
+    /// The template, with its prefix.
+    pub path: String,
+    /// The lowest role of a token.
+    pub role: Role,
+    pub scope: Scope,
+    pub(super) is_streaming: bool,
+    handler: MethodRouter<AdminState>,
+}
+
+/// An extractor that requires the role `N`, or a handler's arguments that begin with one.
+#[diagnostic::on_unimplemented(
+    message = "the handler's first argument must be `Caller<{N}>` or `Actor<{N}>`"
+)]
+pub(super) trait Requires<N> {}
+
+impl<N> Requires<N> for Caller<N> {}
+impl<N> Requires<N> for Actor<N> {}
+impl<N> Requires<N> for Result<Actor<N>, Problem> {}
+// Axum puts a marker `M` before the arguments.
+impl<N, M, A: Requires<N>> Requires<N> for (M, A) {}
+impl<N, M, A: Requires<N>, B> Requires<N> for (M, A, B) {}
+impl<N, M, A: Requires<N>, B, C> Requires<N> for (M, A, B, C) {}
+impl<N, M, A: Requires<N>, B, C, D> Requires<N> for (M, A, B, C, D) {}
+
+impl Route {
+    /// `P` is the type that `utoipa::path` generates for the handler.
+    pub(super) fn new<P: utoipa::Path, N: Needs, T: Requires<N> + 'static>(
+        handler: impl Handler<T, AdminState>,
+        scope: Scope,
+    ) -> Self {
+        let (method, filter) = only_method(&P::methods());
+        Self {
+            method,
+            path: P::path(),
+            role: N::ROLE,
+            scope,
+            is_streaming: false,
+            handler: on(filter, handler),
+        }
+    }
+
+    /// Exempts it from the admin API's limits on time and concurrency. The handler must limit its body itself.
+    pub(super) fn streaming(mut self) -> Self {
+        self.is_streaming = true;
+        self
+    }
+
+    /// Adds it to a router that is nested at [`PREFIX`].
+    pub(super) fn add_to(self, router: Router<AdminState>) -> Router<AdminState> {
+        let handler = self.handler.route_layer(Extension(self.scope));
+        router.route(self.path.trim_start_matches(PREFIX), handler)
+    }
+
+    /// Sets the security requirement of its operation.
+    pub(super) fn describe_access(&self, paths: &mut Paths) {
+        let Some(PathItem {
+            get,
+            post,
+            put,
+            patch,
+            delete,
+            ..
+        }) = paths.paths.get_mut(&self.path)
+        else {
+            return;
+        };
+        let operation = match self.method {
+            Method::GET => get,
+            Method::POST => post,
+            Method::PUT => put,
+            Method::PATCH => patch,
+            _ => delete,
+        };
+        let bot = match self.scope.bots {
+            Bots::NoBots => None,
+            Bots::BotAccounts => Some("botAccount"),
+            Bots::AnyBot => Some("bot"),
+        };
+        let roles = [self.role.as_str()].into_iter().chain(bot);
+        let requirements = roles.map(|role| SecurityRequirement::new("token", [role]));
+        if let Some(operation) = operation {
+            operation.security = Some(requirements.collect());
+        }
+    }
+}
+
+fn only_method(methods: &[HttpMethod]) -> (Method, MethodFilter) {
+    match methods {
+        [HttpMethod::Get] => (Method::GET, MethodFilter::GET),
+        [HttpMethod::Post] => (Method::POST, MethodFilter::POST),
+        [HttpMethod::Put] => (Method::PUT, MethodFilter::PUT),
+        [HttpMethod::Patch] => (Method::PATCH, MethodFilter::PATCH),
+        [HttpMethod::Delete] => (Method::DELETE, MethodFilter::DELETE),
+        _ => unreachable!("a handler's `utoipa::path` names one of these five methods"),
+    }
+}

@@ -1,0 +1,131 @@
+//! Every route of the admin API with its access. The router, the OpenAPI document and the reference follow from this table.
+
+use super::route::Route;
+use super::{
+    accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
+    devices, federation, history, import, invitation_codes, invitations, messages, moderation, pins, push,
+    rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
+};
+use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
+
+/// A row is `handler: role, tenants, bots`. The handler's `utoipa::path` has the method and the path.
+macro_rules! routes {
+    ($($module:ident::$handler:ident: $role:ident, $tenants:ident, $bots:ident $(, $option:ident)?;)*) => {
+        #[derive(Debug, utoipa::OpenApi)]
+        #[openapi(paths($($module::$handler),*))]
+        pub(super) struct Paths;
+
+        /// Returns all routes that need a credential.
+        pub fn routes() -> Vec<Route> {
+            vec![$(
+                Route::new::<pastey::paste!($module::[<__path_ $handler>]), $role, _>(
+                    $module::$handler,
+                    Scope { tenants: Tenants::$tenants, bots: Bots::$bots },
+                )$(.$option())?
+            ),*]
+        }
+    };
+}
+
+routes! {
+    accounts::register:                 Admin,   OwnTenant, NoBots;
+    accounts::find:                     Read,    OwnTenant, NoBots;
+    import::import:                     Admin,   NoTenants, NoBots;
+    bulk_import::records:               Admin,   NoTenants, NoBots;
+    bulk_import::file:                  Admin,   NoTenants, NoBots, streaming;
+    invitation_codes::create:           Admin,   NoTenants, NoBots;
+    invitation_codes::list:             Read,    NoTenants, NoBots;
+    invitation_codes::revoke:           Operate, NoTenants, NoBots;
+    accounts::bind_name:                Admin,   OwnTenant, NoBots;
+    accounts::set_password:             Admin,   OwnTenant, NoBots;
+    accounts::profile:                  Read,    OwnTenant, NoBots;
+    accounts::change_profile:           Operate, OwnTenant, NoBots;
+    accounts::make_token:               Admin,   OwnTenant, NoBots;
+    deletions::delete:                  Admin,   OwnTenant, NoBots;
+    deletions::list:                    Read,    OwnTenant, NoBots;
+    blocks::block:                      Operate, OwnTenant, NoBots;
+    blocks::unblock:                    Operate, OwnTenant, NoBots;
+    blocks::list:                       Read,    OwnTenant, NoBots;
+    sessions::of_account:               Read,    OwnTenant, NoBots;
+    sessions::end:                      Operate, OwnTenant, NoBots;
+    sessions::list:                     Read,    NoTenants, NoBots;
+    devices::list:                      Read,    OwnTenant, NoBots;
+    devices::remove:                    Operate, OwnTenant, NoBots;
+    push::list:                         Read,    OwnTenant, NoBots;
+    push::register:                     Operate, OwnTenant, NoBots;
+    push::unregister:                   Operate, OwnTenant, NoBots;
+    bots::create:                       Admin,   OwnTenant, NoBots;
+    bots::issue:                        Admin,   OwnTenant, NoBots;
+    bots::set_webhook:                  Admin,   OwnTenant, NoBots;
+    bots::remove_webhook:               Admin,   OwnTenant, NoBots;
+    send::send:                         Admin,   OwnTenant, AnyBot;
+    messages::tell:                     Operate, OwnTenant, NoBots;
+    messages::send_as:                  Admin,   NoTenants, NoBots;
+    virtual_rooms::create:              Operate, OwnTenant, NoBots;
+    virtual_rooms::remove:              Operate, OwnNamespace, NoBots;
+    rosters::friends:                   Read,    OwnTenant, NoBots;
+    rosters::add:                       Operate, OwnTenant, BotAccounts;
+    rosters::remove:                    Operate, OwnTenant, BotAccounts;
+    rosters::blocked:                   Read,    OwnTenant, NoBots;
+    rosters::block:                     Operate, OwnTenant, NoBots;
+    rosters::unblock:                   Operate, OwnTenant, NoBots;
+    rosters::rooms_of:                  Read,    OwnTenant, NoBots;
+    rosters::join:                      Operate, OwnTenant, NoBots;
+    rosters::leave:                     Operate, OwnTenant, BotAccounts;
+    rosters::blocked_rooms:             Read,    OwnTenant, NoBots;
+    rosters::block_room:                Operate, OwnTenant, NoBots;
+    rooms::create:                      Operate, OwnTenant, NoBots;
+    rooms::find:                        Read,    OwnTenant, NoBots;
+    rooms::change:                      Operate, OwnTenant, NoBots;
+    rooms::cancel:                      Operate, OwnTenant, NoBots;
+    rooms::members:                     Read,    OwnTenant, NoBots;
+    rooms::pull:                        Operate, OwnTenant, NoBots;
+    rooms::kick:                        Operate, OwnTenant, NoBots;
+    rooms::reject:                      Operate, OwnTenant, NoBots;
+    rooms::banned:                      Read,    OwnTenant, NoBots;
+    rooms::ban:                         Operate, OwnTenant, NoBots;
+    history::of_accounts:               Admin,   OwnTenant, BotAccounts;
+    history::of_member:                 Admin,   OwnTenant, BotAccounts;
+    history::of_room:                   Admin,   OwnTenant, NoBots;
+    conversations::list:                Admin,   OwnTenant, BotAccounts;
+    conversations::change_direct:       Operate, OwnTenant, NoBots;
+    conversations::change_room:         Operate, OwnTenant, NoBots;
+    conversations::direct_receipts:     Read,    OwnTenant, NoBots;
+    conversations::room_receipts:       Read,    OwnTenant, NoBots;
+    annotations::edit:                  Admin,   OwnTenant, AnyBot;
+    annotations::edit_in_room:          Admin,   OwnTenant, AnyBot;
+    annotations::react:                 Admin,   OwnTenant, AnyBot;
+    annotations::react_in_room:         Admin,   OwnTenant, AnyBot;
+    annotations::revoke_in_room:        Operate, OwnTenant, BotAccounts;
+    moderation::delete_message:         Operate, OwnTenant, BotAccounts;
+    moderation::delete_room_message:    Operate, OwnTenant, NoBots;
+    moderation::mute:                   Operate, OwnTenant, NoBots;
+    moderation::configure:              Operate, OwnTenant, NoBots;
+    moderation::remove_reaction:        Operate, OwnTenant, NoBots;
+    invitations::list:                  Read,    OwnTenant, NoBots;
+    invitations::accept:                Operate, OwnTenant, BotAccounts;
+    invitations::decline:               Operate, OwnTenant, BotAccounts;
+    invitations::create_link:           Operate, OwnTenant, NoBots;
+    invitations::revoke_links:          Operate, OwnTenant, NoBots;
+    invitations::join_by_link:          Operate, OwnTenant, NoBots;
+    pins::list:                         Read,    OwnTenant, NoBots;
+    pins::pin:                          Operate, OwnTenant, NoBots;
+    pins::unpin:                        Operate, OwnTenant, NoBots;
+    pins::list_in_room:                 Read,    OwnTenant, NoBots;
+    pins::pin_in_room:                  Operate, OwnTenant, NoBots;
+    pins::unpin_in_room:                Operate, OwnTenant, NoBots;
+    attachments::usage:                 Read,    OwnTenant, NoBots;
+    storage::usage:                     Read,    OwnTenant, NoBots;
+    attachments::begin_upload:          Admin,   OwnTenant, AnyBot;
+    attachments::send:                  Admin,   OwnTenant, NoBots;
+    attachments::of_accounts:           Admin,   OwnTenant, BotAccounts;
+    attachments::of_member:             Admin,   OwnTenant, BotAccounts;
+    attachments::of_room:               Admin,   OwnTenant, NoBots;
+    conversations::search:              Admin,   OwnTenant, NoBots;
+    streamed_messages::write:           Admin,   OwnTenant, AnyBot, streaming;
+    attachments::copy:                  Admin,   OwnTenant, NoBots;
+    federation::storage:                Read,    NoTenants, NoBots;
+    tenants::crossings:                 Read,    NoTenants, NoBots;
+    tenants::infer:                     Admin,   NoTenants, NoBots;
+    cluster::overview:                  Read,    NoTenants, NoBots;
+}
