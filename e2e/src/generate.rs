@@ -1,6 +1,7 @@
 //! The repository's generated files. Each is a pure function of the code; `cargo generate` writes them and a test
 //! compares them.
 
+mod access;
 mod command_line;
 mod configuration;
 mod custom_resources;
@@ -31,6 +32,7 @@ pub fn all() -> Vec<Generated> {
         page("custom-resources.md", custom_resources::render()),
         page("command-line.md", command_line::render()),
         page("telemetry.md", telemetry::render()),
+        page("access.md", access::render()),
         page("ports.md", ports::render()),
         page("administrators-api.json", tim_node::administrators_api()),
     ];
