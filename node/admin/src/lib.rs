@@ -6,6 +6,8 @@
 mod access;
 mod ack;
 mod api;
+#[doc(hidden)]
+pub mod internals;
 mod limits;
 mod operations;
 pub mod overview;

@@ -11,10 +11,10 @@ use utoipa::ToSchema;
 
 /// A failed call. Nothing was changed, unless its code states otherwise.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Problem {
+pub struct Problem {
     status: StatusCode,
-    report: Report,
-    field: Option<String>,
+    pub report: Report,
+    pub field: Option<String>,
     /// The code for the tim APIs, if it does not follow from the HTTP status.
     wire: Option<ErrorCode>,
     is_server_error: bool,
@@ -95,7 +95,7 @@ impl Problem {
     }
 
     /// Returns the cause's name in telemetry.
-    pub(super) fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         self.report.cause().name
     }
 
@@ -105,7 +105,7 @@ impl Problem {
     }
 
     /// Returns the error code and text for the tim APIs.
-    pub(super) fn wire(&self) -> (ErrorCode, String) {
+    pub fn wire(&self) -> (ErrorCode, String) {
         let code = self.wire.unwrap_or_else(|| self.code_of_status());
         (code, self.report.to_string())
     }
@@ -129,11 +129,11 @@ impl Problem {
     }
 
     /// Returns the catalogue code and the details.
-    pub(super) fn told(&self) -> (&'static str, &str) {
+    pub fn told(&self) -> (&'static str, &str) {
         (self.report.cause().code, self.report.observed())
     }
 
-    pub(super) fn status(&self) -> StatusCode {
+    pub fn status(&self) -> StatusCode {
         self.status
     }
 }
@@ -211,7 +211,7 @@ fn request_field(path: &str) -> &str {
 }
 
 /// Returns the error for an unknown name, which suggests a similar known one or lists them all.
-pub(super) fn unknown<'name>(name: &str, known: impl Iterator<Item = &'name String>) -> Problem {
+pub fn unknown<'name>(name: &str, known: impl Iterator<Item = &'name String>) -> Problem {
     const SIMILARITY_MIN: f64 = 0.8;
     let known: Vec<&str> = known.map(String::as_str).collect();
     let scored = known.iter().map(|one| (strsim::jaro_winkler(one, name), one));
@@ -241,46 +241,5 @@ impl IntoResponse for Problem {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
         }
         response
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tim_catalogue::node::OVERLOADED;
-
-    #[test]
-    fn client_errors_use_admin_api_field_names() {
-        let refusal = Error::Invalid("auth.pwd: 0 bytes; 1 to 256 are needed".to_owned());
-        let problem = Problem::from(refusal);
-        assert_eq!(problem.field.as_deref(), Some("password"));
-        assert_eq!(
-            problem.report.observed(),
-            "password: 0 bytes; 1 to 256 are needed"
-        );
-        assert_eq!(
-            (problem.status, problem.wire().0),
-            (StatusCode::BAD_REQUEST, ErrorCode::Parameters)
-        );
-        let exists = Problem::from(Error::AccountExists);
-        assert_eq!(
-            (exists.status.as_u16(), exists.wire().0),
-            (409, ErrorCode::HasExist)
-        );
-        let busy = Problem::from(Error::overloaded("too many logins"));
-        assert_eq!((busy.status.as_u16(), busy.name()), (503, OVERLOADED.name));
-    }
-
-    #[test]
-    fn unknown_field_error_suggests_the_nearest_name() {
-        let known = ["name".to_owned(), "password".to_owned()];
-        let problem = unknown("pasword", known.iter());
-        let text = problem.report.to_string();
-        assert!(
-            text.contains("TIM-C101 pasword: is not a field") && text.contains("mean password?"),
-            "{text}"
-        );
-        let text = unknown("replyTo", known.iter()).report.to_string();
-        assert!(text.contains("valid: name, password"), "{text}");
     }
 }

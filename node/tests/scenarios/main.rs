@@ -197,3 +197,9 @@ mod privacy {
     mod rewinds;
     mod rotation;
 }
+
+mod units {
+    //! The unit tests of crates that would otherwise compile a second time.
+
+    mod admin;
+}

@@ -19,7 +19,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
 /// Reads all credentials from the configuration and the files. An unusable file contributes none.
-pub(super) fn known(config: &tim_config::Admin) -> Credentials {
+pub fn known(config: &tim_config::Admin) -> Credentials {
     let configured = Administrators {
         tokens: config.tokens.clone(),
         users: config.users.clone(),
@@ -115,78 +115,6 @@ impl Access {
         match &self.known.load().trouble {
             Some(report) => health.raise(Component::Administrators, Effect::Told, report.clone()),
             None => health.clear(&Component::Administrators),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::new_token;
-    use super::*;
-    use tim_config::Role;
-
-    #[test]
-    fn unusable_file_contributes_no_credentials() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("tokens.toml");
-        let mut config = tim_config::Admin {
-            tokens_file: path.clone(),
-            ..tim_config::Admin::default()
-        };
-        let missing = known(&config);
-        assert!(missing.tokens.is_empty() && missing.trouble.is_some());
-        let made = new_token("ci", Role::Read);
-        std::fs::write(&path, &made.lines).unwrap();
-        let present = known(&config);
-        assert!(present.by_token(&made.token).is_some() && present.trouble.is_none());
-        std::fs::write(&path, format!("{}surplus = 1\n", made.lines)).unwrap();
-        let broken = known(&config);
-        assert!(broken.by_token(&made.token).is_none());
-        let told = broken.trouble.unwrap().to_string();
-        assert!(
-            told.contains("tokens.toml:5") && told.contains("surplus"),
-            "{told}"
-        );
-        config.tokens_file = std::path::PathBuf::new();
-        assert_eq!(known(&config), Credentials::default());
-    }
-
-    #[test]
-    fn bootstrap_token_has_the_admin_role() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("token");
-        let config = tim_config::Admin {
-            first_token_file: path.clone(),
-            ..tim_config::Admin::default()
-        };
-        assert_eq!(known(&config), Credentials::default(), "missing");
-        let token = "chosen-by-somebody-0123456789";
-        std::fs::write(&path, format!("{token}\n")).unwrap();
-        let credentials = known(&config);
-        let caller = credentials.by_token(token).unwrap();
-        assert_eq!(
-            (caller.name.as_str(), caller.role, &caller.tenant),
-            (FIRST_ADMINISTRATOR, Role::Admin, &None)
-        );
-        std::fs::write(&path, "\n").unwrap();
-        assert_eq!(
-            known(&config),
-            Credentials::default(),
-            "an empty file disables the token"
-        );
-        for unfit in [
-            "letmein",
-            "two words are no token at all",
-            "ein-schönes-langes-wort",
-        ] {
-            std::fs::write(&path, unfit).unwrap();
-            let known = known(&config);
-            let told = known.trouble.unwrap().to_string();
-            assert!(
-                known.tokens.is_empty() && told.contains("admin.first_token_file"),
-                "{told}"
-            );
-            assert!(!told.contains(unfit), "{told}");
         }
     }
 }

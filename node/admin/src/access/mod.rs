@@ -4,12 +4,12 @@
 mod actor;
 mod caller;
 mod concerned;
-mod console;
-mod file;
+pub(crate) mod console;
+pub(crate) mod file;
 mod observed;
 mod scope;
 mod state;
-mod tenant;
+pub(crate) mod tenant;
 
 pub(super) use actor::Actor;
 pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, started};
@@ -47,20 +47,20 @@ const TAG_KEY_BYTES: usize = 32;
 
 /// A token, stored as its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Token {
-    name: String,
-    role: Role,
+pub struct Token {
+    pub name: String,
+    pub role: Role,
     sha256: [u8; 32],
-    tenant: Option<Tenant>,
+    pub tenant: Option<Tenant>,
 }
 
 /// All configured credentials.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Credentials {
-    tokens: Vec<Token>,
+pub struct Credentials {
+    pub tokens: Vec<Token>,
     users: Vec<User>,
     /// Why a credentials file is unusable.
-    trouble: Option<Report>,
+    pub trouble: Option<Report>,
 }
 
 /// The configured credential that a connection authenticated with. Long-lived connections check it with [`Access::is_current`].
@@ -113,7 +113,7 @@ impl NewToken {
 
 impl Token {
     /// Returns whether it includes everything that a console user may do.
-    fn is_unrestricted(&self) -> bool {
+    pub fn is_unrestricted(&self) -> bool {
         self.role == Role::Admin && self.tenant.is_none()
     }
 }
@@ -134,9 +134,9 @@ pub fn new_token(name: &str, role: Role) -> NewToken {
     }
 }
 
-/// Returns whether a token has the generated form: the prefix and [`TOKEN_BYTES`] random bytes. Any other was chosen by
+/// Returns whether a token has the generated form: the prefix and `TOKEN_BYTES` random bytes. Any other was chosen by
 /// hand and may be guessable.
-fn is_random(token: &str) -> bool {
+pub fn is_random(token: &str) -> bool {
     let text = token.strip_prefix(ADMIN_TOKEN_PREFIX);
     let random = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
     random.is_some_and(|random| random.len() == TOKEN_BYTES)
@@ -153,7 +153,7 @@ fn digest(hexadecimal: &str) -> Option<[u8; 32]> {
 }
 
 impl Credentials {
-    fn of(lists: [&Administrators; 2], trouble: Option<Report>) -> Self {
+    pub fn of(lists: [&Administrators; 2], trouble: Option<Report>) -> Self {
         let tokens = lists.iter().flat_map(|list| &list.tokens).filter_map(|token| {
             Some(Token {
                 name: token.name.clone(),
@@ -174,7 +174,7 @@ impl Credentials {
     }
 
     /// Removes the tokens of tenants unless the setting is on, because nothing would confine them.
-    fn usable(mut self, has_tenants: bool) -> Self {
+    pub fn usable(mut self, has_tenants: bool) -> Self {
         let confined = self.tokens.iter().find(|token| token.tenant.is_some());
         if let Some(token) = confined.filter(|_| !has_tenants) {
             let observed = format!(
@@ -190,7 +190,7 @@ impl Credentials {
     }
 
     /// Finds a token. Compares it with every token, in constant time.
-    fn by_token(&self, presented: &str) -> Option<&Token> {
+    pub fn by_token(&self, presented: &str) -> Option<&Token> {
         let presented = Sha256::digest(presented.as_bytes());
         let mut found = None;
         for token in &self.tokens {
@@ -324,68 +324,5 @@ impl Access {
             let _ = self.failures.take(from, &service.runtime.metrics);
         }
         Err(wrong("wrong username or password"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn known(names: &[(&str, Role)]) -> (Credentials, Vec<String>) {
-        let mut lines = String::new();
-        let mut tokens = Vec::new();
-        for (name, role) in names {
-            let made = new_token(name, *role);
-            lines.push_str(&made.lines);
-            tokens.push(made.token);
-        }
-        let read = Administrators::parse(&lines, "tokens.toml").unwrap();
-        (Credentials::of([&read, &Administrators::default()], None), tokens)
-    }
-
-    #[test]
-    fn new_token_entry_authenticates_only_that_token() {
-        let (known, tokens) = known(&[("ci", Role::Read), ("root", Role::Admin)]);
-        let caller = |index: usize| {
-            known
-                .by_token(&tokens[index])
-                .map(|token| (token.name.as_str(), token.role))
-        };
-        assert_eq!(caller(0), Some(("ci", Role::Read)));
-        assert_eq!(caller(1), Some(("root", Role::Admin)));
-        for other in ["", "tim-admin-", &tokens[0][1..], &format!("{} ", tokens[1])] {
-            assert_eq!(known.by_token(other), None, "{other}");
-        }
-        assert_ne!(tokens[0], tokens[1]);
-        assert!(tokens[0].len() > 50 && !format!("{known:?}").contains(&tokens[0]));
-    }
-
-    #[test]
-    fn token_of_a_tenant_is_never_unrestricted_and_needs_the_setting() {
-        for tenant in ["", "shop", "a\"b\\c\n"] {
-            let made = new_token("backend", Role::Admin).of_tenant(Some(tenant));
-            let read = Administrators::parse(&made.lines, "tokens.toml").unwrap();
-            let load =
-                |has_tenants| Credentials::of([&read, &Administrators::default()], None).usable(has_tenants);
-            let (on, off) = (load(true), load(false));
-            let token = on.by_token(&made.token).unwrap();
-            assert_eq!(token.tenant, Some(Tenant::new(tenant)));
-            assert!(!token.is_unrestricted() && on.trouble.is_none());
-            assert!(off.tokens.is_empty() && off.trouble.is_some());
-        }
-    }
-
-    #[test]
-    fn generated_tokens_are_distinguished_from_chosen_ones() {
-        let made = new_token("ci", Role::Read).token;
-        assert!(is_random(&made), "{made}");
-        for chosen in [
-            "chosen-by-the-operator-of-chat",
-            "tim-admin-of-our-chat-2026",
-            &made[1..],
-            &made[..made.len() - 1],
-        ] {
-            assert!(!is_random(chosen), "{chosen}");
-        }
     }
 }

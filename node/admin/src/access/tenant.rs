@@ -12,9 +12,9 @@ use tim_node_service::messenger::Chat;
 use tim_node_service::{Error, Service, tim};
 
 /// The names that hold accounts, rooms and the domain. A test requires a decision about every other name.
-pub(super) const ACCOUNTS: &[&str] = &["account", "peer", "toPeer", "founder", "managers", "by", "owner"];
-pub(super) const ROOMS: &[&str] = &["room", "toRoom"];
-pub(super) const DOMAIN: &str = "domain";
+pub const ACCOUNTS: &[&str] = &["account", "peer", "toPeer", "founder", "managers", "by", "owner"];
+pub const ROOMS: &[&str] = &["room", "toRoom"];
+pub const DOMAIN: &str = "domain";
 
 /// The tenant of a request, which its caller's extractor leaves in the extensions.
 #[derive(Debug, Clone)]
@@ -104,49 +104,4 @@ fn texts_of(body: &Map<String, Value>) -> Vec<(String, String)> {
         texts.extend(strings.map(|text| (name.clone(), text.to_owned())));
     }
     texts
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Route, Tenants, api_document, routes};
-
-    /// The names that the extractors need not check. The handler filters `accounts`, the service checks the `token` of a
-    /// link, and `mentions` reach only the readers of a message.
-    const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
-        cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
-        mediaType mentions messages muted name newest nickname number operation password photos picture \
-        pinned private provider readNumber removeMembers replyTo seconds show size text token topic \
-        untilUnixMillis untilUnixSeconds url webhookUrl";
-
-    #[test]
-    fn every_name_in_a_route_for_tenants_has_a_rule() {
-        let document: Value = serde_json::from_str(&api_document()).unwrap();
-        for Route {
-            method, path, scope, ..
-        } in routes()
-        {
-            if scope.tenants != Tenants::NoTenants {
-                let operation = &document["paths"][&path][method.as_str().to_lowercase()];
-                assert!(operation.is_object(), "{method} {path}");
-                let params = operation["parameters"].as_array().into_iter().flatten();
-                let mut names: Vec<&str> = params.map(|param| param["name"].as_str().unwrap()).collect();
-                let body = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
-                if let Some(schema) = body.and_then(|reference| document.pointer(&reference[1..])) {
-                    names.extend(
-                        schema["properties"]
-                            .as_object()
-                            .unwrap()
-                            .keys()
-                            .map(String::as_str),
-                    );
-                }
-                for name in names {
-                    let is_checked = name == DOMAIN || ACCOUNTS.contains(&name) || ROOMS.contains(&name);
-                    let is_known = is_checked || UNCHECKED.split(' ').any(|unchecked| unchecked == name);
-                    assert!(is_known, "{method} {path}: {name}");
-                }
-            }
-        }
-    }
 }

@@ -31,7 +31,7 @@ pub(super) struct Params<T>(pub(super) T);
 
 /// A message's ID or number. It may be a decimal string, because webhooks, streams and the SDKs return some as strings.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Integer<T>(pub(super) T);
+pub struct Integer<T>(pub T);
 
 impl<'de, T: FromStr> Deserialize<'de> for Integer<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -122,7 +122,7 @@ fn has_domain(schema: RefOr<Schema>) -> bool {
     matches!(schema, RefOr::T(Schema::Object(object)) if object.properties.contains_key("domain"))
 }
 
-fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Problem> {
+pub fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Problem> {
     from_members(members::<T>(bytes)?)
 }
 
@@ -141,7 +141,7 @@ fn from_members<T: DeserializeOwned>(members: Map<String, Value>) -> Result<T, P
         .map_err(|error| at(&error.path().to_string(), error.inner()))
 }
 
-fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
+pub fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
     from_pairs(pairs::<T>(query)?)
 }
 
@@ -226,78 +226,5 @@ impl<'de> serde::Deserializer<'de> for Param {
     serde::forward_to_deserialize_any! {
         i8 i16 i32 i64 i128 u8 u16 u128 f32 f64 char str string bytes byte_buf unit unit_struct
         newtype_struct seq tuple tuple_struct map struct identifier ignored_any
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use utoipa::ToSchema;
-
-    #[derive(Debug, PartialEq, Deserialize, ToSchema)]
-    #[serde(rename_all = "camelCase")]
-    struct Sample {
-        name: String,
-        device_limit: Option<u32>,
-    }
-
-    fn refused(body: &str) -> String {
-        read::<Sample>(body.as_bytes()).unwrap_err().wire().1
-    }
-
-    #[test]
-    fn bodies_are_read_or_refused_with_the_field() {
-        let sample: Sample = read(br#"{"name": "a", "deviceLimit": 3}"#).unwrap();
-        assert_eq!(sample.device_limit, Some(3));
-        for (body, wanted) in [
-            ("", "A104 the body is not JSON"),
-            ("[1]", "A104 the body is not a JSON object"),
-            (
-                r#"{"deviceLimt": 3}"#,
-                "C101 deviceLimt: is not a field of this request; did you mean deviceLimit?",
-            ),
-            (r#"{"deviceLimit": 3}"#, "C105 name: is missing"),
-            (r#"{"name": 3}"#, "A104 name: invalid type"),
-            (
-                r#"{"name": "a", "deviceLimit": -1}"#,
-                "A104 deviceLimit: invalid value",
-            ),
-        ] {
-            let told = refused(body);
-            assert!(told.contains(wanted), "{body}: {told}");
-        }
-    }
-
-    #[test]
-    fn integer_is_a_number_or_a_string() {
-        let integer = |json: &str| {
-            serde_json::from_str::<Integer<i64>>(json)
-                .ok()
-                .map(|given| given.0)
-        };
-        for json in ["9007199254740993", r#""9007199254740993""#] {
-            assert_eq!(integer(json), Some(9_007_199_254_740_993));
-        }
-        for json in ["1.5", r#""x""#, "true", "[1]", "9223372036854775808"] {
-            assert_eq!(integer(json), None, "{json}");
-        }
-    }
-
-    #[test]
-    fn parameters_are_read_or_refused_with_their_name() {
-        let sample: Sample = params("name=a%20b&deviceLimit=3").unwrap();
-        assert_eq!((sample.name.as_str(), sample.device_limit), ("a b", Some(3)));
-        for (query, wanted) in [
-            ("name=a&limit=1", "C101 limit: is not a field"),
-            (
-                "name=a&deviceLimit=x",
-                "A104 deviceLimit: \\\"x\\\" is not a number",
-            ),
-            ("", "C105 name: is missing"),
-            ("name=a&name=b", "duplicate field"),
-        ] {
-            let told = params::<Sample>(query).unwrap_err().wire().1;
-            assert!(told.replace('"', "\\\"").contains(wanted), "{query}: {told}");
-        }
     }
 }

@@ -25,7 +25,7 @@ const LINES_MAX: usize = 10_000;
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]
 #[serde(expecting = "account: expected a string or a signed 64-bit integer")]
-pub(super) enum ImportedId {
+pub enum ImportedId {
     /// An account ID, or the number in decimal. With `accounts.ids = "names"`, it is always a name.
     Text(String),
     /// The number.
@@ -153,7 +153,7 @@ fn account_of(service: &Service, line: &Line) -> Result<LoginName, Problem> {
 }
 
 /// Converts upstream tim's number to an ID. A text that is a valid ID is never read as a number.
-fn id_text(ids: &IdScheme, id: &ImportedId) -> Result<String, &'static str> {
+pub fn id_text(ids: &IdScheme, id: &ImportedId) -> Result<String, &'static str> {
     let number = match id {
         ImportedId::Text(text) => match text.parse::<i64>() {
             Ok(number) if !ids.is_valid(text) => number,
@@ -168,34 +168,4 @@ fn id_text(ids: &IdScheme, id: &ImportedId) -> Result<String, &'static str> {
         "the number's check byte does not match; set accounts.seed or accounts.mask_seed to upstream tim's value, \
          and check that the export did not round the number",
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn id(ids: &IdScheme, json: &str) -> Result<String, &'static str> {
-        id_text(ids, &serde_json::from_str(json).unwrap())
-    }
-
-    #[test]
-    fn upstream_number_is_converted_and_valid_ids_keep_their_meaning() {
-        let (derived, names) = (IdScheme::default(), IdScheme::default().with_names_as_ids());
-        let number = derived
-            .number_of("UHuS8PoK2LX")
-            .unwrap()
-            .cast_signed()
-            .to_string();
-        let quoted = format!("\"{number}\"");
-        for json in [number.as_str(), quoted.as_str()] {
-            assert_eq!(id(&derived, json).unwrap(), "UHuS8PoK2LX");
-            let error = id(&IdScheme::with_mask_seed("j"), json).unwrap_err();
-            assert!(error.contains("accounts.seed or accounts.mask_seed"), "{error}");
-        }
-        assert_eq!(id(&names, &quoted).unwrap(), number);
-        assert!(id(&names, &number).unwrap_err().contains("as a string"));
-        let mut decimals = (1_000..100_000).map(|number: u32| number.to_string());
-        let digits = decimals.find(|text| derived.is_valid(text)).unwrap();
-        assert_eq!(id(&derived, &format!("\"{digits}\"")).unwrap(), digits);
-    }
 }

@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 /// A system message.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SystemMessage {
+pub struct SystemMessage {
     /// Recipient account IDs, 1 to 1000. Duplicates are ignored.
     accounts: Vec<String>,
     /// Message text.
@@ -72,7 +72,7 @@ pub(super) fn bytes(field: &str, base64: &str) -> Result<Vec<u8>, Problem> {
 }
 
 impl SystemMessage {
-    fn message(self) -> Result<tim_node_service::Body, Problem> {
+    pub fn message(self) -> Result<tim_node_service::Body, Problem> {
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         if self.text.is_none() && data.is_none() {
             return Err(Problem::field("text", "text or data is required"));
@@ -149,17 +149,4 @@ pub(super) async fn send_as(
     let concerned = Concerned::default().connection(session);
     caller.change("send_as_connection", concerned, work).await?;
     Ok(StatusCode::ACCEPTED)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn errors_use_the_requests_field_names() {
-        let given = r#"{"accounts": [], "text": "x", "operation": 2}"#;
-        let given: SystemMessage = serde_json::from_str(given).unwrap();
-        let problem = given.message().unwrap_err();
-        assert_eq!(problem.told().1, "operation: 2; valid: 1, 31 to 127");
-    }
 }

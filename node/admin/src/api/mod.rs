@@ -10,7 +10,7 @@ mod annotations;
 mod attachments;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod blocks;
-mod body;
+pub(crate) mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod bots;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
@@ -27,13 +27,13 @@ mod federation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
-mod import;
+pub(crate) mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod invitation_codes;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod invitations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
-mod messages;
+pub(crate) mod messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod moderation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
@@ -54,7 +54,7 @@ mod storage;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
-mod tenants;
+pub(crate) mod tenants;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
@@ -157,65 +157,4 @@ async fn nothing() -> Problem {
 async fn no_such_method() -> Problem {
     let observed = "method not allowed for this path";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, &causes::NO_SUCH_PATH, observed)
-}
-
-/// Checks for defects that break OpenAPI client generators.
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::Value;
-    use std::collections::BTreeSet;
-
-    fn described() -> Value {
-        serde_json::from_str(&document()).unwrap()
-    }
-
-    fn operations(document: &Value) -> impl Iterator<Item = &Value> {
-        let paths = document["paths"].as_object().unwrap().values();
-        paths.flat_map(|path| path.as_object().unwrap().values())
-    }
-
-    fn references<'document>(part: &'document Value, found: &mut Vec<&'document str>) {
-        match part {
-            Value::Object(members) => {
-                found.extend(members.get("$ref").and_then(Value::as_str));
-                members.values().for_each(|member| references(member, found));
-            }
-            Value::Array(items) => items.iter().for_each(|item| references(item, found)),
-            _ => {}
-        }
-    }
-
-    #[test]
-    fn operation_ids_are_unique() {
-        let document = described();
-        let mut ids = BTreeSet::new();
-        for operation in operations(&document) {
-            let id = operation["operationId"].as_str().unwrap();
-            assert!(ids.insert(id), "{id} is there twice");
-        }
-        assert!(!ids.is_empty());
-    }
-
-    #[test]
-    fn every_response_is_described() {
-        for operation in operations(&described()) {
-            for (status, response) in operation["responses"].as_object().unwrap() {
-                let description = response["description"].as_str().unwrap_or_default();
-                assert!(!description.is_empty(), "{}: {status}", operation["operationId"]);
-            }
-        }
-    }
-
-    #[test]
-    fn every_reference_resolves() {
-        let document = described();
-        let mut found = Vec::new();
-        references(&document, &mut found);
-        assert!(!found.is_empty());
-        for reference in found {
-            let place = reference.strip_prefix('#').unwrap();
-            assert!(document.pointer(place).is_some(), "{reference}");
-        }
-    }
 }

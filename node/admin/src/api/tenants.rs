@@ -111,11 +111,11 @@ impl From<tenants::Inferred> for InferredDomain {
     }
 }
 
-fn token(position: AccountPosition) -> String {
+pub fn token(position: AccountPosition) -> String {
     format!("{:x}-{:x}", position.slot.0, u128::from_be_bytes(position.key))
 }
 
-fn position(after: Option<&str>) -> Result<AccountPosition, Problem> {
+pub fn position(after: Option<&str>) -> Result<AccountPosition, Problem> {
     let parse = |token: &str| {
         let (slot, key) = token.split_once('-')?;
         let slot = u32::from_str_radix(slot, 16)
@@ -178,22 +178,4 @@ pub(super) async fn infer(
 fn recorded(concerned: Concerned, page: &InferredDomains) -> Concerned {
     let changed = page.accounts.iter().filter(|one| one.recorded);
     changed.fold(concerned, |all, one| all.account(&one.account))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn token_returns_its_position_and_any_other_text_is_refused() {
-        let last = AccountPosition {
-            slot: Slot(SLOT_COUNT - 1),
-            key: std::array::from_fn(|index| index as u8),
-        };
-        assert_eq!(position(Some(&token(last))), Ok(last));
-        assert_eq!(position(None), Ok(AccountPosition::default()));
-        for text in ["", "5", "100000-0", "1-x"] {
-            assert!(position(Some(text)).is_err(), "{text}");
-        }
-    }
 }

@@ -8,7 +8,7 @@ fn tid(node: Option<String>) -> Option<Tid> {
 }
 
 /// Converts to a client message. The caller sets the sender.
-pub(super) fn message(given: AdmMessage) -> TimMessage {
+pub fn message(given: AdmMessage) -> TimMessage {
     TimMessage {
         ms_type: given.ms_type,
         od_type: given.od_type,
@@ -28,7 +28,7 @@ pub(super) fn message(given: AdmMessage) -> TimMessage {
 }
 
 /// Converts a stored message for a history response.
-pub(super) fn listed(message: TimMessage) -> AdmMessage {
+pub fn listed(message: TimMessage) -> AdmMessage {
     let domain = message.from_tid.as_ref().and_then(|tid| tid.domain.clone());
     let node = |tid: Option<Tid>| tid.map(|tid| tid.node);
     AdmMessage {
@@ -63,28 +63,5 @@ pub(super) fn presence(given: AdmPresence) -> TimPresence {
         status: given.status,
         extend: given.extend,
         extra: given.extra,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn message_conversion_round_trips() {
-        let sent = AdmMessage {
-            ms_type: 3,
-            od_type: 1,
-            room_node: Some("room".to_owned()),
-            data_string: Some("hello".to_owned()),
-            ..AdmMessage::default()
-        };
-        assert_eq!(listed(message(sent.clone())), sent);
-        // Some languages send an empty string for an absent field.
-        let empty = AdmMessage {
-            to_node: Some(String::new()),
-            ..AdmMessage::default()
-        };
-        assert_eq!(message(empty).to_tid, None);
     }
 }

@@ -10,11 +10,11 @@ use tim_wire::server_api::{
 };
 
 /// Maximum message size before authentication, enough for a name and password.
-const UNAUTHENTICATED_BYTES_MAX: usize = 4 << 10;
+pub const UNAUTHENTICATED_BYTES_MAX: usize = 4 << 10;
 
 /// The driver's next action.
 #[derive(Debug, PartialEq)]
-pub(super) enum Step {
+pub enum Step {
     /// Wait for more input.
     Wait,
     Write(Bytes),
@@ -28,7 +28,7 @@ pub(super) enum Step {
 }
 
 #[derive(Debug)]
-pub(super) struct Machine {
+pub struct Machine {
     received: BytesMut,
     scanner: Scanner,
     limit: usize,
@@ -38,7 +38,7 @@ pub(super) struct Machine {
 
 impl Machine {
     /// `limit` is the maximum message size in bytes.
-    pub(super) fn new(limit: usize) -> Self {
+    pub fn new(limit: usize) -> Self {
         Self {
             received: BytesMut::new(),
             scanner: Scanner::new(limit.min(UNAUTHENTICATED_BYTES_MAX)),
@@ -47,17 +47,17 @@ impl Machine {
         }
     }
 
-    pub(super) fn caller(&self) -> Option<&str> {
+    pub fn caller(&self) -> Option<&str> {
         self.caller.as_deref()
     }
 
     /// Buffers input. The buffer is bounded because the driver reads only after [`Step::Wait`].
-    pub(super) fn received(&mut self, bytes: &[u8]) {
+    pub fn received(&mut self, bytes: &[u8]) {
         self.received.extend_from_slice(bytes);
     }
 
     /// Records the result of authentication. Returns the response, which includes the number that identifies this node.
-    pub(super) fn authenticated(
+    pub fn authenticated(
         &mut self,
         message: &Message,
         outcome: Result<String, (ErrorCode, String)>,
@@ -79,7 +79,7 @@ impl Machine {
     }
 
     /// Returns the next action.
-    pub(super) fn step(&mut self) -> Step {
+    pub fn step(&mut self) -> Step {
         if self.received.is_empty() {
             return Step::Wait;
         }
@@ -162,109 +162,3 @@ pub(super) fn refused(message: &Message, call: &Call, code: ErrorCode, text: &st
 
 const UNAUTHENTICATED: &str =
     "the first call on a connection must be Auth, with a console user's name and password";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tim_wire::server_api::{ByNode, ToNode, result};
-
-    fn message(call: &Call) -> Message {
-        Message {
-            kind: MessageKind::Call,
-            sequence: 7,
-            name: call.name().to_owned(),
-            body: call.arguments(),
-        }
-    }
-
-    fn asked(machine: &mut Machine, call: &Call) -> Step {
-        machine.received(&message(call).to_bytes());
-        machine.step()
-    }
-
-    fn ack(bytes: &Bytes) -> AdmAck {
-        result(&Message::read(bytes).unwrap().body).unwrap().unwrap()
-    }
-
-    #[test]
-    fn only_pings_are_answered_before_auth() {
-        let mut machine = Machine::new(1 << 20);
-        let Step::Write(pong) = asked(&mut machine, &Call::Ping) else {
-            panic!("not answered");
-        };
-        assert_eq!(ack(&pong).ok, Some(true));
-        let leave = Call::LeaveRoom(ToNode::default());
-        let Step::WriteAndClose(refused) = asked(&mut machine, &leave) else {
-            panic!("not refused");
-        };
-        assert_eq!(ack(&refused).errcode, Some(4105));
-        // A list has no field for an error code.
-        let Step::WriteAndClose(refused) = asked(&mut machine, &Call::Roster(ByNode::default())) else {
-            panic!("not refused");
-        };
-        let refused = Message::read(&refused).unwrap();
-        assert_eq!(refused.kind, MessageKind::Exception);
-        assert!(refused.body.windows(4).any(|part| part == b"4105"));
-    }
-
-    #[test]
-    fn authenticated_calls_are_served_one_at_a_time() {
-        let mut machine = Machine::new(1 << 20);
-        let auth = Call::Auth(AuthBean::default());
-        let Step::Authenticate(asking, _) = asked(&mut machine, &auth) else {
-            panic!("not asked");
-        };
-        let refused = machine.authenticated(&asking, Err((ErrorCode::PermissionDenied, String::new())), 7);
-        assert_eq!((ack(&refused).ok, machine.caller()), (Some(false), None));
-        machine.authenticated(&asking, Ok("root".to_owned()), 7);
-        let calls = [Call::SysBlockList, Call::Roster(ByNode::default())];
-        let bytes: Vec<u8> = calls.iter().flat_map(|call| message(call).to_bytes()).collect();
-        let (first, rest) = bytes.split_at(9);
-        machine.received(first);
-        assert_eq!(machine.step(), Step::Wait);
-        machine.received(rest);
-        for call in calls {
-            assert_eq!(machine.step(), Step::Do(message(&call), Box::new(call)));
-        }
-        assert_eq!(machine.step(), Step::Wait);
-    }
-
-    #[test]
-    fn unauthenticated_messages_have_a_small_size_limit() {
-        let large = Call::Auth(AuthBean {
-            username: Some("x".repeat(UNAUTHENTICATED_BYTES_MAX)),
-            ..AuthBean::default()
-        });
-        let mut machine = Machine::new(1 << 20);
-        assert!(matches!(
-            asked(&mut machine, &large),
-            Step::Close(ProtocolError::TooLarge { .. })
-        ));
-        let mut machine = Machine::new(1 << 20);
-        machine.authenticated(&message(&large), Ok("root".to_owned()), 7);
-        assert!(matches!(asked(&mut machine, &large), Step::Authenticate(..)));
-    }
-
-    #[test]
-    fn invalid_calls_get_an_exception_or_close_the_connection() {
-        let mut machine = Machine::new(1 << 20);
-        machine.authenticated(&message(&Call::Ping), Ok("root".to_owned()), 7);
-        let unknown = Message {
-            name: "Nothing".to_owned(),
-            ..message(&Call::Ping)
-        };
-        machine.received(&unknown.to_bytes());
-        let Step::Write(told) = machine.step() else {
-            panic!("not told");
-        };
-        assert_eq!(Message::read(&told).unwrap().kind, MessageKind::Exception);
-        let one_way = Message {
-            kind: MessageKind::OneWay,
-            ..message(&Call::Ping)
-        };
-        machine.received(&one_way.to_bytes());
-        assert!(matches!(machine.step(), Step::WriteAndClose(_)));
-        machine.received(b"GET / HTTP/1.1\r\n");
-        assert!(matches!(machine.step(), Step::Close(ProtocolError::Form { .. })));
-    }
-}

@@ -4,8 +4,8 @@
 //! not read its responses is not read either. Sizes, durations, connections and concurrent calls are limited. Calls run
 //! the same operations as the other APIs, with the same audit log and rate limits.
 
-mod convert;
-mod machine;
+pub(crate) mod convert;
+pub(crate) mod machine;
 mod methods;
 mod people;
 

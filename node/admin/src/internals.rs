@@ -1,0 +1,13 @@
+//! Exports for the unit tests in `node/tests/scenarios/units/admin`. A harness here would compile the crate a second time.
+
+pub use crate::access::console::User;
+pub use crate::access::file::known;
+pub use crate::access::tenant::{ACCOUNTS, DOMAIN, ROOMS};
+pub use crate::access::{Credentials, Token, is_random};
+pub use crate::api::body::{Integer, params, read};
+pub use crate::api::import::{ImportedId, id_text};
+pub use crate::api::messages::SystemMessage;
+pub use crate::api::tenants::{position, token};
+pub use crate::problem::{Problem, unknown};
+pub use crate::server_api::convert::{listed, message};
+pub use crate::server_api::machine::{Machine, Step, UNAUTHENTICATED_BYTES_MAX};

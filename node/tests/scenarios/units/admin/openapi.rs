@@ -1,0 +1,98 @@
+//! The OpenAPI document: defects that break client generators, and names that need a rule for tenants.
+
+use serde_json::Value;
+use std::collections::BTreeSet;
+use tim_node_admin::internals::{ACCOUNTS, DOMAIN, ROOMS};
+use tim_node_admin::{Route, Tenants, api_document, routes};
+
+fn described() -> Value {
+    serde_json::from_str(&api_document()).unwrap()
+}
+
+fn operations(document: &Value) -> impl Iterator<Item = &Value> {
+    let paths = document["paths"].as_object().unwrap().values();
+    paths.flat_map(|path| path.as_object().unwrap().values())
+}
+
+fn references<'document>(part: &'document Value, found: &mut Vec<&'document str>) {
+    match part {
+        Value::Object(members) => {
+            found.extend(members.get("$ref").and_then(Value::as_str));
+            members.values().for_each(|member| references(member, found));
+        }
+        Value::Array(items) => items.iter().for_each(|item| references(item, found)),
+        _ => {}
+    }
+}
+
+#[test]
+fn operation_ids_are_unique() {
+    let document = described();
+    let mut ids = BTreeSet::new();
+    for operation in operations(&document) {
+        let id = operation["operationId"].as_str().unwrap();
+        assert!(ids.insert(id), "{id} is there twice");
+    }
+    assert!(!ids.is_empty());
+}
+
+#[test]
+fn every_response_is_described() {
+    for operation in operations(&described()) {
+        for (status, response) in operation["responses"].as_object().unwrap() {
+            let description = response["description"].as_str().unwrap_or_default();
+            assert!(!description.is_empty(), "{}: {status}", operation["operationId"]);
+        }
+    }
+}
+
+#[test]
+fn every_reference_resolves() {
+    let document = described();
+    let mut found = Vec::new();
+    references(&document, &mut found);
+    assert!(!found.is_empty());
+    for reference in found {
+        let place = reference.strip_prefix('#').unwrap();
+        assert!(document.pointer(place).is_some(), "{reference}");
+    }
+}
+
+/// The names that the extractors need not check. The handler filters `accounts`, the service checks the `token` of a
+/// link, and `mentions` reach only the readers of a message.
+const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
+    cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
+    mediaType mentions messages muted name newest nickname number operation password photos picture \
+    pinned private provider readNumber removeMembers replyTo seconds show size text token topic \
+    untilUnixMillis untilUnixSeconds url webhookUrl";
+
+#[test]
+fn every_name_in_a_route_for_tenants_has_a_rule() {
+    let document = described();
+    for Route {
+        method, path, scope, ..
+    } in routes()
+    {
+        if scope.tenants != Tenants::NoTenants {
+            let operation = &document["paths"][&path][method.as_str().to_lowercase()];
+            assert!(operation.is_object(), "{method} {path}");
+            let params = operation["parameters"].as_array().into_iter().flatten();
+            let mut names: Vec<&str> = params.map(|param| param["name"].as_str().unwrap()).collect();
+            let body = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
+            if let Some(schema) = body.and_then(|reference| document.pointer(&reference[1..])) {
+                names.extend(
+                    schema["properties"]
+                        .as_object()
+                        .unwrap()
+                        .keys()
+                        .map(String::as_str),
+                );
+            }
+            for name in names {
+                let is_checked = name == DOMAIN || ACCOUNTS.contains(&name) || ROOMS.contains(&name);
+                let is_known = is_checked || UNCHECKED.split(' ').any(|unchecked| unchecked == name);
+                assert!(is_known, "{method} {path}: {name}");
+            }
+        }
+    }
+}
