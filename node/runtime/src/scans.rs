@@ -5,6 +5,7 @@
 use crate::{Runtime, random};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
 use tokio::time::Instant;
 
@@ -14,8 +15,8 @@ pub const POLL: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 struct Next {
     at: Instant,
-    /// The delay after another failure.
-    backoff: Duration,
+    /// The incomplete scans in a row.
+    failures: u32,
 }
 
 /// When this node next scans each database for one job.
@@ -52,12 +53,16 @@ impl Schedule {
     /// Records the end of a scan. The backoff after an incomplete one doubles up to the interval.
     pub fn record(&mut self, database: DatabaseName, is_complete: bool) {
         let interval = Duration::from_millis(random::jittered_ms(self.interval_ms));
-        let backoff = self.next.get(&database).map_or(POLL, |next| next.backoff);
-        let (delay, backoff) = match is_complete {
-            true => (interval, POLL),
-            false => (backoff.min(interval), (2 * backoff).min(interval)),
+        let backoff = Backoff {
+            min: POLL,
+            max: interval,
+        };
+        let failures = self.next.get(&database).map_or(0, |next| next.failures);
+        let (delay, failures) = match is_complete {
+            true => (interval, 0),
+            false => (backoff.delay(failures), failures.saturating_add(1)),
         };
         let at = Instant::now() + delay;
-        self.next.insert(database, Next { at, backoff });
+        self.next.insert(database, Next { at, failures });
     }
 }

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::repartition as causes;
+use tim_core::backoff::Backoff;
 use tim_core::id::Term;
 use tim_core::repartition::{Done, Plan, Step, StepError};
 use tim_node_runtime::databases::Databases;
@@ -15,9 +16,7 @@ use tim_telemetry::{Counter, counter, names};
 use tokio::time::Instant;
 
 /// Time limit of a step. It doubles with each consecutive timeout, so that a slow database still makes progress.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bounds the doubled limit at 43 minutes.
-const DOUBLINGS_MAX: u32 = 8;
+const STEP_TIMEOUT: Backoff = Backoff::from_millis(10_000, 2_560_000);
 /// The copy begins without an estimate that takes longer.
 const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -95,7 +94,7 @@ impl Steps {
         match (step, state.closed) {
             // A hanging target must not prolong the write pause.
             (Step::DrainChanges, Some(closed)) => self.max_pause.saturating_sub(closed.elapsed()),
-            _ => STEP_TIMEOUT * (1 << state.timeouts.min(DOUBLINGS_MAX)),
+            _ => STEP_TIMEOUT.delay(state.timeouts),
         }
     }
 

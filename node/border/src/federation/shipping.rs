@@ -17,6 +17,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::id::{ConversationId, DatabaseName};
 use tim_federation::{Address, ClusterId, OWED_FOR_NS};
 use tim_node_network::HostChange;
@@ -38,7 +39,10 @@ const BACKLOG_INTERVAL: Duration = Duration::from_millis(500);
 const COUNTING_SHARE: u32 = 50;
 /// How often a gateway looks for rows that its router did not write. It looks more often after the partition map or the view
 /// has changed, because another node may still be routing.
-const DISCOVERY_INTERVAL: Duration = Duration::from_mins(1);
+const DISCOVERY_INTERVAL: Backoff = Backoff {
+    min: RETRY_PAUSE,
+    max: Duration::from_mins(1),
+};
 /// How long a conversation is not sent to a cluster whose disk quota it exceeds. Resends use up the rate quota of all users.
 const OVER_QUOTA_PAUSE: Duration = Duration::from_secs(20);
 const OVER_QUOTA_MAX: u64 = 10_000;
@@ -224,19 +228,19 @@ impl Gateway {
     async fn discover(&self) {
         let runtime = &self.federation.runtime;
         let layout = || (runtime.databases.map(), runtime.view.load().hash());
-        let (mut known, mut pause) = (layout(), RETRY_PAUSE);
+        let (mut known, mut rounds) = (layout(), 0);
         loop {
             if let Err(report) = Box::pin(self.discover_once()).await {
                 pause_after(&report).await;
                 continue;
             }
-            let due = Instant::now() + pause;
-            pause = DISCOVERY_INTERVAL.min(pause * 2);
+            let due = Instant::now() + DISCOVERY_INTERVAL.delay(rounds);
+            rounds = rounds.saturating_add(1);
             while Instant::now() < due {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 let current = layout();
                 if !Arc::ptr_eq(&known.0, &current.0) || known.1 != current.1 {
-                    (known, pause) = (current, RETRY_PAUSE);
+                    (known, rounds) = (current, 0);
                     break;
                 }
             }

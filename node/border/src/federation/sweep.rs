@@ -8,6 +8,7 @@ use rand::seq::IndexedRandom as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::conversation::EventRef;
 use tim_core::id::{ConversationId, DatabaseName};
 use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
@@ -26,8 +27,11 @@ const PAGE_PAUSE: Duration = Duration::from_secs(1);
 const PEERS_AT_ONCE: usize = 8;
 const STATES_AT_ONCE: usize = 8;
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// The first pass begins at once. While passes are incomplete, the pause doubles from here up to [`SWEEP_INTERVAL`].
-const RETRY_MIN: Duration = Duration::from_secs(2);
+/// The first pass begins at once. While passes are incomplete, the pause doubles up to [`SWEEP_INTERVAL`].
+const RETRY: Backoff = Backoff {
+    min: Duration::from_secs(2),
+    max: SWEEP_INTERVAL,
+};
 const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 const ROOM_INTERVAL: Duration = Duration::from_secs(30);
 /// The most addresses of one conversation that are looked up because their host has failed.
@@ -50,13 +54,13 @@ pub(super) enum Compared {
 
 /// Compares all conversations of a database, hourly.
 pub(super) async fn run(federation: &Federation, database: &DatabaseName) {
-    let mut retry = RETRY_MIN;
+    let mut doublings = 0;
     loop {
         // `Databases` reports the error.
         let is_complete = Box::pin(pass(federation, database)).await.unwrap_or(false);
-        retry = if is_complete { SWEEP_INTERVAL } else { retry };
-        tokio::time::sleep(retry).await;
-        retry = SWEEP_INTERVAL.min(retry * 2);
+        doublings = if is_complete { u32::MAX } else { doublings };
+        tokio::time::sleep(RETRY.delay(doublings)).await;
+        doublings = doublings.saturating_add(1);
     }
 }
 

@@ -22,13 +22,13 @@ use libp2p_kad as kad;
 use libp2p_swarm::{StreamProtocol, Swarm, SwarmEvent};
 use std::collections::HashMap;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 const COMMANDS_MAX: usize = 64;
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-const MAINTENANCE_MIN: Duration = Duration::from_secs(1);
-const MAINTENANCE_MAX: Duration = Duration::from_mins(1);
+const MAINTENANCE: Backoff = Backoff::from_millis(1_000, 60_000);
 
 pub(crate) type Command = Box<dyn FnOnce(&mut Driver) + Send>;
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
@@ -96,18 +96,19 @@ impl Driver {
 
     async fn run(&mut self) {
         // Starts short, so that a bootstrap peer that is still starting is soon dialled again.
-        let (mut maintenance, mut backoff) = (Instant::now(), MAINTENANCE_MIN);
+        let (mut maintenance, mut rounds) = (Instant::now(), 0);
         while !self.is_stopping {
             let now = Instant::now();
             if maintenance <= now {
                 self.dial_bootstrap_peers();
                 self.kad().store_mut().held.expire(now);
+                let backoff = MAINTENANCE.delay(rounds);
                 // The early, short intervals could drop addresses that a running query needs.
-                if backoff == MAINTENANCE_MAX {
+                if backoff == MAINTENANCE.max {
                     self.guarded().hints.rotate();
                 }
                 maintenance = now + backoff;
-                backoff = MAINTENANCE_MAX.min(backoff * 2);
+                rounds = rounds.saturating_add(1);
             }
             self.start_publication(now);
             let deadlines = [self.finish_overdue_queries(now), self.schedule().next_due()];

@@ -4,12 +4,11 @@ use crate::config::Limits;
 use crate::error::Error;
 use crate::record::Record;
 use std::collections::{BTreeSet, HashMap};
-use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tokio::time::Instant;
 
 const RUNNING_MAX: usize = 4;
-const BACKOFF_MIN: Duration = Duration::from_secs(2);
-const BACKOFF_MAX: Duration = Duration::from_mins(10);
+const BACKOFF: Backoff = Backoff::from_millis(2_000, 600_000);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Priority {
@@ -30,7 +29,7 @@ struct Entry {
     /// Distinguishes the attempts of this entry from those of the entry that it replaced.
     generation: u64,
     due: Instant,
-    backoff: Duration,
+    failures: u32,
 }
 
 pub(crate) struct Schedule {
@@ -88,7 +87,7 @@ impl Schedule {
             record,
             generation: self.generation,
             due: now,
-            backoff: BACKOFF_MIN,
+            failures: 0,
         };
         self.entries.insert(key.to_vec(), entry);
         match priority {
@@ -114,7 +113,7 @@ impl Schedule {
                 && self.unconfirmed.contains(&entry.generation)
             {
                 due = due.min(now);
-                (entry.due, entry.backoff) = (due, BACKOFF_MIN);
+                (entry.due, entry.failures) = (due, 0);
             }
             self.background.insert((due, key));
         }
@@ -153,12 +152,12 @@ impl Schedule {
             }
             Ok(_) => {
                 entry.due = now + self.limits.republish_interval;
-                entry.backoff = BACKOFF_MIN;
+                entry.failures = 0;
                 self.unconfirmed.remove(&entry.generation);
             }
             Err(_) => {
-                entry.due = now + entry.backoff.min(self.limits.republish_interval);
-                entry.backoff = BACKOFF_MAX.min(entry.backoff * 2);
+                entry.due = now + BACKOFF.delay(entry.failures).min(self.limits.republish_interval);
+                entry.failures = entry.failures.saturating_add(1);
                 self.unconfirmed.insert(entry.generation);
             }
         }

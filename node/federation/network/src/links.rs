@@ -11,6 +11,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_federation::ClusterId;
 use tim_proto::federation::v1::HelloRequest;
 use tim_proto::federation::v1::records_client::RecordsClient;
@@ -30,8 +31,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// A ping may queue behind a window of data that the peer reads at its lowest byte quota.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::from_millis(250, 5_000);
 /// The largest response of `Records` has three records.
 const RECORDS_REPLY_BYTES_MAX: usize = 8 << 10;
 
@@ -51,7 +51,7 @@ enum State {
     Failed {
         error: Error,
         at: Instant,
-        backoff: Duration,
+        retries: u32,
     },
 }
 
@@ -69,7 +69,9 @@ impl Slot {
                 *used = Instant::now();
                 Some(Ok(link.channel.clone()))
             }
-            State::Failed { error, at, backoff } if at.elapsed() < *backoff => Some(Err(error.clone())),
+            State::Failed { error, at, retries } if at.elapsed() < BACKOFF.delay(*retries) => {
+                Some(Err(error.clone()))
+            }
             _ => None,
         }
     }
@@ -80,16 +82,16 @@ impl Slot {
             .as_ref()
             .map(|link| link.channel.clone())
             .map_err(Error::clone);
-        let backoff = match &*state {
-            State::Failed { backoff, .. } => BACKOFF_MAX.min(*backoff * 2),
-            _ => BACKOFF_MIN,
+        let retries = match &*state {
+            State::Failed { retries, .. } => retries.saturating_add(1),
+            _ => 0,
         };
         *state = match result {
             Ok(link) => State::Open { link, used: now },
             Err(error) => State::Failed {
                 error,
                 at: now,
-                backoff,
+                retries,
             },
         };
         outcome
@@ -153,7 +155,10 @@ impl Network {
 
     /// Whether [`Self::channel`] would fail at once.
     pub fn is_unreachable(&self, cluster: ClusterId) -> bool {
-        let has_failed = |slot: Arc<Slot>| matches!(&*slot.state.lock(), State::Failed { at, backoff, .. } if at.elapsed() < *backoff);
+        let has_failed = |slot: Arc<Slot>| match &*slot.state.lock() {
+            State::Failed { at, retries, .. } => at.elapsed() < BACKOFF.delay(*retries),
+            _ => false,
+        };
         !self.permits(cluster) || self.links.slot(cluster).is_some_and(has_failed)
     }
 

@@ -8,6 +8,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_federation::{Address, ClusterId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -17,8 +18,7 @@ const QUEUED_MAX: usize = 1_024;
 const RUNNING_MAX: usize = 4;
 const TRACKED_MAX: usize = 65_536;
 const INTERVAL: Duration = Duration::from_hours(1);
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_mins(10);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 600_000);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Job {
@@ -56,8 +56,8 @@ impl Default for Refreshes {
 fn next_backoff(last: Option<Last>, now: Instant) -> Option<Duration> {
     match last {
         Some((at, backoff)) if now < at + backoff => None,
-        Some((at, backoff)) if now < at + BACKOFF_MAX * 2 => Some(BACKOFF_MAX.min(backoff * 2)),
-        _ => Some(BACKOFF_MIN),
+        Some((at, min)) if now < at + BACKOFF.max * 2 => Some(Backoff { min, ..BACKOFF }.delay(1)),
+        _ => Some(BACKOFF.min),
     }
 }
 
@@ -151,10 +151,10 @@ mod tests {
         let start = Instant::now();
         let after =
             |backoff, seconds| next_backoff(Some((start, backoff)), start + Duration::from_secs(seconds));
-        assert_eq!(next_backoff(None, start), Some(BACKOFF_MIN));
-        assert_eq!(after(BACKOFF_MIN, 0), None);
-        assert_eq!(after(BACKOFF_MIN, 1), Some(BACKOFF_MIN * 2));
-        assert_eq!(after(BACKOFF_MAX, 601), Some(BACKOFF_MAX));
-        assert_eq!(after(BACKOFF_MAX, 3_600), Some(BACKOFF_MIN));
+        assert_eq!(next_backoff(None, start), Some(BACKOFF.min));
+        assert_eq!(after(BACKOFF.min, 0), None);
+        assert_eq!(after(BACKOFF.min, 1), Some(BACKOFF.min * 2));
+        assert_eq!(after(BACKOFF.max, 601), Some(BACKOFF.max));
+        assert_eq!(after(BACKOFF.max, 3_600), Some(BACKOFF.min));
     }
 }

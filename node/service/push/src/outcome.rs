@@ -2,6 +2,7 @@
 
 use crate::Refusal;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 
 const BACKOFF_MAX: Duration = Duration::from_secs(3_600);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(86_400);
@@ -106,10 +107,12 @@ impl From<Refusal> for Failure {
 
 /// Jitter adds up to a quarter, so a retry is never earlier than the provider asked for.
 fn delay(backoff: Duration, retry_after: Option<Duration>, attempt: u32, jitter: u8) -> Duration {
-    let doubled = |first: Duration| {
-        first
-            .saturating_mul(2_u32.saturating_pow(attempt))
-            .min(BACKOFF_MAX)
+    let doubled = |min| {
+        Backoff {
+            min,
+            max: BACKOFF_MAX,
+        }
+        .delay(attempt)
     };
     let delay = match retry_after {
         // The lower bound prevents a busy loop if a provider keeps sending `Retry-After: 0`.

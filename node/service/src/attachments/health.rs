@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
+use tim_core::backoff::Backoff;
 use tim_node_runtime::health::{Component, Effect};
 use tim_telemetry::{names, observe_u64};
 use tokio::time::{sleep, timeout};
 
 /// The interval while the store works. It is long because requests are billed, and a versioned bucket keeps each probe.
 const INTERVAL: Duration = Duration::from_secs(300);
-/// The shortest interval. After a failed probe, it doubles up to the maximum.
-const BACKOFF_MIN: Duration = Duration::from_secs(2);
-const BACKOFF_MAX: Duration = Duration::from_secs(16);
+/// The wait after a failed probe. Its minimum is also the shortest interval.
+const BACKOFF: Backoff = Backoff::from_millis(2_000, 16_000);
 
 impl Attachments {
     /// Fails if the store is unusable. Otherwise returns whether it reports an absent file as such.
@@ -32,7 +32,7 @@ impl Attachments {
         });
         self.errors.add(0, &[]);
         let (health, name) = (&self.runtime.health, format!("probe-{}", self.runtime.name));
-        let mut backoff = BACKOFF_MIN;
+        let mut failures = 0;
         loop {
             let probed = self.probe(&name).await;
             is_up.store(probed.is_ok(), Ordering::Relaxed);
@@ -45,8 +45,8 @@ impl Attachments {
                     Effect::Told,
                     Report::new(&storage::ATTACHMENT_STORE, observed),
                 );
-                sleep(backoff).await;
-                backoff = (2 * backoff).min(BACKOFF_MAX);
+                sleep(BACKOFF.delay(failures)).await;
+                failures = failures.saturating_add(1);
             } else {
                 if matches!(probed, Ok(true)) {
                     health.clear(&Component::Attachments);
@@ -55,8 +55,8 @@ impl Attachments {
                     let report = Report::new(&storage::ATTACHMENT_BUCKET_NOT_LISTABLE, observed);
                     health.raise(Component::Attachments, Effect::Told, report);
                 }
-                backoff = BACKOFF_MIN;
-                sleep(BACKOFF_MIN).await;
+                failures = 0;
+                sleep(BACKOFF.min).await;
                 let _ = timeout(INTERVAL, self.failed.notified()).await;
             }
         }

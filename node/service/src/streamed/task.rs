@@ -17,6 +17,7 @@ use crate::tim;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::NOT_AUTHENTICATED;
+use tim_core::backoff::Backoff;
 use tim_core::id::Mid;
 use tim_core::streamed::{Ending, Rejection, batch};
 use tim_node_runtime::clock;
@@ -27,8 +28,9 @@ use tim_wire::{ErrorCode, Tid, TimMessage};
 use tokio::time::{sleep, timeout};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The backoff after each temporary failure to store the message, and the time allowed for all attempts.
-const STORE_BACKOFF_MS: [u64; 5] = [250, 500, 1_000, 2_000, 4_000];
+/// The backoff after each temporary failure to store the message, and the limits of all attempts.
+const STORE_BACKOFF: Backoff = Backoff::from_millis(250, 4_000);
+const STORE_RETRIES: u32 = 5;
 const STORE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Task {
@@ -192,7 +194,7 @@ async fn retried<T, F>(attempt: impl Fn() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let mut backoff = STORE_BACKOFF_MS.into_iter();
+    let mut backoff = (0..STORE_RETRIES).map(|failures| STORE_BACKOFF.delay_ms(failures));
     loop {
         let wait_ms = match (attempt().await, backoff.next()) {
             (Err(error), Some(wait_ms)) if error.is_temporary() => wait_ms,

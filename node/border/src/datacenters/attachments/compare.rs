@@ -7,6 +7,7 @@ use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{ATTACHMENT_COPY_STALLED, DATA_CENTER_RETIRING};
+use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, ViewHash};
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
@@ -189,8 +190,13 @@ impl Comparisons<'_> {
         } else {
             interval
         };
+        // It grows from its last value, because the maximum changes.
+        let growth = Backoff {
+            min: self.backoff,
+            max: longest,
+        };
         self.backoff = match self.last.missing == before.missing {
-            true => (2 * self.backoff).min(longest),
+            true => growth.delay(1),
             false => TICK,
         };
         let is_settled = result.is_ok() && self.last.missing == 0 && !self.is_retiring;

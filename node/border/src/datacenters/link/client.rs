@@ -15,6 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::backoff::Backoff;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_node_runtime::datacenters::{Connection, Link, Member, Phase};
 use tim_node_runtime::{clock, random};
@@ -32,8 +33,7 @@ const STARTUP_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for the response headers of any call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-const BACKOFF_MIN_MS: u64 = 100;
-const BACKOFF_MAX_MS: u64 = 1_000;
+const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
 
 /// Closes a connection when dropped, even while other tasks hold its channel.
 struct Hangup(Socket);
@@ -47,20 +47,21 @@ impl Drop for Hangup {
 impl BorderLink {
     /// Never returns.
     pub(super) async fn stay_connected(&self, peer: Member) {
-        let mut backoff_ms = BACKOFF_MIN_MS;
+        let mut failures = 0;
         loop {
-            let Err(error) = Box::pin(self.converse(&peer, &mut backoff_ms)).await;
+            let Err(error) = Box::pin(self.converse(&peer, &mut failures)).await;
             if *error.cause() == causes::DATA_CENTER_RETIRED {
                 *self.retired_by.lock() = Some((peer.number, error.clone()));
             }
             self.data_centers().set_link(peer.number, Link::Down(error));
-            sleep(Duration::from_millis(random::jittered_ms(backoff_ms))).await;
-            backoff_ms = (backoff_ms * 2).min(BACKOFF_MAX_MS);
+            let wait_ms = random::jittered_ms(BACKOFF.delay_ms(failures));
+            sleep(Duration::from_millis(wait_ms)).await;
+            failures = failures.saturating_add(1);
         }
     }
 
     /// Connects and sends heartbeats until one fails.
-    async fn converse(&self, peer: &Member, backoff_ms: &mut u64) -> Result<Infallible, Report> {
+    async fn converse(&self, peer: &Member, failures: &mut u32) -> Result<Infallible, Report> {
         if peer.address.is_empty() {
             let observed = format!(
                 "{} (number {}) is missing from data_center.members",
@@ -79,7 +80,7 @@ impl BorderLink {
                 (Phase::Active, Phase::Active) => HEARTBEAT_INTERVAL,
                 _ => STARTUP_HEARTBEAT_INTERVAL,
             };
-            *backoff_ms = BACKOFF_MIN_MS;
+            *failures = 0;
             self.retired_by.lock().take_if(|(by, _)| *by == peer.number);
             self.data_centers().set_link(peer.number, Link::Up(connection));
             let _ = timeout(interval, changes.changed()).await;

@@ -9,7 +9,7 @@ use super::record::Record;
 use super::storage::{attempt, open};
 use crate::datacenters::{join, sweep};
 use std::sync::Arc;
-use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::DataCenterNumber;
@@ -17,8 +17,7 @@ use tim_node_runtime::datacenters::{Phase, Topology};
 use tokio::time::{sleep, timeout};
 
 /// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling intervals.
-const CLEANUP_INTERVAL_MIN: Duration = Duration::from_secs(2);
-const CLEANUP_INTERVAL_MAX: Duration = Duration::from_secs(600);
+const CLEANUP_INTERVAL: Backoff = Backoff::from_millis(2_000, 600_000);
 
 impl BorderLink {
     /// Stores the first record. Call it only when every node is configured. Returns whether it succeeded.
@@ -117,7 +116,7 @@ impl BorderLink {
     async fn drop_retired(&self) {
         let databases = &self.border.runtime.databases;
         let mut changes = self.data_centers().watch();
-        let mut interval = CLEANUP_INTERVAL_MIN;
+        let mut rounds = 0;
         loop {
             let mut members = self
                 .record
@@ -133,9 +132,9 @@ impl BorderLink {
                     let _ = Box::pin(databases.drop_owed(&database, number)).await;
                 }
             }
-            interval = match timeout(interval, changes.changed()).await {
-                Ok(_) => CLEANUP_INTERVAL_MIN,
-                Err(_) => (interval * 2).min(CLEANUP_INTERVAL_MAX),
+            rounds = match timeout(CLEANUP_INTERVAL.delay(rounds), changes.changed()).await {
+                Ok(_) => 0,
+                Err(_) => rounds.saturating_add(1),
             };
         }
     }

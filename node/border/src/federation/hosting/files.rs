@@ -4,6 +4,7 @@ use super::{Attempt, Followers, Retry};
 use crate::federation::Federation;
 use bytes::Bytes;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Mid};
 use tim_federation::ClusterId;
@@ -101,10 +102,11 @@ pub(super) fn delay_ms(pass: &FilesPass) -> i64 {
     } else {
         PASS_INTERVAL_MS
     };
+    let backoff = Backoff::from_millis(1_000, longest.cast_unsigned());
     match pass.last {
         _ if pass.after.is_some() => PAGE_PAUSE_MS,
         Some(last) if last.copied == last.files => PASS_INTERVAL_MS,
-        _ => (1_000_i64 << pass.idle_passes.min(12)).min(longest),
+        _ => backoff.delay_ms(pass.idle_passes.into()).cast_signed(),
     }
 }
 

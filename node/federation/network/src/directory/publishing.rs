@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
 use tim_directory::Directory;
 use tim_federation::Address;
@@ -19,7 +20,10 @@ const PENDING_MAX: usize = 16_384;
 const FORWARD_BACKOFF: Duration = Duration::from_secs(1);
 /// The interval between scans, which find the records whose queued publication was lost when a node restarted.
 const SCAN_INTERVAL: Duration = Duration::from_mins(10);
-const SCAN_BACKOFF_MIN: Duration = Duration::from_secs(2);
+const SCAN_BACKOFF: Backoff = Backoff {
+    min: Duration::from_secs(2),
+    max: SCAN_INTERVAL,
+};
 const SCAN_LOOKUPS_AT_ONCE: usize = 4;
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 const COUNT_GAP: Duration = Duration::from_millis(250);
@@ -139,7 +143,7 @@ impl Network {
 
     /// Publishes every hosted address after a start of the directory. Never returns.
     pub(super) async fn scan_hosted(&self, directory: &Directory) {
-        let (mut checked, mut backoff) = (HashMap::new(), SCAN_BACKOFF_MIN);
+        let (mut checked, mut failures) = (HashMap::new(), 0);
         self.figures.lock().scanned = Some(0);
         loop {
             let mut is_complete = true;
@@ -151,11 +155,12 @@ impl Network {
                 is_complete &= result.unwrap_or(false);
             }
             self.figures.lock().scanned = None;
+            let backoff = SCAN_BACKOFF.delay(failures);
             sleep(if is_complete { SCAN_INTERVAL } else { backoff }).await;
-            backoff = if is_complete {
-                SCAN_BACKOFF_MIN
+            failures = if is_complete {
+                0
             } else {
-                SCAN_INTERVAL.min(backoff * 2)
+                failures.saturating_add(1)
             };
         }
     }

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::FederationAdvertise;
+use tim_core::backoff::Backoff;
 use tim_directory::{Access, Config, Directory, Limits, Mode, Multiaddr};
 use tim_federation::{ClusterId, Ed25519};
 use tim_node_runtime::health::{Component, Effect};
@@ -19,9 +20,8 @@ use tokio::time::{Instant, sleep};
 const RESTART_BACKOFF: Duration = Duration::from_secs(2);
 /// Names are resolved again, and the peers stored, at least this often.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The first backoff while the directory has no peer or a problem is reported.
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The backoff while the directory has no peer or a problem is reported.
+const BACKOFF: Backoff = Backoff::from_millis(250, 5_000);
 /// A longer wait for the first peer is reported.
 const JOIN_EXPECTED: Duration = Duration::from_secs(10);
 
@@ -151,7 +151,7 @@ impl Network {
         mut applied: Applied,
     ) -> Result<(), Report> {
         let (mut settings, mut status) = (self.settings.subscribe(), directory.status());
-        let mut backoff = BACKOFF_MIN;
+        let mut rounds = 0;
         loop {
             let current = Arc::clone(&settings.borrow_and_update());
             let seen = status.borrow_and_update().clone();
@@ -163,7 +163,7 @@ impl Network {
                     .set_access(access(&current))
                     .await
                     .map_err(|error| unavailable(&error))?;
-                (applied.settings, backoff) = (Arc::clone(&current), BACKOFF_MIN);
+                (applied.settings, rounds) = (Arc::clone(&current), 0);
             }
             let addresses = self.directory_addresses(listen).await;
             // A name with several addresses may return some of them each time.
@@ -188,21 +188,21 @@ impl Network {
             let no_peers = no_peers.map(|observed| Report::new(&causes::DIRECTORY_WITHOUT_PEERS, observed));
             let problem = signed.err().or(addresses.err()).or(no_peers);
             let wait = if is_alone || problem.is_some() {
-                backoff
+                BACKOFF.delay(rounds)
             } else {
                 INTERVAL
             };
-            backoff = BACKOFF_MAX.min(backoff * 2);
+            rounds = rounds.saturating_add(1);
             self.runtime
                 .health
                 .observe(Component::Federation, Effect::Told, problem);
 
-            sleep(BACKOFF_MIN).await;
+            sleep(BACKOFF.min).await;
             let has_changed = |now: &tim_directory::Status| now.peers != seen.peers || now.is_listener_closed;
             tokio::select! {
                 _ = settings.changed() => {}
                 _ = async { status.wait_for(has_changed).await.is_ok() } => {}
-                () = sleep(wait.saturating_sub(BACKOFF_MIN)) => {}
+                () = sleep(wait.saturating_sub(BACKOFF.min)) => {}
             }
         }
     }

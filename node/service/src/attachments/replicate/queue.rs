@@ -3,7 +3,7 @@
 use lru::LruCache;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::num::NonZeroUsize;
-use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::id::MessageKey;
 use tim_federation::ClusterId;
 use tim_store::attachment::Obstacle;
@@ -12,8 +12,7 @@ use tokio::time::Instant;
 const QUEUED_MAX: usize = 10_000;
 /// A copy leaves the queue after this many failures in a row, which take 4 minutes. The next comparison queues it again.
 const FAILURES_MAX: u32 = 20;
-/// The backoff starts at 1 s and doubles this often.
-const DOUBLINGS_MAX: u32 = 4;
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 16_000);
 /// An obstacle that may be transient is reported after this many failures in a row.
 const REPORTED_AFTER: u32 = 3;
 
@@ -133,7 +132,7 @@ impl<T> Queue<T> {
                 step == Step::Again
             }
             Err(obstacle) => {
-                turn.due = now + Duration::from_secs(1 << turn.failures.min(DOUBLINGS_MAX));
+                turn.due = now + BACKOFF.delay(turn.failures);
                 turn.failures += 1;
                 if !obstacle.may_be_transient() || turn.failures >= REPORTED_AFTER {
                     self.obstacles.put(turn.id, obstacle);

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use tim_core::backoff::Backoff;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -25,8 +26,7 @@ const RECENT: Duration = Duration::from_secs(1);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Backoff after a failed connection attempt. It doubles up to the maximum.
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::from_millis(50, 500);
 
 /// Maximum backoff after a TLS failure on MySQL, which counts it as an aborted handshake.
 const MYSQL_TLS_BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -189,10 +189,10 @@ impl Pool {
                     return Ok(lease);
                 }
                 // Also wakes up when a backoff has passed.
-                let _ = tokio::time::timeout(BACKOFF_MIN, self.0.changed.notified()).await;
+                let _ = tokio::time::timeout(BACKOFF.min, self.0.changed.notified()).await;
             }
         };
-        let limit = self.connector().duration_max() + BACKOFF_MAX;
+        let limit = self.connector().duration_max() + BACKOFF.max;
         within(limit, wait).await.unwrap_or_else(|| Err(self.exhausted()))
     }
 
@@ -214,7 +214,7 @@ impl Pool {
         if let Some(failure) = &state.failure {
             let remaining = failure.backoff.saturating_sub(failure.at.elapsed());
             // While others are in use, as at the server's connection limit, waiting for one of them is enough.
-            if state.leased == 0 && (failure.at >= requested || remaining > BACKOFF_MAX) {
+            if state.leased == 0 && (failure.at >= requested || remaining > BACKOFF.max) {
                 return Err(failure.error.clone());
             }
             if !remaining.is_zero() {
@@ -290,7 +290,7 @@ impl Pool {
         let acquired = loop {
             match self.try_acquire(requested, Use::Check).transpose() {
                 Some(acquired) => break acquired,
-                None => tokio::time::sleep(BACKOFF_MIN / 10).await,
+                None => tokio::time::sleep(BACKOFF.min / 10).await,
             }
         };
         let ids = {
@@ -331,15 +331,17 @@ impl Pool {
             Err(error) => {
                 tracing::debug!(%error, "failed to connect to a database");
                 let is_counted = error.fault == Fault::Tls && self.connector().is_mysql();
-                let most = if is_counted {
+                // It grows from its last value, because the maximum depends on the error.
+                let max = if is_counted {
                     MYSQL_TLS_BACKOFF_MAX
                 } else {
-                    BACKOFF_MAX
+                    BACKOFF.max
                 };
+                let doubled = |min| Backoff { min, max }.delay(1);
                 state.failure = Some(Failure {
                     error,
                     at: Instant::now(),
-                    backoff: previous.map_or(BACKOFF_MIN, |previous| (previous.backoff * 2).min(most)),
+                    backoff: previous.map_or(BACKOFF.min, |previous| doubled(previous.backoff)),
                 });
             }
         }
