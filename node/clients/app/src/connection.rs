@@ -102,8 +102,7 @@ pub(crate) fn server(config: &Config) -> Result<Server> {
 }
 
 fn backoff(failures: u32) -> Duration {
-    let limit = BACKOFF_MAX.min(BACKOFF_MIN * (1 << failures.min(8)));
-    limit.mul_f64(rand::random_range(0.5..=1.0))
+    tim_client::backoff::delay(BACKOFF_MIN, BACKOFF_MAX, failures, rand::random())
 }
 
 /// Returns the device's stored keys, or those of a new device.

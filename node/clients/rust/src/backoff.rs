@@ -1,8 +1,23 @@
-//! The reconnect schedule: when to retry, and at which address. The caller sleeps and supplies the randomness.
+//! Exponential backoff, and the reconnect schedule: when to retry, and at which address. The caller sleeps and
+//! supplies the randomness.
 
 use std::time::Duration;
 
 use crate::ReconnectPolicy;
+
+const DOUBLINGS_MAX: u32 = 16;
+
+/// The `chance` that leaves a delay whole.
+pub(crate) const NO_JITTER: f64 = 1.0;
+
+/// Returns `min`, doubled for each earlier failure, up to `max`.
+///
+/// `chance`, in 0..=1, is the jitter. It removes at most half, so that a long outage causes no flood of attempts.
+#[must_use]
+pub fn delay(min: Duration, max: Duration, earlier_failures: u32, chance: f64) -> Duration {
+    let doubled = min.saturating_mul(1 << earlier_failures.min(DOUBLINGS_MAX));
+    doubled.min(max).mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Attempt {
@@ -73,14 +88,8 @@ impl Backoff {
         if self.draining && round == 0 && self.quick_breaks == 0 {
             return Duration::ZERO;
         }
-        let factor = 2_u32.saturating_pow(self.made.saturating_add(self.quick_breaks).min(16));
-        let longest = self
-            .policy
-            .wait_min
-            .saturating_mul(factor)
-            .min(self.policy.wait_max);
-        // Wait at least half of it, so that a long outage causes no flood of attempts.
-        longest.mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
+        let failures = self.made.saturating_add(self.quick_breaks);
+        delay(self.policy.wait_min, self.policy.wait_max, failures, chance)
     }
 }
 

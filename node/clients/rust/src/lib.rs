@@ -20,7 +20,9 @@
 
 mod account;
 mod address;
-mod backoff;
+// For `tim-app`. It is outside the compatibility promise.
+#[doc(hidden)]
+pub mod backoff;
 mod client;
 mod compat;
 mod connection;

@@ -12,6 +12,7 @@ use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::Mutex;
 
 use super::store::Storage;
+use crate::backoff;
 use crate::messenger::Fetcher;
 use crate::private::Pool;
 use crate::{AccountError, Advice, Client, RequestError};
@@ -26,7 +27,7 @@ pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// Paces the retries of one operation.
 pub(super) struct Retries {
     deadline: Instant,
-    backoff: Duration,
+    failures: u32,
 }
 
 impl Retries {
@@ -37,7 +38,7 @@ impl Retries {
     pub(super) fn within(limit: Duration) -> Self {
         Self {
             deadline: Instant::now() + limit,
-            backoff: BACKOFF_MIN,
+            failures: 0,
         }
     }
 
@@ -46,9 +47,9 @@ impl Retries {
         if Instant::now() >= self.deadline {
             return false;
         }
-        let jitter = rand::random_range(0.5..=1.0);
-        tokio::time::sleep(self.backoff.mul_f64(jitter)).await;
-        self.backoff = BACKOFF_MAX.min(self.backoff * 2);
+        let wait = backoff::delay(BACKOFF_MIN, BACKOFF_MAX, self.failures, rand::random());
+        tokio::time::sleep(wait).await;
+        self.failures = self.failures.saturating_add(1);
         true
     }
 }

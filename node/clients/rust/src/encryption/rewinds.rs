@@ -8,6 +8,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::{Encryption, Shared};
+use crate::backoff;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
@@ -24,10 +25,10 @@ pub(super) fn follow(encryption: &Encryption) {
 /// Ends with the client.
 async fn run(shared: Weak<Shared>, mut epochs: watch::Receiver<i64>) {
     while epochs.changed().await.is_ok() {
-        let mut backoff = BACKOFF_MIN;
+        let mut failures = 0;
         while epochs.has_changed().is_ok() && must_retry(&shared).await {
-            tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..=1.0))).await;
-            backoff = BACKOFF_MAX.min(backoff * 2);
+            tokio::time::sleep(backoff::delay(BACKOFF_MIN, BACKOFF_MAX, failures, rand::random())).await;
+            failures = failures.saturating_add(1);
         }
     }
 }

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::Chat;
+use crate::backoff::{self, NO_JITTER};
 use crate::{Address, Client, ConnectError, RequestError, Server, http};
 
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -277,7 +278,7 @@ impl Upload {
 
 /// Returns the pause after one or more failures.
 fn backoff(failures: u32) -> Duration {
-    (BACKOFF_MIN * (1 << (failures - 1))).min(BACKOFF_MAX)
+    backoff::delay(BACKOFF_MIN, BACKOFF_MAX, failures - 1, NO_JITTER)
 }
 
 /// Cuts a file name to the server's limit, between two characters.

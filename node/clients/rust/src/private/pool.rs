@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use super::background::{Background, Late};
 use super::connection::MailboxConnection;
 use super::target;
-use crate::backoff::Backoff;
-use crate::{Address, ConnectError, ReconnectPolicy, RequestError, Server};
+use crate::backoff;
+use crate::{Address, ConnectError, RequestError, Server};
 
 const CLUSTERS_MAX: usize = 64;
 const BRIEF_WAIT: Duration = Duration::from_millis(500);
@@ -27,11 +27,8 @@ const BRIEF_WAIT: Duration = Duration::from_millis(500);
 const PUTS_MAX: usize = 512;
 /// A connection without subscriptions is closed after this time without a request.
 const IDLE_MAX: Duration = Duration::from_secs(300);
-const BACKOFF: ReconnectPolicy = ReconnectPolicy {
-    wait_min: Duration::from_millis(200),
-    wait_max: Duration::from_secs(30),
-    attempts_max: None,
-};
+const BACKOFF_MIN: Duration = Duration::from_millis(200);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
 type Response = Result<TimResponse, RequestError>;
 
@@ -248,10 +245,7 @@ impl Cluster {
     }
 
     fn fail(&mut self, error: String) {
-        let mut backoff = Backoff::new(BACKOFF, 1, 0).after_quick_breaks(self.failures);
-        let wait = backoff
-            .next(rand::random())
-            .map_or(BACKOFF.wait_max, |attempt| attempt.wait);
+        let wait = backoff::delay(BACKOFF_MIN, BACKOFF_MAX, self.failures, rand::random());
         (self.connection, self.dial) = (None, None);
         (self.failures, self.last_error) = (self.failures.saturating_add(1), error);
         self.retry_at = Instant::now() + wait;

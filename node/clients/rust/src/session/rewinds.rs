@@ -9,6 +9,7 @@ use tim_wire::{Encoding, ServerFrame, WireStruct as _};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::backoff::{self, NO_JITTER};
 use crate::{Advice, Rejection};
 
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
@@ -23,7 +24,7 @@ pub(crate) struct Rewinds {
     is_owed: bool,
     /// When to send it next. Unset while there is no connection.
     due: Option<Instant>,
-    backoff: Duration,
+    attempts: u32,
 }
 
 impl Rewinds {
@@ -33,7 +34,7 @@ impl Rewinds {
             push: None,
             is_owed: false,
             due: None,
-            backoff: BACKOFF_MIN,
+            attempts: 0,
         }
     }
 
@@ -50,7 +51,7 @@ impl Rewinds {
             self.epoch.send_replace(epoch);
             self.is_owed = self.push.is_some();
         }
-        (self.due, self.backoff) = (self.is_owed.then_some(now), BACKOFF_MIN);
+        (self.due, self.attempts) = (self.is_owed.then_some(now), 0);
         has_changed
     }
 
@@ -81,8 +82,8 @@ impl Rewinds {
     /// Returns the push request if it is due.
     pub(super) fn tick(&mut self, now: Instant) -> Option<Bytes> {
         self.due.filter(|due| *due <= now)?;
-        self.due = Some(now + self.backoff);
-        self.backoff = BACKOFF_MAX.min(self.backoff * 2);
+        self.due = Some(now + backoff::delay(BACKOFF_MIN, BACKOFF_MAX, self.attempts, NO_JITTER));
+        self.attempts = self.attempts.saturating_add(1);
         self.push.as_ref().map(|(_, frame)| frame.clone())
     }
 }
