@@ -24,6 +24,11 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Exp
         Self(Untyped::new(capacity, time_to_live, Some(weigher)), PhantomData)
     }
 
+    /// Creates a cache for up to `capacity` entries that expire only when unused. The timeout follows real time.
+    pub fn until_idle(capacity: u64, idle_timeout: Duration) -> Self {
+        Self(Untyped::until_idle(capacity, idle_timeout), PhantomData)
+    }
+
     /// Returns the key's value unless it has expired.
     pub fn get(&self, key: &K) -> Option<V> {
         self.0.get(key)?.downcast_ref().cloned()
@@ -82,6 +87,16 @@ impl Untyped {
         Self {
             entries: builder.build(),
             time_to_live,
+        }
+    }
+
+    fn until_idle(capacity: u64, idle_timeout: Duration) -> Self {
+        /// `Duration::MAX` would overflow an `Instant`.
+        const FOREVER: Duration = Duration::from_hours(30 * 365 * 24);
+        let builder = Cache::builder().max_capacity(capacity);
+        Self {
+            entries: builder.time_to_idle(idle_timeout).build(),
+            time_to_live: FOREVER,
         }
     }
 

@@ -24,8 +24,8 @@ pub(crate) use foreign::ENCRYPTED;
 pub(crate) use imported::ImportedFile;
 pub(crate) use records::{attachment_id, parse_id};
 
-use crate::ceiling::Ceiling;
 use crate::error::{AttachmentError, Error};
+use crate::limits::ceiling::Ceiling;
 use permits::Permits;
 use std::sync::Arc;
 use tim_blobs::Blobs;

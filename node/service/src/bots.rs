@@ -41,12 +41,6 @@ impl Service {
         let account = self.runtime.local_accounts.meter_of(&bot.account);
         let account = account.unwrap_or_else(|| throttle.bot_meter(&bot.account, None));
         let taken = throttle.take(&mut device.lock(), &mut account.lock(), clock::now());
-        taken.map_err(|(limit, too_fast)| {
-            self.runtime.metrics.limit_reached(limit.key);
-            Error::RateLimited {
-                limit: *limit,
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+        taken.map_err(|(limit, too_fast)| limit.exceeded(too_fast, &self.runtime.metrics))
     }
 }

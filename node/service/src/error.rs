@@ -12,6 +12,8 @@ pub use reasons::Explanation;
 use tim_catalogue::{Cause, Report, node, protocol, storage};
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::feature::FeatureLevel;
+use tim_core::rate::RateLimited;
+use tim_node_runtime::metrics::Metrics;
 use tim_wire::ErrorCode;
 
 /// A configured limit.
@@ -19,6 +21,17 @@ use tim_wire::ErrorCode;
 pub struct Limit {
     pub key: &'static str,
     pub value: u32,
+}
+
+impl Limit {
+    /// Counts a refusal by this rate limit, and returns its error.
+    pub(crate) fn exceeded(self, too_fast: RateLimited, metrics: &Metrics) -> Error {
+        metrics.limit_reached(self.key);
+        Error::RateLimited {
+            limit: self,
+            wait_ms: too_fast.wait_ms,
+        }
+    }
 }
 
 /// A refusal that a feature describes itself.

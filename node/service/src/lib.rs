@@ -7,13 +7,10 @@
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 pub mod accounts;
-pub mod address_rate;
 mod allow_list;
 pub mod attachments;
 mod audience;
 pub mod bots;
-mod budget;
-mod ceiling;
 mod chat;
 mod command;
 mod content;
@@ -27,6 +24,7 @@ pub mod history;
 mod history_item;
 mod import;
 mod import_state;
+pub mod limits;
 mod listing;
 mod local_store;
 pub mod mailboxes;
@@ -48,7 +46,6 @@ mod principal;
 pub mod profiles;
 pub mod push;
 mod reactions;
-mod relationship_rates;
 pub mod retention;
 mod rooms;
 mod roster;
@@ -65,7 +62,6 @@ mod sync_points;
 mod tenant_limits;
 mod tenant_settings;
 pub mod tenants;
-mod throttle;
 pub mod tim;
 mod transient;
 mod unsolicited;
@@ -74,10 +70,11 @@ mod withdrawal;
 
 use tim_macros::boxed;
 
-pub use budget::{Budgets, StorageUsage};
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};
+pub use limits::budget::{Budgets, StorageUsage};
+pub use limits::throttle::Throttle;
 pub use local_store::LocalStore;
 pub use moderate::Unmoderated;
 pub use principal::Principal;
@@ -87,5 +84,4 @@ pub use send_once::Sent;
 pub use service::Service;
 pub use submit::{Outcome, Prepared};
 pub use tenant_limits::{TenantLimits, TenantSession};
-pub use throttle::Throttle;
 pub use transient::Relay;

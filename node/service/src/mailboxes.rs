@@ -10,8 +10,8 @@ mod subscribers;
 mod subscriptions;
 mod tokens;
 
-use crate::ceiling::Ceiling;
 use crate::error::Error;
+use crate::limits::ceiling::Ceiling;
 use admission::Admission;
 use std::sync::Arc;
 use subscribers::Subscribers;

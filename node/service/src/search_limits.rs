@@ -1,20 +1,19 @@
 //! Limits how often an account searches, and how many searches an account and a node run at once.
 
 use crate::error::{Error, Limit};
-use parking_lot::Mutex;
+use crate::limits::KeyedLimiter;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Search;
 use tim_core::id::AccountId;
-use tim_core::rate::{Meter, Rate};
+use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
-use tim_node_runtime::{Runtime, clock};
 use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 
-/// The most accounts whose rate is tracked.
+/// The most accounts whose place is tracked.
 const ACCOUNTS_MAX: u64 = 100_000;
-/// A meter restarts after this time, which allows one more burst.
-const METER_LIFETIME: Duration = Duration::from_mins(10);
+/// A place is replaced after this time.
+const PLACE_LIFETIME: Duration = Duration::from_mins(10);
 /// The longest wait for a turn, whatever the time budget.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 
@@ -23,7 +22,7 @@ pub(crate) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
 
 #[derive(Debug)]
 pub(crate) struct SearchLimits {
-    meters: ExpiringCache<AccountId, Arc<Mutex<Meter>>>,
+    meters: KeyedLimiter<AccountId>,
     /// An account has one place in the queue of `running`, so it cannot keep others out.
     places: ExpiringCache<AccountId, Arc<tokio::sync::Mutex<()>>>,
     running: Semaphore,
@@ -34,8 +33,8 @@ pub(crate) struct SearchLimits {
 impl SearchLimits {
     pub(crate) fn new(config: &Search) -> Self {
         Self {
-            meters: ExpiringCache::new(ACCOUNTS_MAX, METER_LIFETIME),
-            places: ExpiringCache::new(ACCOUNTS_MAX, METER_LIFETIME),
+            meters: KeyedLimiter::default(),
+            places: ExpiringCache::new(ACCOUNTS_MAX, PLACE_LIFETIME),
             running: Semaphore::new(config.concurrency_max as usize),
             wait: WAIT_MAX.min(2 * Duration::from_millis(config.time_budget_millis)),
         }
@@ -43,22 +42,12 @@ impl SearchLimits {
 
     /// Counts a request towards an account's rate.
     pub(crate) fn count(&self, runtime: &Runtime, account: &AccountId) -> Result<(), Error> {
-        let (key, value) = (
-            "search.requests_per_minute",
-            runtime.config.search.requests_per_minute,
-        );
-        let Some(rate) = Rate::per_minute(value) else {
-            return Ok(());
+        let limit = Limit {
+            key: "search.requests_per_minute",
+            value: runtime.config.search.requests_per_minute,
         };
-        let meter = self.meters.get_with(account.clone(), Arc::default);
-        let taken = meter.lock().take(&rate, clock::now());
-        taken.map_err(|too_fast| {
-            runtime.metrics.limit_reached(key);
-            Error::RateLimited {
-                limit: Limit { key, value },
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+        self.meters
+            .take_per_minute(account.clone(), limit, &runtime.metrics)
     }
 
     /// Waits a limited time for a turn to scan.

@@ -1,9 +1,9 @@
 //! The entry point for commands.
 
-use crate::budget::Prepaid;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::limits::budget::Prepaid;
 use crate::moderate::{Subject, Unmoderated};
 use crate::principal::Principal;
 use crate::service::Service;

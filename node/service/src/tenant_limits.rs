@@ -135,12 +135,6 @@ impl TenantLimits {
             return Ok(());
         };
         let taken = usage.messages.lock().take(&rate, clock::now());
-        taken.map_err(|too_fast| {
-            self.runtime.metrics.limit_reached(key);
-            Error::RateLimited {
-                limit: Limit { key, value },
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+        taken.map_err(|too_fast| Limit { key, value }.exceeded(too_fast, &self.runtime.metrics))
     }
 }

@@ -2,19 +2,15 @@
 
 use crate::command::Command;
 use crate::error::{Error, Limit};
+use crate::limits::relationships::Counted;
 use crate::principal::Principal;
-use crate::relationship_rates::RelationshipRates;
 use crate::service::Service;
 use std::collections::HashSet;
-use std::hash::BuildHasher as _;
-use std::sync::Arc;
 use tim_catalogue::protocol;
 use tim_core::conversation::{Refusal, RoomOperation, Standing};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
-use tim_core::rate::Rate;
-use tim_node_runtime::clock;
 use tim_store::Listed;
 use tim_wire::ErrorCode;
 
@@ -58,7 +54,8 @@ impl Service {
             return Ok(());
         }
         if let Some(addressee) = addressee {
-            self.count_relationship_change(&from.account, addressee)?;
+            self.relationship_rates
+                .take(&self.runtime, &from.account, Counted::Change(addressee))?;
         }
         let (owner, room) = match command {
             Command::CreateRoom { .. } => (&from.account, None),
@@ -152,24 +149,9 @@ impl Service {
         }
     }
 
-    pub(crate) fn count_relationship_change(&self, sender: &AccountId, addressee: &str) -> Result<(), Error> {
-        let (key, value) = (
-            "limits.relationship_changes_per_minute",
-            self.runtime.config.limits.relationship_changes_per_minute,
-        );
-        let Some(rate) = Rate::per_minute(value) else {
-            return Ok(());
-        };
-        let RelationshipRates { hasher, meters } = &self.relationship_rates;
-        let meter = meters.get_with(hasher.hash_one((sender, addressee)), Arc::default);
-        let taken = meter.lock().take(&rate, clock::now());
-        taken.map_err(|too_fast| {
-            self.runtime.metrics.limit_reached(key);
-            Error::RateLimited {
-                limit: Limit { key, value },
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+    pub(crate) fn count_link_preview(&self, viewer: &AccountId, room: &RoomId) -> Result<(), Error> {
+        self.relationship_rates
+            .take(&self.runtime, viewer, Counted::LinkPreview(room))
     }
 
     /// Checks that `sender` may put one more room into the conversation list of `owner`. The owner's limits count only the

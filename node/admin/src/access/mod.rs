@@ -34,7 +34,7 @@ use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::random;
 use tim_node_service::accounts::{Requester, credentials};
-use tim_node_service::address_rate::AddressRate;
+use tim_node_service::limits::address_rate::AddressRate;
 use tim_node_service::{Error, Service};
 use tokio::sync::Semaphore;
 

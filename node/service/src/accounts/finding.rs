@@ -3,30 +3,9 @@
 use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Users, jwt};
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
-use parking_lot::Mutex;
-use std::sync::Arc;
-use std::time::Duration;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_core::id::AccountId;
-use tim_core::rate::{Meter, Rate};
-use tim_node_runtime::clock;
-use tim_node_runtime::expiring::ExpiringCache;
 use tim_wire::ErrorCode;
-
-/// The most accounts whose rate is tracked.
-const METERS_MAX: u64 = 100_000;
-/// A meter restarts after this time, which allows one more burst.
-const METER_LIFETIME: Duration = Duration::from_mins(10);
-
-/// The rate of each account's lookups.
-#[derive(Debug)]
-pub(super) struct FindRates(ExpiringCache<AccountId, Arc<Mutex<Meter>>>);
-
-impl Default for FindRates {
-    fn default() -> Self {
-        Self(ExpiringCache::new(METERS_MAX, METER_LIFETIME))
-    }
-}
 
 fn unsupported(detail: &str) -> Error {
     Error::refused(ErrorCode::Interface, &REFUSED_BY_A_RULE, detail)
@@ -91,15 +70,7 @@ impl Accounts {
             key: "limits.account_lookups_per_minute",
             value: self.runtime.config.limits.account_lookups_per_minute,
         };
-        let Some(rate) = Rate::per_minute(limit.value) else {
-            return Ok(());
-        };
-        let meter = self.find_rates.0.get_with(caller.clone(), Arc::default);
-        let taken = meter.lock().take(&rate, clock::now());
-        taken.map_err(|too_fast| {
-            self.runtime.metrics.limit_reached(limit.key);
-            let wait_ms = too_fast.wait_ms;
-            Error::RateLimited { limit, wait_ms }
-        })
+        self.find_rates
+            .take_per_minute(caller.clone(), limit, &self.runtime.metrics)
     }
 }

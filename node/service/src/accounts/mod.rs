@@ -37,8 +37,9 @@ pub mod token_sessions;
 mod users;
 mod verification;
 
-use crate::address_rate::{AddressRate, AddressRates};
 use crate::error::Error;
+use crate::limits::KeyedLimiter;
+use crate::limits::address_rate::{AddressRate, AddressRates};
 use aws_lc_rs::hmac;
 use blocks::BlockNotices;
 use callback::Callback;
@@ -76,7 +77,7 @@ pub struct Accounts {
     /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
     token_guesses: AddressRate,
     address_rates: AddressRates,
-    find_rates: finding::FindRates,
+    find_rates: KeyedLimiter<AccountId>,
     /// The accounts whose `profile` event has yet to be sent.
     pub(crate) profile_changes: CoalescingQueue<AccountId, ()>,
     issuers: jwt::Issuers,
@@ -114,7 +115,7 @@ impl Accounts {
                 config.limits.failed_logins_per_address_per_minute,
             ),
             address_rates: AddressRates::new(&config.limits),
-            find_rates: finding::FindRates::default(),
+            find_rates: KeyedLimiter::default(),
             profile_changes: CoalescingQueue::default(),
             existing: Existing::new(&config.accounts.deletion),
             lookups: lookups::Lookups::default(),

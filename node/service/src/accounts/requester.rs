@@ -1,8 +1,8 @@
 //! The source of a login attempt, and the rate limit on failed attempts.
 
 use super::Accounts;
-use crate::address_rate::network;
 use crate::error::Error;
+use crate::limits::address_rate::network;
 use std::net::IpAddr;
 
 /// The party that presents a password or token.

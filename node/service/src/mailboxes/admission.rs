@@ -1,8 +1,9 @@
 //! The limits on mailbox connections and on their rates.
 
 use super::Mailboxes;
-use crate::address_rate::network;
 use crate::error::Error;
+use crate::limits::KeyedLimiter;
+use crate::limits::address_rate::network;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -12,15 +13,9 @@ use tim_config::NodeConfig;
 use tim_core::id::SessionId;
 use tim_core::rate::{Meter, Rate};
 use tim_core::time::Moment;
-use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::{Mailbox as SessionInbox, SessionTable};
 use tim_node_runtime::{clock, random};
 use tim_telemetry::{UpDownCounter, names, up_down_counter};
-
-/// The most addresses whose rate is tracked.
-const METERS_MAX: u64 = 100_000;
-/// An address's meter restarts after this time, which allows one more burst.
-const METER_LIFETIME: Duration = Duration::from_mins(10);
 
 #[derive(Debug)]
 pub(super) struct Admission {
@@ -28,7 +23,7 @@ pub(super) struct Admission {
     connections: Mutex<Connections>,
     pub(super) table: SessionTable,
     /// They outlive connections, so that reconnecting gains nothing.
-    address_meters: ExpiringCache<IpAddr, Arc<Mutex<Meter>>>,
+    address_meters: KeyedLimiter<IpAddr>,
     node_meter: Mutex<Meter>,
     open: UpDownCounter,
 }
@@ -49,7 +44,7 @@ impl Admission {
                 .min(config.limits.connections_max / 2),
             connections: Mutex::default(),
             table: SessionTable::default(),
-            address_meters: ExpiringCache::new(METERS_MAX, METER_LIFETIME),
+            address_meters: KeyedLimiter::default(),
             node_meter: Mutex::default(),
             open: up_down_counter(&names::MAILBOX_CONNECTION_COUNT),
         }
@@ -104,7 +99,7 @@ impl Place {
     pub(super) fn reserve(&mut self, cost: u32) -> Duration {
         let (runtime, admission, now) = (&self.mailboxes.runtime, &self.mailboxes.admission, clock::now());
         let config = &runtime.config.mailboxes;
-        let address = admission.address_meters.get_with(self.address, Arc::default);
+        let address = admission.address_meters.meter(self.address);
         let waits = [
             (
                 reserve(&mut self.meter, config.requests_per_second, 1, now),

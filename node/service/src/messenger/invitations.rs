@@ -301,8 +301,7 @@ impl Service {
     #[crate::boxed]
     async fn preview_link(&self, principal: &Principal, token: &str) -> Result<TimLinkPreview, Error> {
         let (link, room) = self.valid_link(principal, token).await?;
-        // Previews have the rate of joins, but their own count, so that they cannot use up the join.
-        self.count_relationship_change(&principal.account, &format!("|preview {}", link.room))?;
+        self.count_link_preview(&principal.account, &link.room)?;
         if self.standing(principal, &link.room).await?.is_banned() {
             return Err(invalid("the room has banned this account"));
         }

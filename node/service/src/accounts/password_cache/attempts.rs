@@ -3,12 +3,10 @@
 //! A cached password is still accepted from such an address, because many clients may share it. But a cache check is
 //! almost free, so without a limit per account it would allow guessing a thousand times faster than hashing does.
 
-use moka::sync::Cache;
-use parking_lot::Mutex;
-use std::sync::Arc;
+use crate::limits::KeyedLimiter;
 use std::time::Duration;
 use tim_core::id::AccountId;
-use tim_core::rate::{Meter, Rate};
+use tim_core::rate::Rate;
 use tim_core::time::Moment;
 
 /// Attempts per minute and account: more than one user's devices need.
@@ -18,28 +16,18 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The rate of attempts per account.
 #[derive(Debug)]
-pub(super) struct Attempts {
-    rate: Option<Rate>,
-    meters: Cache<AccountId, Arc<Mutex<Meter>>>,
-}
+pub(super) struct Attempts(KeyedLimiter<AccountId>);
 
 impl Attempts {
     /// Tracks at most `accounts_max` accounts.
     pub(super) fn new(accounts_max: u64) -> Self {
-        Self {
-            rate: Rate::per_minute(PER_MINUTE),
-            meters: Cache::builder()
-                .max_capacity(accounts_max)
-                .time_to_idle(IDLE_TIMEOUT)
-                .build(),
-        }
+        Self(KeyedLimiter::until_idle(accounts_max, IDLE_TIMEOUT))
     }
 
     /// Counts an attempt, and returns whether it is within the limit.
     pub(super) fn take(&self, account: &AccountId, now: Moment) -> bool {
-        let Some(rate) = &self.rate else { return true };
-        let meter = self.meters.get_with_by_ref(account, Arc::default);
-        meter.lock().take(rate, now).is_ok()
+        let rate = Rate::per_minute(PER_MINUTE);
+        self.0.take(account.clone(), rate, now).is_ok()
     }
 }
 

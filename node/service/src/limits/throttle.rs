@@ -1,19 +1,13 @@
 //! Rate limits on requests, and the commands that are disabled.
 
+use super::KeyedLimiter;
 use crate::error::Limit;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_config::NodeConfig;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::rate::{Meter, Rate, RateLimited};
 use tim_core::time::Moment;
-use tim_node_runtime::expiring::ExpiringCache;
-
-/// The most meters of bots that are tracked.
-const BOT_METERS_MAX: u64 = 100_000;
-/// A bot's meter restarts after this time, which allows one more burst.
-const BOT_METER_LIFETIME: Duration = Duration::from_mins(10);
 
 /// The request rate limits per session, account and node, and the set of disabled commands.
 #[derive(Debug)]
@@ -23,7 +17,7 @@ pub struct Throttle {
     node: (Limit, Option<Rate>),
     /// The meter of the whole node.
     meter: Mutex<Meter>,
-    bots: ExpiringCache<(AccountId, Option<DeviceClass>), Arc<Mutex<Meter>>>,
+    bots: KeyedLimiter<(AccountId, Option<DeviceClass>)>,
     /// One bit per command.
     off: u128,
 }
@@ -43,7 +37,7 @@ impl Throttle {
             ),
             node: rate("limits.node_requests_per_second", limits.node_requests_per_second),
             meter: Mutex::default(),
-            bots: ExpiringCache::new(BOT_METERS_MAX, BOT_METER_LIFETIME),
+            bots: KeyedLimiter::default(),
             off: config.sessions.commands_off.iter().fold(0, |off, number| {
                 off | 1_u128.checked_shl(u32::from(*number)).unwrap_or(0)
             }),
@@ -78,7 +72,7 @@ impl Throttle {
 
     /// Returns the meter of a bot's device or of its account, which have no session to hold it.
     pub(crate) fn bot_meter(&self, account: &AccountId, device: Option<DeviceClass>) -> Arc<Mutex<Meter>> {
-        self.bots.get_with((account.clone(), device), Arc::default)
+        self.bots.meter((account.clone(), device))
     }
 
     /// Returns whether a command is disabled.

@@ -3,19 +3,16 @@
 //! The address is the socket's peer, or the client that a trusted proxy reports. Many clients may share one behind NAT,
 //! so only requests that are rare among honest clients are limited this way.
 
+use super::KeyedLimiter;
+use super::keyed::KEYS_MAX;
 use crate::error::{Error, Limit};
-use moka::sync::Cache;
-use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Limits;
-use tim_core::rate::{Meter, Rate};
+use tim_core::rate::Rate;
 use tim_node_runtime::clock;
 use tim_node_runtime::metrics::Metrics;
 
-/// Maximum addresses tracked per limit.
-const ADDRESSES_MAX: u64 = 100_000;
 /// An idle meter has refilled after this time at any rate per minute, and is evicted.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -23,8 +20,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 pub struct AddressRate {
     limit: Limit,
-    rate: Option<Rate>,
-    meters: Cache<IpAddr, Arc<Mutex<Meter>>>,
+    meters: KeyedLimiter<IpAddr>,
 }
 
 #[derive(Debug)]
@@ -49,42 +45,20 @@ impl AddressRate {
     pub fn per_minute(key: &'static str, value: u32) -> Self {
         Self {
             limit: Limit { key, value },
-            rate: Rate::per_minute(value),
-            meters: Cache::builder()
-                .max_capacity(ADDRESSES_MAX)
-                .time_to_idle(IDLE_TIMEOUT)
-                .build(),
+            meters: KeyedLimiter::until_idle(KEYS_MAX, IDLE_TIMEOUT),
         }
-    }
-
-    fn meter(&self, address: IpAddr) -> Arc<Mutex<Meter>> {
-        self.meters.get_with(network(address), Arc::default)
     }
 
     /// Checks the limit without counting a request.
     pub fn look(&self, address: IpAddr, metrics: &Metrics) -> Result<(), Error> {
-        let Some(rate) = &self.rate else { return Ok(()) };
-        let looked = self.meter(address).lock().look(rate, clock::now());
-        looked.map_err(|too_fast| {
-            metrics.limit_reached(self.limit.key);
-            Error::RateLimited {
-                limit: self.limit,
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+        let rate = Rate::per_minute(self.limit.value);
+        let looked = self.meters.look(network(address), rate, clock::now());
+        looked.map_err(|too_fast| self.limit.exceeded(too_fast, metrics))
     }
 
     /// Counts a request, or fails if it exceeds the limit.
     pub fn take(&self, address: IpAddr, metrics: &Metrics) -> Result<(), Error> {
-        let Some(rate) = &self.rate else { return Ok(()) };
-        let taken = self.meter(address).lock().take(rate, clock::now());
-        taken.map_err(|too_fast| {
-            metrics.limit_reached(self.limit.key);
-            Error::RateLimited {
-                limit: self.limit,
-                wait_ms: too_fast.wait_ms,
-            }
-        })
+        self.meters.take_per_minute(network(address), self.limit, metrics)
     }
 }
 
