@@ -3,6 +3,7 @@
 //! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves behind.
 
 mod copy;
+pub(crate) mod description;
 mod download;
 mod foreign;
 mod health;

@@ -1,5 +1,9 @@
 //! Validates reactions and the reserved keys of `extend`, and sets the keys that belong to the server.
 
+pub(crate) mod allow_list;
+pub(crate) mod edit;
+pub(crate) mod mentions;
+
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
@@ -45,7 +49,7 @@ fn check_reserved_keys(message: &TimMessage) -> Result<(), Error> {
         )));
     }
     if let Some(list) = extend.get(MENTIONS).filter(|_| message.od_type == NORMAL) {
-        crate::mentions::validate(list)?;
+        mentions::validate(list)?;
     }
     let is_mid = |text: &str| {
         text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<i64>().is_ok_and(|mid| mid > 0)
@@ -75,7 +79,7 @@ impl Body {
         self.0.extend.as_ref()?.get(KEY_EPOCH)?.parse().ok()
     }
 
-    /// Marks an edit for [`edit_for_others`](crate::allow_list::edit_for_others).
+    /// Marks an edit for [`edit_for_others`](crate::content::allow_list::edit_for_others).
     pub(crate) fn withhold_content(&mut self) {
         let extend = self.0.extend.get_or_insert_default();
         extend.insert(CONTENT_WITHHELD.to_owned(), "1".to_owned());
@@ -124,7 +128,7 @@ mod tests {
         };
         let edit = message(EDIT, "new", &[(REPLY_TO, "4"), (ATTACHMENT, "a"), ("new", "1")]);
         let expected = message(NORMAL, "new", &[(REPLY_TO, "3"), ("new", "1")]);
-        assert_eq!(crate::edit::merge_edit(original, edit), expected);
+        assert_eq!(edit::merge_edit(original, edit), expected);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Converts stored messages, with their edits and reactions, to the items of a page.
 
-use crate::edit::merge_edit;
+use crate::content::edit::merge_edit;
 use crate::tim::stored_message;
 use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::AccountId;

@@ -11,6 +11,7 @@ mod devices;
 mod dispatch;
 mod encryption;
 mod events;
+mod fetch;
 mod history;
 mod invitations;
 mod moderation;
@@ -24,9 +25,9 @@ mod search;
 mod streams;
 mod typing;
 
-pub use crate::allow_list::edit_for_others;
 pub use crate::chat::{Chat, Visibility};
-pub use crate::edit::merge_edit;
+pub use crate::content::allow_list::edit_for_others;
+pub use crate::content::edit::merge_edit;
 pub use dispatch::{policies, policy};
 
 use crate::service::Service;

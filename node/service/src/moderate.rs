@@ -2,9 +2,9 @@
 //!
 //! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
 
-use crate::allow_list;
 use crate::chat::Chat;
 use crate::command::{Body, Command};
+use crate::content::allow_list;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::principal::Principal;

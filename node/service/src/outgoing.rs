@@ -1,5 +1,7 @@
 //! HTTP requests to external services: webhook endpoints, the send hook, token issuers and the login callback.
 
+pub(crate) mod signing;
+
 use bytes::Bytes;
 use hyper::Request;
 use std::time::Duration;

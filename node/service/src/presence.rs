@@ -1,8 +1,8 @@
 //! Presence updates, which go to open sessions and are not stored.
 
 use crate::accounts::named_devices;
-use crate::allow_list;
 use crate::chat::Chat;
+use crate::content::allow_list;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;

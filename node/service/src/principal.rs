@@ -1,6 +1,8 @@
 //! The identity on whose behalf a command runs.
 
-use crate::local_store::LocalStore;
+pub(crate) mod local_store;
+
+use local_store::LocalStore;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass, SessionId};
 use tim_core::tenant::Tenant;

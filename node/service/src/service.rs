@@ -3,7 +3,7 @@
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
-use crate::edit::merge_stored_edit;
+use crate::content::edit::merge_stored_edit;
 use crate::friend_requests::OpenRequests;
 use crate::import_state::Imports;
 use crate::limits::budget::Budgets;

@@ -7,7 +7,7 @@ use super::token_sessions::Presented;
 use super::{Requester, Verified, devices, revocation};
 use crate::accounts::Accounts;
 use crate::error::Error;
-use crate::local_store::LocalStore;
+use crate::principal::local_store::LocalStore;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tim_core::id::{AccountId, DeviceClass};

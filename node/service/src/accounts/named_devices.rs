@@ -3,7 +3,7 @@
 use super::grants::Proof;
 use super::{Accounts, devices};
 use crate::error::Error;
-use crate::local_store::LocalStore;
+use crate::principal::local_store::LocalStore;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_config::Cursors;

@@ -2,8 +2,8 @@
 
 use super::directory::{Directory, References, Stop};
 use crate::attachments::ImportedFile;
+use crate::attachments::description::{file_name, media_type};
 use crate::command::Body;
-use crate::messenger::attachments::{file_name, media_type};
 use crate::service::Service;
 use bytes::Bytes;
 use std::collections::BTreeMap;

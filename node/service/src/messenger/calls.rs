@@ -3,10 +3,10 @@
 //! The rest of a call's signalling is messages between clients; see `docs/clients/calls.md`.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::outgoing::signing;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::signing;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};

@@ -5,11 +5,11 @@ mod view;
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
+use crate::content::mentions::{drop_blocked, is_mention};
 use crate::error::Error;
-use crate::local_store::LocalStore;
-use crate::mentions::{drop_blocked, is_mention};
 use crate::policy::{Background, BotsToo, Fetchable, NoSuchRoom};
 use crate::principal::Principal;
+use crate::principal::local_store::LocalStore;
 use crate::service::Service;
 use crate::sync_points::SyncPoint;
 use page::Page;

@@ -1,7 +1,7 @@
 //! Decides which missed messages may wake an account that has muted their conversation or cleared its history.
 
 use super::positions::{self, Positions, member};
-use crate::mentions::Mentioned;
+use crate::content::mentions::Mentioned;
 use std::collections::btree_map::Entry as Slot;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use tim_catalogue::Report;

@@ -2,7 +2,7 @@
 
 use super::protocol::{self, Item, RequestBody, Verdict};
 use crate::outgoing::Outgoing;
-use crate::signing::{secret, signature};
+use crate::outgoing::signing::{secret, signature};
 use bytes::Bytes;
 use hyper::Request;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Posts one signed webhook request, with a timeout.
 
 use crate::outgoing::Outgoing;
-use crate::signing::signature;
+use crate::outgoing::signing::signature;
 use bytes::Bytes;
 use hyper::{Method, Request};
 use std::time::Duration;

@@ -5,7 +5,7 @@ use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, R
 use super::router::Router;
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
-use crate::signing::secret;
+use crate::outgoing::signing::secret;
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;

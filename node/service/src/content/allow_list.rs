@@ -3,8 +3,8 @@
 //! Whatever is built from a sender's input names every field, so a new wire field does not compile until it has a rule.
 //! Other clusters' events must pass the stricter check of [`tim_peer::federation`].
 
+use super::edit::{RESERVED_PREFIX, with_content};
 use crate::command::Body;
-use crate::edit::{RESERVED_PREFIX, with_content};
 use crate::principal::Principal;
 use bytes::Bytes;
 use std::borrow::Cow;
