@@ -66,7 +66,8 @@ impl Service {
         room: &RoomId,
         rule: &str,
     ) -> Result<(), Error> {
-        self.refuse_address(&principal.account, "restricting mentions")?;
+        self.accounts
+            .refuse_address(&principal.account, "restricting mentions")?;
         let found = self.room(room).await?;
         let found = found.ok_or(Error::NoSuchRoom(Some(RoomOperation::Modify)))?;
         let mut extend = found.profile.extend.clone().unwrap_or_default();

@@ -45,7 +45,7 @@ impl Service {
         if self.address_of(&from.account).is_some()
             || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
         {
-            let friends = Box::pin(self.friends(&from.account)).await?;
+            let friends = Box::pin(self.accounts.friends(&from.account)).await?;
             accounts.retain(|account| friends.contains(account));
             Box::pin(self.signal_presence(&from.account, &accounts, &presence)).await?;
         }
@@ -134,7 +134,7 @@ impl Service {
         presence: &TimPresence,
         is_recipient: fn(&SessionEntry) -> bool,
     ) -> Result<(), Error> {
-        let friends = self.friends(account).await?;
+        let friends = self.accounts.friends(account).await?;
         Box::pin(self.signal_presence(account, &friends, presence)).await?;
         let mut found = self.runtime.look_up_all(friends).await;
         for (_, sessions) in &mut found {

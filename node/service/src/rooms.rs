@@ -321,26 +321,4 @@ impl Service {
             None => databases.stored_room_accounts(room, &banned).await?,
         })
     }
-
-    /// Returns the rooms that an account is in.
-    #[crate::boxed]
-    pub async fn joined_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
-        match self.accounts.external_rooms(account).await {
-            Some(external) => external,
-            None => self.rooms_of(account, Standing::is_member).await,
-        }
-    }
-
-    #[crate::boxed]
-    pub async fn blocked_rooms(&self, account: &AccountId) -> Result<Vec<RoomId>, Error> {
-        self.rooms_of(account, Standing::has_blocked).await
-    }
-
-    async fn rooms_of(&self, account: &AccountId, keep: fn(Standing) -> bool) -> Result<Vec<RoomId>, Error> {
-        let known = self.runtime.databases.rooms_of(account).await?.into_iter();
-        Ok(known
-            .filter(|(_, standing)| keep(*standing))
-            .map(|(room, _)| room)
-            .collect())
-    }
 }

@@ -10,7 +10,6 @@ use crate::withdrawal;
 use tim_core::conversation::{Operation, Refusal, Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
-use tim_node_runtime::databases::Acquaintance;
 use tim_store::Listed;
 
 impl Service {
@@ -93,42 +92,5 @@ impl Service {
                 .limit_reached("limits.blocks_from_non_friends_max");
         }
         Ok(exceeds)
-    }
-
-    /// Returns an account's friends, from the external user database if that defines them.
-    #[crate::boxed]
-    pub async fn friends(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
-        match self.accounts.external_roster(account).await {
-            Some(external) => external,
-            None => self.acquaintances(account, Acquaintance::is_friend).await,
-        }
-    }
-
-    #[crate::boxed]
-    pub async fn blocked_accounts(&self, account: &AccountId) -> Result<Vec<AccountId>, Error> {
-        self.acquaintances(account, Acquaintance::is_blocked).await
-    }
-
-    #[crate::boxed]
-    pub async fn are_friends(&self, one: &AccountId, other: &AccountId) -> Result<bool, Error> {
-        if let Some(friends) = self.accounts.external_roster(one).await {
-            return Ok(friends?.contains(other));
-        }
-        let conversation = placement::direct_conversation(one, other);
-        let state = self.runtime.databases.conversation_state(&conversation).await?;
-        Ok(state.relations.are_friends())
-    }
-
-    async fn acquaintances(
-        &self,
-        account: &AccountId,
-        keep: fn(&Acquaintance) -> bool,
-    ) -> Result<Vec<AccountId>, Error> {
-        let known = self.runtime.databases.acquaintances(account).await?;
-        Ok(known
-            .into_iter()
-            .filter(keep)
-            .map(|known| known.account)
-            .collect())
     }
 }

@@ -47,7 +47,8 @@ impl Service {
     #[crate::boxed]
     pub async fn send_once(&self, principal: &Principal, message: TimMessage) -> Result<Sent, Error> {
         let sender = &principal.account;
-        self.refuse_address(sender, "acting through the admin API")?;
+        self.accounts
+            .refuse_address(sender, "acting through the admin API")?;
         let id = message.id.filter(|id| *id != 0);
         let id =
             id.ok_or_else(|| Error::Invalid("message.id: must be an integer other than 0".to_owned()))?;

@@ -49,7 +49,8 @@ impl Service {
     #[crate::boxed]
     pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
         self.require_feature(Feature::StreamedMessages)?;
-        self.refuse_address(&from.account, "a streamed message")?;
+        self.accounts
+            .refuse_address(&from.account, "a streamed message")?;
         self.admit_chat(&from, &start.chat).await?;
         self.check_chat(&from.account, &start.chat)?;
         let moderation_interval = self.moderation_interval(self.has_send_hook(&from).await?);

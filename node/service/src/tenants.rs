@@ -2,12 +2,10 @@
 //! ID and one that never existed are the same. The runtime's lists and deliveries omit relations that are older than the setting.
 
 mod crossings;
-mod inference;
 mod names;
 mod watch;
 
 pub use crossings::{Crossing, CrossingKind};
-pub use inference::Inferred;
 pub use watch::{CrossingCount, watch};
 
 use crate::chat::Chat;

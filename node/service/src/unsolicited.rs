@@ -85,7 +85,7 @@ impl Service {
         (room, invitee): (&RoomId, &AccountId),
     ) -> Result<bool, Error> {
         let is_required = self.runtime.config.rooms.invitations_need_consent && sender != invitee;
-        if !is_required || self.are_friends(invitee, sender).await? {
+        if !is_required || self.accounts.are_friends(invitee, sender).await? {
             return Ok(false);
         }
         self.require_feature(Feature::Invitations)?;
@@ -168,12 +168,12 @@ impl Service {
         if let Some(room) = room
             && sender != owner
             && count >= by_non_friends as usize
-            && !self.are_friends(owner, sender).await?
+            && !self.accounts.are_friends(owner, sender).await?
         {
             Box::pin(self.limit_non_friend((sender, owner), room, joins)).await?;
         }
         if joins && count >= joined as usize {
-            let rooms = self.joined_rooms(owner).await?;
+            let rooms = self.accounts.joined_rooms(owner).await?;
             if rooms.len() >= joined as usize && room.is_none_or(|room| !rooms.contains(room)) {
                 return Err(self.too_many_rooms("limits.rooms_per_account_max", joined));
             }

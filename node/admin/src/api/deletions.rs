@@ -98,7 +98,9 @@ async fn begin(
     account: AccountId,
     sent: SentMessages,
 ) -> Result<deletion::Begun, Problem> {
-    service.refuse_address(&account, "deleting the account")?;
+    service
+        .accounts
+        .refuse_address(&account, "deleting the account")?;
     let begun = Box::pin(deletion::begin(&service.accounts, &account, sent)).await;
     begun
         .map_err(Problem::database)?

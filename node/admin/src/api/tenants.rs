@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
+use tim_node_service::accounts::Inferred;
 use tim_node_service::messenger::Chat;
 use tim_node_service::tenants;
 use tim_store::AccountPosition;
@@ -101,8 +102,8 @@ impl From<tenants::Crossing> for Crossing {
     }
 }
 
-impl From<tenants::Inferred> for InferredDomain {
-    fn from(inferred: tenants::Inferred) -> Self {
+impl From<Inferred> for InferredDomain {
+    fn from(inferred: Inferred) -> Self {
         Self {
             account: inferred.account.to_string(),
             domains: inferred.domains.into_iter().collect(),
@@ -164,7 +165,7 @@ pub(super) async fn infer(
     let (service, after) = (Arc::clone(&caller.service), position(query.after.as_deref())?);
     let is_dry_run = query.dry_run == Some(true);
     let work = async move {
-        let (inferred, next) = service.infer_domains(after, is_dry_run).await?;
+        let (inferred, next) = service.accounts.infer_domains(after, is_dry_run).await?;
         Ok(InferredDomains {
             accounts: inferred.into_iter().map(InferredDomain::from).collect(),
             next: next.map(token),

@@ -249,7 +249,7 @@ pub(super) fn accounts_among(names: &[String]) -> Vec<AccountId> {
 /// Creates a virtual room, and returns its ID.
 pub(super) async fn create_virtual_room(service: Arc<Service>, owner: AccountId) -> Result<String, Problem> {
     service.accounts.require(&owner).await?;
-    service.refuse_address(&owner, "a virtual room")?;
+    service.accounts.refuse_address(&owner, "a virtual room")?;
     let id = service.runtime.ids.virtual_room_id(random::bytes());
     let room = virtual_room_of(&service, &owner, virtual_room("room", &id)?).await?;
     connection_free_stream(&service, room, Operation::Create { owner }).await?;

@@ -174,10 +174,10 @@ pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Resu
     let accounts = |ids: Vec<AccountId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
     let rooms = |ids: Vec<RoomId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
     Ok(match which {
-        List::Friends => accounts(service.friends(of).await?),
-        List::BlockedAccounts => accounts(service.blocked_accounts(of).await?),
-        List::Rooms => rooms(service.joined_rooms(of).await?),
-        List::BlockedRooms => rooms(service.blocked_rooms(of).await?),
+        List::Friends => accounts(service.accounts.friends(of).await?),
+        List::BlockedAccounts => accounts(service.accounts.blocked_accounts(of).await?),
+        List::Rooms => rooms(service.accounts.joined_rooms(of).await?),
+        List::BlockedRooms => rooms(service.accounts.blocked_rooms(of).await?),
         List::Banned(room) => accounts(service.banned(&room, Some(of)).await?),
     })
 }

@@ -214,7 +214,7 @@ fn may(is: bool) -> Ack {
 
 async fn are_friends(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
     let (one, other) = (account("fromnode", given.node)?, account("tonode", given.to)?);
-    let work = async { Ok(caller.service.are_friends(&one, &other).await?) };
+    let work = async { Ok(caller.service.accounts.are_friends(&one, &other).await?) };
     Ok(may(caller.read("look_up_friendship", work).await?))
 }
 

@@ -43,7 +43,7 @@ impl Service {
         operation: &'static str,
     ) -> Result<(), Error> {
         self.require_feature(Feature::Invitations)?;
-        self.refuse_address(&principal.account, operation)
+        self.accounts.refuse_address(&principal.account, operation)
     }
 
     /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that

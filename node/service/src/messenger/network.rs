@@ -86,7 +86,9 @@ fn require_network(service: &Service, _: &Principal) -> Result<(), Error> {
 /// Only a local account can own an address.
 fn require_owner(service: &Service, principal: &Principal) -> Result<(), Error> {
     service.require_network()?;
-    service.refuse_address(&principal.account, "joining, leaving or requesting a token")
+    service
+        .accounts
+        .refuse_address(&principal.account, "joining, leaving or requesting a token")
 }
 
 fn sources<T>(texts: Option<&[String]>, field: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>, Error> {

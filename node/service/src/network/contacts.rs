@@ -26,7 +26,7 @@ impl Service {
         founder: &AccountId,
         invitee: &AccountId,
     ) -> Result<(), Error> {
-        if founder == invitee || self.are_friends(founder, invitee).await? {
+        if founder == invitee || self.accounts.are_friends(founder, invitee).await? {
             return Ok(());
         }
         Err(Refusal::NotFriends.into())

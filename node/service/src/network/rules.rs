@@ -75,11 +75,6 @@ impl Service {
         unless_mixed(ids.is_address(account.as_str()), is_shared)
     }
 
-    /// Fails if an account is an address. `operation` is a noun phrase.
-    pub fn refuse_address(&self, account: &AccountId, operation: &'static str) -> Result<(), Error> {
-        self.accounts.refuse_address(account, operation)
-    }
-
     /// Marks an address's draft for signing. For a local account the future is ready when it is first polled.
     pub(crate) async fn finish(&self, draft: Draft) -> Result<Draft, Error> {
         if self.network.is_none() || draft.submission.federated.is_some() {

@@ -44,9 +44,12 @@ pub async fn run(service: Arc<Service>) {
 }
 
 async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
-    let friends = service.friends(&account).await?.into_iter();
+    let friends = service.accounts.friends(&account).await?.into_iter();
     let mut recipients: BTreeSet<AccountId> = friends.take(RECIPIENTS_MAX as usize).collect();
-    let (databases, joined) = (&service.runtime.databases, service.joined_rooms(&account).await?);
+    let (databases, joined) = (
+        &service.runtime.databases,
+        service.accounts.joined_rooms(&account).await?,
+    );
     let rooms = databases.rooms(&joined).await?.into_iter().flatten();
     let mut rooms: Vec<_> = rooms.filter(|room| !room.cancelled).collect();
     rooms.sort_by_key(|room| room.members);

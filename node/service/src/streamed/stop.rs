@@ -82,7 +82,7 @@ impl Service {
     ) -> Result<(), Error> {
         let (me, registry) = (&reader.account, &self.streamed.registry);
         self.require_feature(Feature::StreamedMessages)?;
-        self.refuse_address(me, "a streamed message")?;
+        self.accounts.refuse_address(me, "a streamed message")?;
         self.check_chat(me, chat)?;
         let is_privileged = match chat {
             Chat::Peer(_) => true,

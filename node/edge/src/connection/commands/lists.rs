@@ -53,13 +53,19 @@ async fn read(
     let rooms = |ids: Vec<RoomId>| ids.iter().map(|id| id.as_str().to_owned()).collect();
     let named = |error| tim::room(&service.runtime.ids, room.as_deref(), "request.node", error);
     let (ntype, listed) = match rtype {
-        business::ROSTER => (node_kind::ROSTER, accounts(service.friends(own).await?)),
+        business::ROSTER => (node_kind::ROSTER, accounts(service.accounts.friends(own).await?)),
         business::BLOCK_ROSTER_LIST => (
             node_kind::BLOCKED_ACCOUNTS,
-            accounts(service.blocked_accounts(own).await?),
+            accounts(service.accounts.blocked_accounts(own).await?),
         ),
-        business::USER_ROOMS => (node_kind::USER_ROOMS, rooms(service.joined_rooms(own).await?)),
-        business::BLOCK_ROOM_LIST => (node_kind::BLOCKED_ROOMS, rooms(service.blocked_rooms(own).await?)),
+        business::USER_ROOMS => (
+            node_kind::USER_ROOMS,
+            rooms(service.accounts.joined_rooms(own).await?),
+        ),
+        business::BLOCK_ROOM_LIST => (
+            node_kind::BLOCKED_ROOMS,
+            rooms(service.accounts.blocked_rooms(own).await?),
+        ),
         business::ROOM_USERS => (
             node_kind::ROOM_USERS,
             accounts(service.members(&named(Error::InvalidId)?, own).await?),

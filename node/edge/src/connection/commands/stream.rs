@@ -48,7 +48,12 @@ fn push(connection: &mut Connection, node: &str, field: &str, frame: Frame) {
         Err(refusal) => return refuse(connection, node, refusal),
     };
     let Some(live) = &connection.live else { return };
-    if let Err(error) = connection.edge.service.refuse_address(&live.account, "a stream") {
+    if let Err(error) = connection
+        .edge
+        .service
+        .accounts
+        .refuse_address(&live.account, "a stream")
+    {
         return refuse(connection, node, error.into());
     }
     let edge = &connection.edge;

@@ -45,7 +45,11 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
         return Err(Refusal::plain(ErrorCode::PermissionDenied, "not_logged_in"));
     };
     let by = live.account.clone();
-    connection.edge.service.refuse_address(&by, "a virtual room")?;
+    connection
+        .edge
+        .service
+        .accounts
+        .refuse_address(&by, "a virtual room")?;
     if number == rtype::CREATE {
         let id = connection.edge.runtime.ids.virtual_room_id(random::bytes());
         return Ok(Checked {
@@ -66,6 +70,7 @@ fn check(connection: &Connection, request: &TimReq, number: i32) -> Result<Check
             connection
                 .edge
                 .service
+                .accounts
                 .refuse_address(&account, "a virtual room")?;
             account.as_str().clone_into(&mut names);
             if number == rtype::GRANT {

@@ -3,9 +3,9 @@
 //! A login with a password or a JSON Web Token proved that domain, but one with a login token could claim any. So an inference
 //! runs only at an administrator's request, and a later login that proves another domain replaces it.
 
+use super::Accounts;
 use crate::chat::Visibility;
 use crate::error::Error;
-use crate::service::Service;
 use std::collections::BTreeSet;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, Seq};
@@ -38,7 +38,7 @@ fn domain_in(entry: &Entry, account: &AccountId) -> Option<String> {
         .filter(|domain| sender.node == account.as_str() && !domain.is_empty())
 }
 
-impl Service {
+impl Accounts {
     /// Infers the domains of the next accounts, and records them unless it is a dry run. Also returns the position to continue
     /// from, unless they were the last.
     #[crate::boxed]
@@ -62,7 +62,7 @@ impl Service {
             let Some(domain) = domains.first() else { continue };
             let is_certain = domains.len() == 1;
             let is_recorded =
-                is_certain && !is_dry_run && self.accounts.record_missing_domain(&account, domain).await?;
+                is_certain && !is_dry_run && self.record_missing_domain(&account, domain).await?;
             inferred.push(Inferred {
                 account,
                 domains,
