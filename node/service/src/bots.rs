@@ -4,7 +4,7 @@ use crate::accounts::Requester;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tenant_limits::require_listed;
+use crate::tenants::limits::require_listed;
 use std::net::IpAddr;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Sender;
@@ -23,7 +23,7 @@ impl Service {
             .tenant_of(&holder.account)
             .await?
             .ok_or(Error::WrongToken)?;
-        let recorded = self.has_tenants().then(|| tenant.as_str().to_owned());
+        let recorded = self.access.has_tenants().then(|| tenant.as_str().to_owned());
         let sender = Sender::new(Tid {
             domain: recorded.or(holder.domain),
             ..Tid::of(holder.account.as_str())

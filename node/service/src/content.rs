@@ -97,7 +97,7 @@ impl Service {
         if !has_key(&body.0, ATTACHMENT) {
             return Ok(None);
         }
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         Box::pin(self.attach(from, &chat(), &mut body.0)).await.map(Some)
     }
 }

@@ -80,7 +80,7 @@ impl Service {
             HistoryScope::Peer(peer) => Chat::Peer(peer.clone()),
             HistoryScope::Room(room) | HistoryScope::AnyRoom(room) => Chat::Room(room.clone()),
         };
-        let exists = self.is_within(viewer.tenant(), &named).await?;
+        let exists = self.access.is_within(viewer.tenant(), &named).await?;
         match named {
             _ if exists => self.history(&viewer.account, scope, wanted, false).await,
             Chat::Peer(_) => Ok(Vec::new()),
@@ -102,8 +102,8 @@ impl Service {
             HistoryScope::Room(room) | HistoryScope::AnyRoom(room) => placement::room_conversation(room),
         };
         let visibility = match scope {
-            HistoryScope::Room(room) => self.readable(viewer, &Chat::Room(room.clone())).await?,
-            HistoryScope::Peer(peer) => self.readable(viewer, &Chat::Peer(peer.clone())).await?,
+            HistoryScope::Room(room) => self.access.readable(viewer, &Chat::Room(room.clone())).await?,
+            HistoryScope::Peer(peer) => self.access.readable(viewer, &Chat::Peer(peer.clone())).await?,
             HistoryScope::AnyRoom(_) => Visibility::all(),
         };
         let (databases, shape) = (&self.runtime.databases, PageShape::overlapping(with_reactions));

@@ -41,7 +41,7 @@ impl Service {
             ));
         }
         // The unread range of an import follows these fields in a member state.
-        self.require_feature(Feature::PersonalViews)
+        self.access.require_feature(Feature::PersonalViews)
     }
 
     /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].

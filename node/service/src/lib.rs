@@ -6,6 +6,7 @@
 #![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
+mod access;
 pub mod accounts;
 pub mod attachments;
 mod audience;
@@ -53,8 +54,6 @@ mod stream_registry;
 pub mod streamed;
 mod submit;
 mod sync_points;
-mod tenant_limits;
-mod tenant_settings;
 pub mod tenants;
 pub mod tim;
 mod transient;
@@ -64,6 +63,7 @@ mod withdrawal;
 
 use tim_macros::boxed;
 
+pub use access::AccessControl;
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};
@@ -77,5 +77,5 @@ pub use send_hook::{Verdict as HookVerdict, verdicts as hook_verdicts};
 pub use send_once::Sent;
 pub use service::Service;
 pub use submit::{Outcome, Prepared};
-pub use tenant_limits::{TenantLimits, TenantSession};
+pub use tenants::limits::{TenantLimits, TenantSession};
 pub use transient::Relay;

@@ -46,7 +46,7 @@ impl Service {
     /// Fails if the account may not mention everyone. Membership is for the caller to check.
     #[crate::boxed]
     pub(crate) async fn check_mention_rule(&self, room: &RoomId, account: &AccountId) -> Result<(), Error> {
-        let found = self.room(room).await?;
+        let found = self.access.room(room).await?;
         if found.is_some_and(|found| is_restricted(&found) && found.rank(account) < Rank::Manager) {
             let detail = "only the founder and the managers can mention everyone in this room; mention accounts instead";
             return Err(Error::refused(
@@ -68,7 +68,7 @@ impl Service {
     ) -> Result<(), Error> {
         self.accounts
             .refuse_address(&principal.account, "restricting mentions")?;
-        let found = self.room(room).await?;
+        let found = self.access.room(room).await?;
         let found = found.ok_or(Error::NoSuchRoom(Some(RoomOperation::Modify)))?;
         let mut extend = found.profile.extend.clone().unwrap_or_default();
         extend.insert(MENTION_EVERYONE.to_owned(), rule.to_owned());
@@ -84,7 +84,11 @@ impl Service {
     #[crate::boxed]
     pub(crate) async fn keep_mention_rule(&self, room: &RoomId, extend: &mut Keys) -> Result<(), Error> {
         if given_rule(Some(&*extend))?.is_none()
-            && self.room(room).await?.is_some_and(|room| is_restricted(&room))
+            && self
+                .access
+                .room(room)
+                .await?
+                .is_some_and(|room| is_restricted(&room))
         {
             extend.insert(MENTION_EVERYONE.to_owned(), LEADERS.to_owned());
         }

@@ -4,11 +4,10 @@ use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
-use crate::listing::{list_both, list_own};
+use crate::listing::list_own;
 use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_core::authorisation::{self, Basis};
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
@@ -24,7 +23,7 @@ impl Service {
         mut body: Body,
     ) -> Result<Draft, Error> {
         if matches!(operation, Operation::Edit(_) | Operation::React(_)) {
-            self.require_messenger()?;
+            self.access.require_messenger()?;
         }
         let chat = || Chat::Peer(to.clone());
         let removal = match operation {
@@ -63,64 +62,20 @@ impl Service {
             _ => None,
         };
         let vouched = if *to == from.account {
-            self.require_messenger()?;
+            self.access.require_messenger()?;
             Box::pin(list_own(&self.runtime.databases, to)).await?;
             true
         } else {
-            match self.authorise(from, to, within, burnt).await {
+            match self.access.authorise(from, to, within, burnt).await {
                 // The home lets an author erase its own content without any basis.
                 Err(Error::Rule(_) | Error::DeniedByPolicy) if erases_own => false,
                 basis => basis?,
             }
         };
         if let Some(room) = within.filter(|_| !erases_own && operation.erases().is_none()) {
-            Box::pin(self.writable_room(room, &from.account)).await?;
+            Box::pin(self.access.writable_room(room, &from.account)).await?;
         }
         Ok(vouched)
-    }
-
-    /// Verifies the basis of a direct message. Returns `false` if it is friendship, which the caller must leave to the
-    /// conversation's state.
-    pub(crate) async fn authorise(
-        &self,
-        from: &Principal,
-        to: &AccountId,
-        within: Option<&RoomId>,
-        burnt: Option<Mid>,
-    ) -> Result<bool, Error> {
-        let sender = &from.account;
-        if sender == to {
-            return Err(Refusal::OwnAccount.into());
-        }
-        self.check_pair(sender, to)?;
-        // Other clusters accept content only from friends, whatever this cluster's policy is.
-        if self.accounts.is_address(sender) {
-            return Ok(false);
-        }
-        let request = authorisation::Request {
-            by_administrator: from.is_administered,
-            names_room: within.is_some(),
-            burns_room_message: match burnt {
-                Some(mid) => Some(Box::pin(self.was_sent_within_room(sender, to, mid)).await),
-                None => None,
-            },
-            has_policy: self.accounts.users.decides_messaging(),
-        };
-        match authorisation::basis(request) {
-            Basis::Friendship => return Ok(false),
-            Basis::EarlierMessage => {}
-            Basis::Policy => Box::pin(self.accounts.may_message(sender, to)).await?,
-            Basis::SharedRoom => Box::pin(self.require_members(within, sender, to)).await?,
-            Basis::Administrator => Box::pin(self.introduce(sender, to)).await?,
-        }
-        Ok(true)
-    }
-
-    /// A database error counts as `false`: a friend's burn is retried later and must not fail here.
-    async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, mid: Mid) -> bool {
-        let conversation = placement::direct_conversation(from, to);
-        let found = self.runtime.databases.entry_by_mid(&conversation, mid).await;
-        found.is_ok_and(|entry| entry.as_ref().is_some_and(Envelope::is_within_room))
     }
 
     /// Returns the room of a private message within a room. An erasure needs no membership, so the room that it names is unverified.
@@ -135,39 +90,6 @@ impl Service {
         Envelope::open(&entry.body).ok()?.message().ok()?.room_tid
     }
 
-    /// A message that has passed this check can still overtake a removal from the room.
-    async fn require_members(
-        &self,
-        room: Option<&RoomId>,
-        from: &AccountId,
-        to: &AccountId,
-    ) -> Result<(), Error> {
-        let room = room.ok_or(Refusal::NotAMember)?;
-        let exists = self.accounts.align_room(room).await?;
-        let standings = self
-            .runtime
-            .databases
-            .standings(room, &[from.clone(), to.clone()])
-            .await?;
-        if !exists || !standings.iter().all(|standing| standing.is_member()) {
-            return Err(Refusal::NotAMember.into());
-        }
-        list_both(&self.runtime.databases, from, to).await
-    }
-
-    /// Lists the conversation for two accounts. Friends have it already.
-    async fn introduce(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
-        let databases = &self.runtime.databases;
-        let state = databases
-            .conversation_state(&placement::direct_conversation(from, to))
-            .await?;
-        if state.relations.are_friends() {
-            return Ok(());
-        }
-        self.accounts.require(to).await?;
-        list_both(databases, from, to).await
-    }
-
     /// The room's home checks membership.
     pub(crate) async fn send_to_room(
         &self,
@@ -180,11 +102,11 @@ impl Service {
             return Err(Error::NoSuchRoom(None));
         }
         if !matches!(operation, RoomOperation::Message | RoomOperation::Revoke(_)) {
-            self.require_messenger()?;
+            self.access.require_messenger()?;
         }
         let mut written_hash = None;
         if let RoomOperation::Edit(mid) = operation {
-            let found = Box::pin(self.room(&room)).await?;
+            let found = Box::pin(self.access.room(&room)).await?;
             if found.is_some_and(|room| room.settings.history_hidden) {
                 // A retry must be recognised also if the setting has changed since.
                 written_hash = Some(body.clone().seal(from, None, Some(mid)).1);

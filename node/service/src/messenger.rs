@@ -2,7 +2,6 @@
 //!
 //! A feature's module holds the inputs, permissions, limits, handlers and events of its operations.
 
-mod access;
 mod accounts;
 pub mod attachments;
 mod calls;

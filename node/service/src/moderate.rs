@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::send_hook::{Item, Kind, Verdict};
 use crate::service::Service;
-use crate::tenant_settings::tenant_for;
+use crate::tenants::settings::tenant_for;
 use bytes::Bytes;
 use tim_catalogue::protocol::REFUSED_BY_HOOK;
 use tim_core::conversation::{Operation, RoomOperation};

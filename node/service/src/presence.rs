@@ -37,9 +37,9 @@ impl Service {
             return self.send_to_friends(&from.account, &presence, |_| true).await;
         };
         for account in &accounts {
-            self.check_pair(&from.account, account)?;
+            self.access.check_pair(&from.account, account)?;
         }
-        let are_all_known = !self.has_tenants() || self.keep_known(from, &mut accounts).await?;
+        let are_all_known = !self.access.has_tenants() || self.keep_known(from, &mut accounts).await?;
         // Like a blocked sender's, an address's presence skips non-friends without an error.
         // So does a large one.
         if self.address_of(&from.account).is_some()
@@ -74,6 +74,7 @@ impl Service {
         for account in named {
             if !accounts.contains(&account) {
                 if !self
+                    .access
                     .is_within(from.tenant(), &Chat::Peer(account.clone()))
                     .await?
                 {

@@ -11,7 +11,7 @@ mod ringing;
 mod sender;
 mod silence;
 
-use crate::tenant_settings::{PerTenant, tenant_of};
+use crate::tenants::settings::{PerTenant, tenant_of};
 use health::Health;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
 //! room: that accounts exist, and blocks between them.
 
-use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
@@ -10,20 +9,14 @@ use crate::principal::Principal;
 use crate::service::Service;
 use crate::withdrawal;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
-use std::sync::Arc;
 use tim_core::conversation::{
-    MAX_PROFILE_BYTES, Rank, Refusal, Relation, Room, RoomBody, RoomChange, RoomCreation, RoomOperation,
-    RoomProfile, Standing,
+    MAX_PROFILE_BYTES, Rank, Refusal, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::placement;
 use tim_federation::RoomName;
 use tim_node_runtime::{clock, random};
 use tim_store::{Listed, ListedConversation, Listing};
-
-/// Rooms of one query that are synchronised with the external user database concurrently.
-const ALIGNED_AT_ONCE: usize = 4;
 
 /// Whether an operation applies to an account other than its sender.
 pub fn names_another(operation: RoomOperation) -> bool {
@@ -217,108 +210,5 @@ impl Service {
             return Err(Refusal::Blocked.into());
         }
         Ok(!blockers.is_empty())
-    }
-
-    /// Returns a room that exists and has not been cancelled.
-    #[crate::boxed]
-    pub async fn room(&self, room: &RoomId) -> Result<Option<Arc<Room>>, Error> {
-        let exists = self.accounts.align_room(room).await?;
-        Ok(self.runtime.databases.room(room).await?.filter(|_| exists))
-    }
-
-    /// Like [`Self::room`], for several rooms in any order. Of a private room, only members and invitees get more than the ID.
-    #[crate::boxed]
-    pub async fn rooms(
-        &self,
-        viewer: &AccountId,
-        rooms: Vec<RoomId>,
-    ) -> Result<Vec<(RoomId, Option<Arc<Room>>)>, Error> {
-        let rooms = self.rooms_for(viewer, rooms).await?;
-        let aligned = rooms.into_iter().map(|room| async move {
-            Ok::<_, Error>(self.accounts.align_room(&room).await?.then_some(room))
-        });
-        let existing: Vec<_> = futures::stream::iter(aligned)
-            .buffer_unordered(ALIGNED_AT_ONCE)
-            .try_collect()
-            .await?;
-        let existing: Vec<RoomId> = existing.into_iter().flatten().collect();
-        let mut found = self.runtime.databases.rooms(&existing).await?;
-        for room in &mut found {
-            if let Some(room) = room
-                && self.has_tenants()
-                && !room.managers.is_empty()
-            {
-                let managers = self.accounts_for(viewer, room.managers.clone()).await?;
-                Arc::make_mut(room).managers = managers;
-            }
-        }
-        let found = found.into_iter().flatten().filter(|room| !room.cancelled);
-        let (private, open): (Vec<_>, Vec<_>) = found.partition(|room| room.private);
-        let standings = self.runtime.databases.standings_in(&private, viewer).await?;
-        let is_shown = standings
-            .iter()
-            .map(|standing| standing.is_member() || standing.is_invited());
-        let all = private
-            .into_iter()
-            .zip(is_shown)
-            .chain(open.into_iter().map(|room| (room, true)));
-        Ok(all
-            .map(|(room, is_shown)| (room.id.clone(), is_shown.then_some(room)))
-            .collect())
-    }
-
-    pub(crate) async fn room_of_member(
-        &self,
-        room: &RoomId,
-        account: &AccountId,
-    ) -> Result<Arc<Room>, Error> {
-        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
-        match self.runtime.databases.is_member(room, account).await? {
-            true => Ok(found),
-            false => Err(Refusal::NotAMember.into()),
-        }
-    }
-
-    #[crate::boxed]
-    pub async fn is_member(&self, room: &RoomId, account: &AccountId) -> Result<bool, Error> {
-        Ok(self.accounts.align_room(room).await? && self.runtime.databases.is_member(room, account).await?)
-    }
-
-    /// Returns a room's members to one of them.
-    #[crate::boxed]
-    pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
-        if !self.exists_for(viewer, &Chat::Room(room.clone())).await? {
-            return Err(Error::NoSuchRoom(None));
-        }
-        let count = self.room_of_member(room, viewer).await?.members;
-        let _turn = self.runtime.databases.member_list_permit(count).await;
-        Ok(self
-            .runtime
-            .databases
-            .room_accounts(room, &[Standing::MEMBER])
-            .await?)
-    }
-
-    /// Returns the accounts banned from a room. A viewer who does not manage the room sees none.
-    #[crate::boxed]
-    pub async fn banned(&self, room: &RoomId, viewer: Option<&AccountId>) -> Result<Vec<AccountId>, Error> {
-        let databases = &self.runtime.databases;
-        if let Some(viewer) = viewer
-            && (!self.exists_for(viewer, &Chat::Room(room.clone())).await?
-                || databases
-                    .room(room)
-                    .await?
-                    .is_none_or(|room| room.rank(viewer) < Rank::Manager))
-        {
-            return Ok(Vec::new());
-        }
-        let banned = [Relation::None, Relation::Blocked].map(|account| Standing {
-            room: Relation::Blocked,
-            account,
-        });
-        Ok(match viewer {
-            Some(_) => databases.room_accounts(room, &banned).await?,
-            None => databases.stored_room_accounts(room, &banned).await?,
-        })
     }
 }

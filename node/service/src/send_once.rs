@@ -98,7 +98,7 @@ impl Service {
         };
         // A removed device's class may be reused, so the class alone does not show that a bot has sent it.
         let is_own = (hash, entry.sender_class) == (ContentHash::ANY, principal.class);
-        let is_readable = match self.readable(sender, chat).await {
+        let is_readable = match self.access.readable(sender, chat).await {
             Ok(visibility) => {
                 visibility.shows(&entry) && (is_own || principal.is_administered || principal.is_bot)
             }

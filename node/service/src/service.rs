@@ -1,5 +1,6 @@
 //! The handles that the use cases share.
 
+use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::audience::Audiences;
@@ -19,8 +20,8 @@ use crate::search_limits::SearchLimits;
 use crate::send_hook::SendHook;
 use crate::signal_queue::Signals;
 use crate::sync_points::SyncPoints;
-use crate::tenant_limits::TenantLimits;
-use crate::tenant_settings::PerTenant;
+use crate::tenants::Tenants;
+use crate::tenants::settings::PerTenant;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
@@ -34,11 +35,12 @@ pub struct Service {
     pub attachments: Arc<Attachments>,
     pub budgets: Budgets,
     pub presence_feed: Arc<PresenceFeed>,
+    pub tenants: Arc<Tenants>,
+    pub access: Arc<AccessControl>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
-    pub tenant_limits: TenantLimits,
     pub(crate) send_hooks: PerTenant<Option<SendHook>>,
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
@@ -56,20 +58,24 @@ pub struct Service {
 impl Service {
     pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push, network: Option<Arc<Network>>) -> Self {
         runtime.databases.store().merge_edits_with(merge_stored_edit);
+        let tenants = Arc::new(Tenants::new(&runtime));
+        let accounts = Arc::new(accounts);
+        let access = Arc::new(AccessControl::new(&runtime, &accounts));
         Self {
-            accounts: Arc::new(accounts),
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             budgets: Budgets::new(Arc::clone(&runtime)),
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
-            tenant_limits: TenantLimits::new(Arc::clone(&runtime)),
             send_hooks: SendHook::start_all(&runtime),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
             imports: Imports::default(),
             streamed: Arc::default(),
             search_limits: SearchLimits::new(&runtime.config.search),
+            tenants,
+            accounts,
+            access,
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),

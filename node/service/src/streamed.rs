@@ -48,11 +48,11 @@ impl Service {
     /// Opens a stream, if the principal may send a plain message to the conversation.
     #[crate::boxed]
     pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
-        self.require_feature(Feature::StreamedMessages)?;
+        self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts
             .refuse_address(&from.account, "a streamed message")?;
-        self.admit_chat(&from, &start.chat).await?;
-        self.check_chat(&from.account, &start.chat)?;
+        self.access.admit_chat(&from, &start.chat).await?;
+        self.access.check_chat(&from.account, &start.chat)?;
         let moderation_interval = self.moderation_interval(self.has_send_hook(&from).await?);
         let config = self.stream_config(&start, moderation_interval.is_some())?;
         task::command(&self, &start, String::new(), false)?;

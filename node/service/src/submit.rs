@@ -7,8 +7,8 @@ use crate::limits::budget::Prepaid;
 use crate::moderate::{Subject, Unmoderated};
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tenant_limits::is_message;
-use crate::tenant_settings::tenant_for;
+use crate::tenants::limits::is_message;
+use crate::tenants::settings::tenant_for;
 use crate::transient::Relay;
 use std::sync::Arc;
 use tim_core::conversation::{Entry, Operation, Refusal};
@@ -60,8 +60,8 @@ impl Service {
     #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
         self.check_command(principal, &command)?;
-        if self.has_tenants() {
-            self.admit_command(principal, &command).await?;
+        if self.access.has_tenants() {
+            self.access.admit_command(principal, &command).await?;
         }
         let mut bot = None;
         if principal.is_administered {
@@ -138,10 +138,10 @@ impl Service {
             _ => false,
         };
         if is_counted {
-            self.tenant_limits.count_message(&tenant)?;
+            self.tenants.limits.count_message(&tenant)?;
             // A session's frame has already waited for its turn.
             if principal.session.is_none()
-                && let Some(turn) = self.tenant_limits.turn(&tenant)
+                && let Some(turn) = self.tenants.limits.turn(&tenant)
             {
                 _ = turn.await;
             }
@@ -181,7 +181,7 @@ impl Service {
             }) => {
                 self.runtime.metrics.accepted(operation);
                 if is_message(operation) {
-                    self.tenant_limits.committed(since);
+                    self.tenants.limits.committed(since);
                 }
                 Ok(Some((entry, repeated)))
             }

@@ -1,149 +1,29 @@
-//! The boundary between tenants. Every account or room that a request names passes [`Service::is_within`], for which a foreign
-//! ID and one that never existed are the same. The runtime's lists and deliveries omit relations that are older than the setting.
+//! The settings and limits of tenants, and the relations that cross them. `AccessControl` enforces their boundary.
 
 mod crossings;
-mod names;
+pub(crate) mod limits;
+pub(crate) mod settings;
 mod watch;
 
 pub use crossings::{Crossing, CrossingKind};
 pub use watch::{CrossingCount, watch};
 
-use crate::chat::Chat;
-use crate::command::Command;
-use crate::error::Error;
-use crate::policy::MissingRoom;
-use crate::principal::Principal;
-use crate::service::Service;
-use tim_catalogue::protocol::CROSSES_TENANTS;
-use tim_core::id::{AccountId, RoomId};
-use tim_core::placement;
-use tim_core::tenant::Tenant;
-use tim_wire::ErrorCode;
-use tim_wire::complete::TimRequest;
+use limits::TenantLimits;
+use std::sync::Arc;
+use tim_node_runtime::Runtime;
 
-impl Service {
-    /// Returns `tenants.enabled`.
-    pub fn has_tenants(&self) -> bool {
-        self.runtime.config.tenants.enabled
-    }
+/// A node's tenants.
+#[derive(Debug)]
+pub struct Tenants {
+    runtime: Arc<Runtime>,
+    pub limits: TenantLimits,
+}
 
-    /// Returns whether an account or room exists for a tenant. With tenants off, every ID passes.
-    #[crate::boxed]
-    pub async fn is_within(&self, tenant: &Tenant, named: &Chat) -> Result<bool, Error> {
-        match named {
-            _ if !self.has_tenants() => Ok(true),
-            Chat::Peer(account) => self.accounts.belongs_to(tenant, account).await,
-            Chat::Room(room) => {
-                let conversation = placement::room_conversation(room);
-                Ok(self.runtime.databases.is_room_in(tenant, &conversation).await?)
-            }
+impl Tenants {
+    pub(crate) fn new(runtime: &Arc<Runtime>) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            limits: TenantLimits::new(Arc::clone(runtime)),
         }
-    }
-
-    /// [`Self::is_within`] for the tenant of an account.
-    #[crate::boxed]
-    pub(crate) async fn exists_for(&self, viewer: &AccountId, named: &Chat) -> Result<bool, Error> {
-        match self.runtime.tenant_of(viewer).await? {
-            Some(tenant) => self.is_within(&tenant, named).await,
-            None => Ok(false),
-        }
-    }
-
-    /// Keeps the accounts that exist for a viewer, in order. With tenants off, it keeps all.
-    #[crate::boxed]
-    pub async fn accounts_for(
-        &self,
-        viewer: &AccountId,
-        accounts: Vec<AccountId>,
-    ) -> Result<Vec<AccountId>, Error> {
-        match self.runtime.tenant_of(viewer).await? {
-            Some(tenant) => Ok(self.runtime.databases.accounts_in(&tenant, accounts).await?),
-            None => Ok(Vec::new()),
-        }
-    }
-
-    /// [`Self::accounts_for`] for rooms.
-    #[crate::boxed]
-    pub(crate) async fn rooms_for(
-        &self,
-        viewer: &AccountId,
-        mut rooms: Vec<RoomId>,
-    ) -> Result<Vec<RoomId>, Error> {
-        if !self.has_tenants() {
-            return Ok(rooms);
-        }
-        let listed = rooms.iter().map(names::listed_room).collect();
-        let active = self.runtime.databases.active_in_list(viewer, listed).await?;
-        rooms.retain(|room| active.contains(&names::listed_room(room)));
-        Ok(rooms)
-    }
-
-    /// Fails with `missing` if an account or room does not exist for the principal. An administrator without a tenant is told
-    /// instead that it belongs to another tenant than the account that it acts for.
-    #[crate::boxed]
-    pub(crate) async fn admit_id(&self, from: &Principal, named: &Chat, missing: Error) -> Result<(), Error> {
-        if from.is_confined {
-            return self
-                .is_within(from.tenant(), named)
-                .await?
-                .then_some(())
-                .ok_or(missing);
-        }
-        if from.account.is_reserved() {
-            return Ok(());
-        }
-        let own = self.runtime.tenant_of(&from.account).await?;
-        let other = match named {
-            Chat::Peer(account) => self.runtime.tenant_of(account).await?,
-            Chat::Room(room) => self.runtime.tenant_of_room(room).await?,
-        };
-        match own.zip(other) {
-            Some((own, other)) if own != other => {
-                let (own, other) = (own.as_str(), other.as_str());
-                let detail = format!(
-                    "the request would join the tenants {own:?} and {other:?}: name accounts and rooms of one tenant"
-                );
-                Err(Error::refused(
-                    ErrorCode::PermissionDenied,
-                    &CROSSES_TENANTS,
-                    detail,
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// [`Self::admit_id`] with the error of a message. It does nothing with tenants off.
-    pub(crate) async fn admit_chat(&self, from: &Principal, chat: &Chat) -> Result<(), Error> {
-        match self.has_tenants() {
-            true => self.admit_id(from, chat, names::missing(chat)).await,
-            false => Ok(()),
-        }
-    }
-
-    /// Checks every ID in a command. An administrator without a tenant may remove a suspended relation.
-    #[crate::boxed]
-    pub(crate) async fn admit_command(&self, from: &Principal, command: &Command) -> Result<(), Error> {
-        if !from.is_confined && names::is_removal(command) {
-            return Ok(());
-        }
-        for (named, missing) in names::of_command(command) {
-            self.admit_id(from, &named, missing).await?;
-        }
-        Ok(())
-    }
-
-    /// Checks every ID in a request of command 98, except in the lists whose handlers omit what does not exist.
-    #[crate::boxed]
-    pub(crate) async fn admit_request(
-        &self,
-        from: &Principal,
-        request: &TimRequest,
-        missing_room: MissingRoom,
-    ) -> Result<(), Error> {
-        for (named, missing) in names::of_request(&self.runtime.ids, request, missing_room) {
-            self.admit_id(from, &named, missing).await?;
-        }
-        Ok(())
     }
 }

@@ -9,8 +9,7 @@ use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
 use crate::service::Service;
 use std::sync::Arc;
-use tim_core::id::{AccountId, RoomId};
-use tim_core::{conversation, placement};
+use tim_core::id::RoomId;
 use tim_node_runtime::session::{Receiver, Relayed, Route};
 use tim_node_runtime::{clock, random};
 use tim_wire::frame::BigData;
@@ -32,11 +31,11 @@ impl Service {
         content: Transient,
     ) -> Result<Relay, Error> {
         let vouched = match &to {
-            Receiver::Account(to) => self.authorise(from, to, within.as_ref(), None).await?,
+            Receiver::Account(to) => self.access.authorise(from, to, within.as_ref(), None).await?,
             Receiver::Room(_) => false,
         };
         if let Some(room) = &within {
-            Box::pin(self.writable_room(room, &from.account)).await?;
+            Box::pin(self.access.writable_room(room, &from.account)).await?;
         }
         if let (Receiver::Room(room), Transient::Message(body)) = (&to, &content)
             && mentions_everyone(body.0.extend.as_ref())
@@ -52,12 +51,14 @@ impl Service {
         let (runtime, now) = (&self.runtime, clock::now());
         let (since, sessions, without) = match &relay.to {
             Receiver::Account(to) => {
-                self.check_relations(&from.account, to, relay.vouched).await?;
+                self.access
+                    .check_relations(&from.account, to, relay.vouched)
+                    .await?;
                 let sessions = runtime.look_up(to).await.into_iter().collect();
                 (now, Arc::new(sessions), Vec::new())
             }
             Receiver::Room(room) => {
-                let members = self.writable_room(room, &from.account).await?.members;
+                let members = self.access.writable_room(room, &from.account).await?.members;
                 let Audience { since, sessions } = self.audiences.of(runtime, room, members).await?;
                 let own = runtime.look_up(&from.account).await.into_iter();
                 (since, sessions, own.map(|own| own.origin_id()).collect())
@@ -69,25 +70,6 @@ impl Service {
             sessions,
             without,
         })
-    }
-
-    pub(crate) async fn check_relations(
-        &self,
-        from: &AccountId,
-        to: &AccountId,
-        vouched: bool,
-    ) -> Result<(), Error> {
-        let conversation = placement::direct_conversation(from, to);
-        let changes = self.runtime.changes().await;
-        let state = self.runtime.databases.membership(changes, conversation).await?;
-        if vouched {
-            return Ok(conversation::may_send_preauthorised(&state, from, to)?);
-        }
-        if let Err(refusal) = conversation::may_send_between(&state, from, to) {
-            self.accounts.require(to).await?;
-            return Err(refusal.into());
-        }
-        Ok(())
     }
 
     /// Sends along a route that [`Self::route`] returned for the same sender and recipient.

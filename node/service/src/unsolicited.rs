@@ -88,7 +88,7 @@ impl Service {
         if !is_required || self.accounts.are_friends(invitee, sender).await? {
             return Ok(false);
         }
-        self.require_feature(Feature::Invitations)?;
+        self.access.require_feature(Feature::Invitations)?;
         let known = self.runtime.databases.rooms_of(invitee).await?;
         let standing = known
             .iter()

@@ -245,7 +245,10 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     if node.config.tenants.enabled {
         let crossings = tenants::CrossingCount::default();
         gauges::register_crossings(&crossings);
-        supervisor.run("tenants", tenants::watch(Arc::clone(&node.service), crossings));
+        supervisor.run(
+            "tenants",
+            tenants::watch(Arc::clone(&node.service.tenants), crossings),
+        );
     }
     let consumers = webhooks::consumers(&node.runtime, &node.webhooks);
     supervisor.run("outbox", outbox::run(Arc::clone(&node.runtime), consumers));

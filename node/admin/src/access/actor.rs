@@ -50,7 +50,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
         })?;
-        let tenant = service.has_tenants().then(|| principal.tenant().clone());
+        let tenant = service.access.has_tenants().then(|| principal.tenant().clone());
         if let Some(tenant) = &tenant {
             let confinement = Confinement::new(&service, tenant);
             let mut named = path_params(parts).await.ok_or_else(not_for_bots)?;

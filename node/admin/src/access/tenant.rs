@@ -69,7 +69,7 @@ impl Confinement {
                 return Err(Problem::new(StatusCode::FORBIDDEN, &OUTSIDE_TENANT, observed));
             }
             if let Some(named) = self.parse(name, text)
-                && !self.service.is_within(&self.tenant, &named).await?
+                && !self.service.access.is_within(&self.tenant, &named).await?
             {
                 return Err(match named {
                     Chat::Peer(_) => Problem::no_such_account(),

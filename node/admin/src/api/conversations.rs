@@ -251,7 +251,7 @@ pub(super) async fn list(
     let limit = page_size(query.limit, 50, conversations::PAGE_MAX)?;
     let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
     let work = async move {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         Ok(service
             .conversations(&actor, query.token.as_deref(), limit, usize::MAX, false)
             .await?)
@@ -295,7 +295,7 @@ pub(super) async fn search(
         concerned(&actor.account, chat.as_ref()),
     );
     let work = async move {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         let page = service.search(
             &actor,
             chat,
@@ -352,7 +352,7 @@ async fn change(
     }
     let service = Arc::clone(&caller.service);
     let work = async move {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         if let Some(Integer(number)) = read_number {
             service.mark_read(&actor, &chat, Mid(number)).await?;
         }
@@ -406,7 +406,7 @@ async fn list_receipts(
     let actor = rooms::actor("account", account, None)?;
     let (service, limit) = (&caller.service, page_size(query.limit, 100, receipts::PAGE_MAX)?);
     let work = async {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         Ok(service
             .receipts(&actor, &chat, query.token.as_deref(), limit)
             .await?)

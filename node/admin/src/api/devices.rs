@@ -52,7 +52,7 @@ pub(super) async fn list(
 ) -> Result<Json<Devices>, Problem> {
     let (account, service) = (operations::account("account", &account)?, &caller.service);
     let work = async {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         service.accounts.require(&account).await?;
         let list = service.runtime.databases.device_list(&account).await;
         Ok((
@@ -93,7 +93,7 @@ pub(super) async fn remove(
     let account = operations::account("account", &account)?;
     let (service, owner) = (Arc::clone(&caller.service), account.clone());
     let work = async move {
-        service.require_messenger()?;
+        service.access.require_messenger()?;
         if service.accounts.remove_device(&owner, &device).await? {
             return Ok(StatusCode::NO_CONTENT);
         }

@@ -125,7 +125,7 @@ pub(super) async fn unregister(
 
 /// Resolves a device ID, or else a `termtyp` whose clients are not named devices.
 async fn find_device(service: &Service, account: AccountId, name: &str) -> Result<DeviceId, Problem> {
-    service.require_privacy()?;
+    service.access.require_privacy()?;
     service.accounts.require(&account).await?;
     let list = service.runtime.databases.device_list(&account).await;
     let list = list.map_err(Problem::database)?;

@@ -143,7 +143,7 @@ pub(super) async fn crossings(
     Params(query): Params<CrossingsQuery>,
 ) -> Result<Json<Crossings>, Problem> {
     let after = position(query.after.as_deref())?;
-    let work = async { Ok(caller.service.crossings(after).await?) };
+    let work = async { Ok(caller.service.tenants.crossings(after).await?) };
     let (found, next) = caller.read("list_crossings", work).await?;
     Ok(Json(Crossings {
         crossings: found.into_iter().map(Crossing::from).collect(),

@@ -155,7 +155,7 @@ pub(crate) async fn change_any(
 
 /// Returns a room, or an error if it does not exist or was cancelled.
 pub(crate) async fn find(service: &Service, room: &RoomId) -> Result<Arc<Room>, Problem> {
-    service.room(room).await?.ok_or_else(Problem::no_such_room)
+    service.access.room(room).await?.ok_or_else(Problem::no_such_room)
 }
 
 /// Returns the account to act as in a room: `by`, or else the founder.
@@ -178,7 +178,7 @@ pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Resu
         List::BlockedAccounts => accounts(service.accounts.blocked_accounts(of).await?),
         List::Rooms => rooms(service.accounts.joined_rooms(of).await?),
         List::BlockedRooms => rooms(service.accounts.blocked_rooms(of).await?),
-        List::Banned(room) => accounts(service.banned(&room, Some(of)).await?),
+        List::Banned(room) => accounts(service.access.banned(&room, Some(of)).await?),
     })
 }
 
@@ -188,7 +188,7 @@ pub(crate) async fn suspended(
     of: &AccountId,
     which: &List,
 ) -> Result<Vec<String>, Problem> {
-    let crossings = service.suspended_relations(of).await?.into_iter();
+    let crossings = service.tenants.suspended_relations(of).await?.into_iter();
     let listed = crossings.filter_map(|crossing| match (which, crossing.kind, crossing.other) {
         (List::Friends, CrossingKind::Friendship, Chat::Peer(peer))
         | (List::BlockedAccounts, CrossingKind::Block, Chat::Peer(peer)) => Some(peer.to_string()),
@@ -213,7 +213,7 @@ pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<Acco
 /// Returns the accounts that are banned from a room.
 pub(crate) async fn banned(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
     find(service, room).await?;
-    Ok(service.banned(room, None).await?)
+    Ok(service.access.banned(room, None).await?)
 }
 
 /// Returns a page of history as the account would receive it.

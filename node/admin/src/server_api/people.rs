@@ -221,7 +221,7 @@ async fn are_friends(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Probl
 async fn is_member(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
     let account = account("fromnode", given.node)?;
     let room = rooms::room_id(&caller.service, "room", &text("room", given.to)?)?;
-    let work = async { Ok(caller.service.is_member(&room, &account).await?) };
+    let work = async { Ok(caller.service.access.is_member(&room, &account).await?) };
     Ok(may(caller.read("look_up_membership", work).await?))
 }
 
@@ -342,7 +342,7 @@ async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -
         let key = match subscriber {
             Some(account) => Some(operations::virtual_room_of(&service, &account, id).await?),
             // Only the connection's node knows its tenant.
-            None => (!service.has_tenants()).then_some(id),
+            None => (!service.access.has_tenants()).then_some(id),
         };
         // Otherwise only the connection would get the error, and not the caller.
         if let Some(key) = key.filter(|_| number == virtual_room::SUBSCRIBE) {

@@ -2,7 +2,7 @@
 
 use super::{Accounts, replication};
 use crate::error::Error;
-use crate::tenant_limits::require_listed;
+use crate::tenants::limits::require_listed;
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};

@@ -3,7 +3,7 @@
 use super::verification::credentials;
 use super::{Accounts, Requester, password_cache};
 use crate::error::Error;
-use crate::tenant_limits::require_listed;
+use crate::tenants::limits::require_listed;
 use std::net::IpAddr;
 use tim_catalogue::protocol::{INVITATION_CODE_REQUIRED, REGISTRATION_CLOSED};
 use tim_config::Registration;

@@ -5,7 +5,7 @@
 
 use super::{Attachments, object_name};
 use crate::error::{AttachmentError, Error};
-use crate::tenant_settings::settings_of;
+use crate::tenants::settings::settings_of;
 use sha2::{Digest as _, Sha256};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
 use tim_node_runtime::{clock, random};

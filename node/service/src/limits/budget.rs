@@ -4,7 +4,7 @@ mod count;
 
 use crate::command::{Body, Command};
 use crate::error::Error;
-use crate::tenant_settings::settings_of;
+use crate::tenants::settings::settings_of;
 use count::Counter;
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -2,8 +2,7 @@
 //!
 //! It also declares the operations of a mailbox connection, which spend those tokens.
 
-use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare};
+use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
 use crate::accounts::Requester;
 use crate::error::Error;
 use crate::fields::required;
@@ -75,7 +74,7 @@ impl Service {
         requester: Requester,
         request: &TimRequest,
     ) -> Result<TimResponse, Error> {
-        self.require_privacy()?;
+        self.access.require_privacy()?;
         let password = required(request.password.as_deref(), "password")?;
         let name = request.name.as_deref();
         self.accounts

@@ -3,8 +3,7 @@
 mod resume;
 mod revocation;
 
-use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare};
+use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
 use crate::accounts::access::Access;
 use crate::attachments::description::{file_name, media_type};
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
@@ -163,7 +162,7 @@ impl Service {
     /// Returns the attachment limits, and how much of its quota the account uses.
     #[crate::boxed]
     pub async fn limits(&self, principal: &Principal) -> Result<TimLimits, Error> {
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let config = &self.runtime.config.attachments;
         if !config.is_enabled() {
             return Ok(TimLimits::default());
@@ -191,14 +190,14 @@ impl Service {
         declared_type: &str,
         size: u64,
     ) -> Result<TimAttachment, Error> {
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let mut description = (file_name(name)?, media_type(declared_type)?);
         // The description is part of the message, which other clusters can read.
         if self.address_of(&principal.account).is_some() {
             description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
         }
-        self.admit_chat(principal, chat).await?;
-        Box::pin(self.require_writable(principal, chat)).await?;
+        self.access.admit_chat(principal, chat).await?;
+        Box::pin(self.access.require_writable(principal, chat)).await?;
         let access = Box::pin(self.accounts.access_of(principal)).await?;
         let owner = &principal.account;
         let reserved = self
@@ -218,6 +217,7 @@ impl Service {
             media_type: attachment.media_type,
             size: signed(size),
             resumable: self
+                .access
                 .require_feature(Feature::ResumableUploads)
                 .ok()
                 .map(|()| true),
@@ -234,8 +234,8 @@ impl Service {
         (source, mid): (&Chat, Mid),
         target: &Chat,
     ) -> Result<TimAttachment, Error> {
-        self.require_feature(Feature::Credentials)?;
-        self.admit_chat(principal, source).await?;
+        self.access.require_feature(Feature::Credentials)?;
+        self.access.admit_chat(principal, source).await?;
         let (owner, scope) = (&principal.account, Scope::from(source));
         let permit = self.attachments.admit_download(owner)?;
         let source = Box::pin(self.locate(owner, &scope, mid)).await?;
@@ -282,7 +282,7 @@ impl Service {
         chat: &Chat,
         message: &mut TimMessage,
     ) -> Result<MessageKey, Error> {
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let extend = message.extend.get_or_insert_default();
         let id = extend
             .get(ATTACHMENT)
@@ -316,7 +316,7 @@ impl Service {
             true => Scope::Any(chat.conversation(&principal.account)),
             false => chat.into(),
         };
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let (account, access) = match scope {
             Scope::Any(_) => (AccountId::system(), None),
             Scope::Peer(_) | Scope::Room(_) => {
@@ -357,7 +357,7 @@ impl Service {
             Scope::Any(_) => None,
         };
         if let Some(chat) = chat
-            && !self.exists_for(&ticket.account, &chat).await?
+            && !self.access.exists_for(&ticket.account, &chat).await?
         {
             return Err(AttachmentError::NotFound.into());
         }
@@ -374,11 +374,11 @@ impl Service {
                 (*conversation, Visibility::all())
             }
             Scope::Peer(peer) => {
-                let visibility = self.readable(viewer, &Chat::Peer(peer.clone())).await?;
+                let visibility = self.access.readable(viewer, &Chat::Peer(peer.clone())).await?;
                 (placement::direct_conversation(viewer, peer), visibility)
             }
             Scope::Room(room) => {
-                let visibility = self.readable(viewer, &Chat::Room(room.clone())).await?;
+                let visibility = self.access.readable(viewer, &Chat::Room(room.clone())).await?;
                 (placement::room_conversation(room), visibility)
             }
         };

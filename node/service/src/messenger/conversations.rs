@@ -110,7 +110,7 @@ impl Service {
     ) -> Result<TimResponse, Error> {
         let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
         let mut page = Page::new(account, token, bytes_max)?;
-        self.require_administered(principal).await?;
+        self.access.require_administered(principal).await?;
         let (databases, metrics) = (&self.runtime.databases, &self.runtime.metrics);
         databases.request_load.count(account);
         let external = Box::pin(self.external(account)).await?;
@@ -257,7 +257,7 @@ impl Service {
         External { friends, rooms }: &External,
     ) -> Result<Vec<Candidate<'a>>, Error> {
         let mut conversations = conversations.to_vec();
-        if self.has_tenants() {
+        if self.access.has_tenants() {
             let listed = conversations.iter().map(|(_, listed)| listed.clone()).collect();
             let active = self.runtime.databases.active_in_list(account, listed).await?;
             let active: HashSet<ConversationId> = active.iter().map(|listed| listed.conversation).collect();

@@ -1,7 +1,6 @@
 //! An account's named devices, and their login credentials.
 
-use super::access::require_credentials;
-use super::operation::{Declaration, Handler, Reply, declare};
+use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
 use crate::error::Error;
 use crate::fields::required;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};

@@ -95,7 +95,7 @@ impl Service {
         request: TimRequest,
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let Policy {
             route, missing_room, ..
         } = policy(&request.op);
@@ -108,8 +108,10 @@ impl Service {
             return Err(invalid("op", &format!("unknown; valid: {}", op::ALL.join(", "))));
         };
         let running = running?;
-        if self.has_tenants() {
-            self.admit_request(principal, &request, missing_room).await?;
+        if self.access.has_tenants() {
+            self.access
+                .admit_request(principal, &request, missing_room)
+                .await?;
         }
         let mut response = running.await?;
         response.id = Some(request.id);

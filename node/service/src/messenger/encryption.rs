@@ -69,13 +69,13 @@ impl Handler for Request {
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
-        service.require_privacy()?;
+        service.access.require_privacy()?;
         let (account, mut response) = (&principal.account, TimResponse::default());
         match self {
             Self::Keys => response = own_keys(&service.runtime.databases, account).await?,
             Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
             Self::Records(accounts) => {
-                let accounts = service.accounts_for(account, accounts).await?;
+                let accounts = service.access.accounts_for(account, accounts).await?;
                 response = service.key_records(&accounts, bytes_max).await?;
             }
             Self::Encrypt(chat) => service.encrypt(principal, &chat).await?,
@@ -92,7 +92,7 @@ impl Handler for Request {
             }
             Self::Grants(chat, mut sessions) => {
                 let senders = sessions.iter().map(|(sender, _)| sender.clone()).collect();
-                let senders = service.accounts_for(account, senders).await?;
+                let senders = service.access.accounts_for(account, senders).await?;
                 sessions.retain(|(sender, _)| senders.contains(sender));
                 response = service.grants(account, &chat, &sessions, bytes_max).await?
             }
@@ -148,7 +148,7 @@ impl Service {
 
     /// Makes a conversation encrypted. It succeeds if the conversation already is.
     async fn encrypt(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
-        self.check_chat(&principal.account, chat)?;
+        self.access.check_chat(&principal.account, chat)?;
         if self.accounts.is_address(&principal.account) {
             return Ok(());
         }
@@ -172,7 +172,7 @@ impl Service {
         let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
         // The epoch is read first: if the members change before they are read, the home refuses this epoch.
         let mut epoch = databases.key_epoch(&conversation).await?;
-        self.check_chat(account, chat)?;
+        self.access.check_chat(account, chat)?;
         if self.accounts.is_address(account) {
             epoch = epoch.max(tim_federation::initial_state().key_epoch);
         }
@@ -181,7 +181,7 @@ impl Service {
             Chat::Peer(_) if epoch == 0 => return Ok(response),
             Chat::Peer(peer) => Vec::from_iter(BTreeSet::from([account.clone(), peer.clone()])),
             Chat::Room(id) => {
-                let room = self.room_of_member(id, account).await?;
+                let room = self.access.room_of_member(id, account).await?;
                 if epoch == 0 {
                     return Ok(response);
                 }
@@ -270,7 +270,7 @@ impl Service {
                 Box::pin(list_own(&self.runtime.databases, peer)).await?;
                 true
             }
-            Chat::Peer(peer) => Box::pin(self.authorise(principal, peer, None, None)).await?,
+            Chat::Peer(peer) => Box::pin(self.access.authorise(principal, peer, None, None)).await?,
         };
         Ok(draft)
     }

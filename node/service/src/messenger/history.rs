@@ -46,7 +46,7 @@ impl Handler for Request {
     /// Returns the first message even if it exceeds `bytes_max`.
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let viewer = &principal.account;
-        let visibility = service.readable(viewer, &self.chat).await?;
+        let visibility = service.access.readable(viewer, &self.chat).await?;
         let (conversation, limit) = (self.chat.conversation(viewer), self.limit.min(PAGE_MESSAGES_MAX));
         let (databases, range, shape) = (&service.runtime.databases, self.range, PageShape::MESSENGER);
         let page =

@@ -157,8 +157,10 @@ impl Service {
         after: Option<AccountId>,
         limit: usize,
     ) -> Reply {
-        self.require_invitations(principal, "an invitation that needs consent")?;
-        self.moderated_room(principal, room, RoomOperation::Configure)
+        self.access
+            .require_local_extension(principal, "an invitation that needs consent")?;
+        self.access
+            .moderated_room(principal, room, RoomOperation::Configure)
             .await?;
         let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
         let mut page = databases
@@ -167,7 +169,7 @@ impl Service {
         let more = page.len() > limit;
         page.truncate(limit);
         let token = page.last().filter(|_| more).map(|last| last.invitee.to_string());
-        if self.has_tenants() {
+        if self.access.has_tenants() {
             let invitees = page.iter().map(|invitation| invitation.invitee.clone()).collect();
             let active = databases.active_in_room(&conversation, invitees).await?;
             page.retain(|invitation| active.contains(&invitation.invitee));
@@ -183,9 +185,12 @@ impl Service {
     /// Makes an invitee a member. It succeeds for a member too, so it can be retried.
     #[crate::boxed]
     pub async fn accept_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
-        self.require_invitations(principal, "an invitation that needs consent")?;
-        self.admit_chat(principal, &Chat::Room(room.clone())).await?;
-        if let Some(found) = self.room(room).await? {
+        self.access
+            .require_local_extension(principal, "an invitation that needs consent")?;
+        self.access
+            .admit_chat(principal, &Chat::Room(room.clone()))
+            .await?;
+        if let Some(found) = self.access.room(room).await? {
             withdrawal::withdraw_if_ended(&self.runtime, &found, &principal.account).await?;
         }
         match self.standing(principal, room).await? {
@@ -201,7 +206,8 @@ impl Service {
     /// Discards an invitation.
     #[crate::boxed]
     pub async fn decline_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
-        self.require_invitations(principal, "an invitation that needs consent")?;
+        self.access
+            .require_local_extension(principal, "an invitation that needs consent")?;
         if !self.standing(principal, room).await?.is_invited() {
             return Err(invalid("the account has no open invitation to this room"));
         }
@@ -218,9 +224,12 @@ impl Service {
         room: &RoomId,
         seconds: i64,
     ) -> Result<(String, i64), Error> {
-        self.require_invitations(principal, "an invitation link")?;
-        self.check_room(&principal.account, room)?;
-        self.admit_chat(principal, &Chat::Room(room.clone())).await?;
+        self.access
+            .require_local_extension(principal, "an invitation link")?;
+        self.access.check_room(&principal.account, room)?;
+        self.access
+            .admit_chat(principal, &Chat::Room(room.clone()))
+            .await?;
         self.accounts.refuse_room_changes(&principal.account)?;
         if !(1..=LINK_SECONDS_MAX).contains(&seconds) {
             let detail = format!("request.seconds: {seconds}; valid: 1 to {LINK_SECONDS_MAX}");
@@ -233,6 +242,7 @@ impl Service {
             .await?
             .last_timestamp_ns;
         let found = self
+            .access
             .moderated_room(principal, room, RoomOperation::Configure)
             .await?;
         let row = databases.room_member(room, &principal.account).await?;
@@ -316,7 +326,8 @@ impl Service {
 
     #[crate::boxed]
     async fn valid_link(&self, principal: &Principal, token: &str) -> Result<(Link, Arc<Room>), Error> {
-        self.require_invitations(principal, "an invitation link")?;
+        self.access
+            .require_local_extension(principal, "an invitation link")?;
         let ticket = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let opened = match self.open_link::<(Link, Origin)>(&ticket) {
             Some((link, origin)) => Some((link, Some(origin))),
@@ -325,15 +336,15 @@ impl Service {
         let opened = opened.filter(|(link, _)| link.purpose == PURPOSE);
         let damaged = || invalid("the link is damaged, or its key has been rotated");
         let (link, origin) = opened.ok_or_else(damaged)?;
-        if self.has_tenants() {
+        if self.access.has_tenants() {
             for named in [Chat::Room(link.room.clone()), Chat::Peer(link.creator.clone())] {
-                self.admit_id(principal, &named, damaged()).await?;
+                self.access.admit_id(principal, &named, damaged()).await?;
             }
         }
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }
-        if let Some(room) = self.room(&link.room).await?
+        if let Some(room) = self.access.room(&link.room).await?
             && Box::pin(self.is_link_valid(&room, &link, origin)).await?
         {
             return Ok((link, room));
@@ -366,7 +377,7 @@ impl Service {
     /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended ones.
     #[crate::boxed]
     pub async fn invitees(&self, room: &RoomId) -> Result<Vec<AccountId>, Error> {
-        self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
         Ok(self
             .runtime
             .databases
@@ -377,8 +388,8 @@ impl Service {
     /// Returns the principal's standing in a room that has not been cancelled.
     async fn standing(&self, principal: &Principal, room: &RoomId) -> Result<Standing, Error> {
         self.accounts.refuse_room_changes(&principal.account)?;
-        self.require_administered(principal).await?;
-        if self.room(room).await?.is_none() {
+        self.access.require_administered(principal).await?;
+        if self.access.room(room).await?.is_none() {
             return Ok(Standing::default());
         }
         let row = self

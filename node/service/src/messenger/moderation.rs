@@ -84,6 +84,7 @@ impl Handler for Request {
                 }
                 if let Some(rule) = mention_rule {
                     service
+                        .access
                         .moderated_room(principal, &room, RoomOperation::Configure)
                         .await?;
                     service.set_mention_rule(principal, &room, rule).await?;
@@ -134,10 +135,12 @@ impl Service {
             return Err(Error::Invalid(detail.to_owned()));
         }
         if change.announcement.is_some() {
-            self.require_invitations(principal, "an announcement room")?;
+            self.access
+                .require_local_extension(principal, "an announcement room")?;
         }
         if change.link_epoch.is_some() {
-            self.require_invitations(principal, "an invitation link")?;
+            self.access
+                .require_local_extension(principal, "an invitation link")?;
         }
         let target = (room, &principal.account);
         self.moderate(principal, target, RoomOperation::Configure, change.to_body())
@@ -152,11 +155,12 @@ impl Service {
         (room, mid): (&RoomId, Mid),
         author: &AccountId,
     ) -> Result<(), Error> {
-        self.require_invitations(principal, "removing another member's reaction")?;
-        self.check_room(&principal.account, room)?;
-        self.check_room(author, room)?;
+        self.access
+            .require_local_extension(principal, "removing another member's reaction")?;
+        self.access.check_room(&principal.account, room)?;
+        self.access.check_room(author, room)?;
         let operation = RoomOperation::Unreact(mid);
-        let found = self.moderated_room(principal, room, operation).await?;
+        let found = self.access.moderated_room(principal, room, operation).await?;
         let by = &principal.account;
         // The home refuses the others. It cannot tell a removed reaction from one that has text.
         let is_allowed = *by == AccountId::system() || by == author || found.rank(by) > found.rank(author);
@@ -192,8 +196,8 @@ impl Service {
         operation: RoomOperation,
         body: Bytes,
     ) -> Result<(), Error> {
-        self.require_messenger()?;
-        self.moderated_room(principal, room, operation).await?;
+        self.access.require_messenger()?;
+        self.access.moderated_room(principal, room, operation).await?;
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
         let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());
@@ -203,7 +207,7 @@ impl Service {
     /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
     #[crate::boxed]
     pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
-        self.require_messenger()?;
+        self.access.require_messenger()?;
         let conversation = chat.conversation(account);
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
         let entry = entry.filter(|entry| entry.kind.is_message());
@@ -241,7 +245,7 @@ impl Service {
             ..RoomConfiguration::default()
         };
         self.configure_room(&Principal::system(), room, close).await?;
-        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        let found = self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
         let founder = &Principal::administered(found.founder.clone(), None);
         let submit = |operation, target| {
             let command = Command::Membership {

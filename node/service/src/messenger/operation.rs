@@ -5,6 +5,7 @@ use crate::fields::Fields;
 use crate::policy::{Bots, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
+use tim_core::feature::Feature;
 use tim_wire::complete::TimResponse;
 
 /// A response without its `id`.
@@ -85,4 +86,9 @@ impl Unrouted {
             decoder: None,
         }
     }
+}
+
+/// The guard of the operations that need [`Feature::Credentials`].
+pub(super) fn require_credentials(service: &Service, _: &Principal) -> Result<(), Error> {
+    service.access.require_feature(Feature::Credentials)
 }

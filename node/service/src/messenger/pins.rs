@@ -50,15 +50,16 @@ impl Service {
         change: PinChange,
     ) -> Result<(), Error> {
         let (account, databases) = (&principal.account, &self.runtime.databases);
-        self.require_invitations(principal, "a pinned message")?;
-        self.check_chat(account, chat)?;
-        self.admit_chat(principal, chat).await?;
+        self.access
+            .require_local_extension(principal, "a pinned message")?;
+        self.access.check_chat(account, chat)?;
+        self.access.admit_chat(principal, chat).await?;
         let vouched = self.may_pin(principal, chat, change).await?;
         let conversation = chat.conversation(account);
         if change.pinned {
             let visibility = match *account == AccountId::system() {
                 true => Visibility::all(),
-                false => self.readable(account, chat).await?,
+                false => self.access.readable(account, chat).await?,
             };
             let found = databases.entry_by_mid(&conversation, change.mid).await?;
             if !found.is_some_and(|entry| entry.kind.is_message() && visibility.shows(&entry)) {
@@ -94,9 +95,10 @@ impl Service {
 
     /// Returns the pinned messages below `before` that the principal may read, highest `mid` first.
     async fn pins(&self, principal: &Principal, chat: &Chat, before: Option<Mid>, bytes_max: usize) -> Reply {
-        self.require_invitations(principal, "a pinned message")?;
+        self.access
+            .require_local_extension(principal, "a pinned message")?;
         let (viewer, conversation) = (&principal.account, chat.conversation(&principal.account));
-        let visibility = self.readable(viewer, chat).await?;
+        let visibility = self.access.readable(viewer, chat).await?;
         let mut pins = self.runtime.databases.pins(&conversation).await?;
         pins.retain(|mid| before.is_none_or(|before| *mid < before));
         let databases = &self.runtime.databases;
@@ -108,7 +110,7 @@ impl Service {
     #[crate::boxed]
     pub async fn pinned_mids(&self, account: &AccountId, chat: &Chat) -> Result<Vec<Mid>, Error> {
         if let Chat::Room(room) = chat {
-            self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+            self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
         }
         let conversation = chat.conversation(account);
         let pins = self.runtime.databases.pins(&conversation).await?;
@@ -129,7 +131,10 @@ impl Service {
         if *account == AccountId::system() {
             return Ok(None);
         }
-        let (visibility, conversation) = (self.readable(account, chat).await?, chat.conversation(account));
+        let (visibility, conversation) = (
+            self.access.readable(account, chat).await?,
+            chat.conversation(account),
+        );
         let databases = &self.runtime.databases;
         let visible = databases
             .existing_messages(&conversation, &visibility, pins)
@@ -141,15 +146,20 @@ impl Service {
     async fn may_pin(&self, principal: &Principal, chat: &Chat, change: PinChange) -> Result<bool, Error> {
         match chat {
             Chat::Room(room) => self
+                .access
                 .moderated_room(principal, room, RoomOperation::Pin)
                 .await
                 .map(|_| false),
             Chat::Peer(peer) if *peer == principal.account => Ok(true),
-            Chat::Peer(_) if !change.pinned => self.require_administered(principal).await.map(|()| true),
+            Chat::Peer(_) if !change.pinned => {
+                self.access.require_administered(principal).await.map(|()| true)
+            }
             Chat::Peer(peer) => {
-                self.require_administered(principal).await?;
-                let vouched = self.authorise(principal, peer, None, None).await?;
-                self.check_relations(&principal.account, peer, vouched).await?;
+                self.access.require_administered(principal).await?;
+                let vouched = self.access.authorise(principal, peer, None, None).await?;
+                self.access
+                    .check_relations(&principal.account, peer, vouched)
+                    .await?;
                 Ok(vouched)
             }
         }

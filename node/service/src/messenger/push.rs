@@ -6,7 +6,7 @@ use crate::fields::required;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use crate::tenant_settings::tenant_of;
+use crate::tenants::settings::tenant_of;
 use tim_core::id::AccountId;
 use tim_core::push::{Change, Provider, Registration};
 use tim_node_runtime::clock;
@@ -46,7 +46,7 @@ impl Service {
     /// Registers a device for push notifications, or renews or replaces its registration.
     #[crate::boxed]
     pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
-        self.require_privacy()?;
+        self.access.require_privacy()?;
         let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
         let known = Provider::named(provider).ok_or_else(unknown)?;
         let tenant = tenant_of(&self.runtime, &device.account).await?;
@@ -67,7 +67,7 @@ impl Service {
     /// Deletes a device's registration, if it has one.
     #[crate::boxed]
     pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
-        self.require_privacy()?;
+        self.access.require_privacy()?;
         Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
     }
 
@@ -77,7 +77,7 @@ impl Service {
         &self,
         account: &AccountId,
     ) -> Result<Vec<(DeviceId, Registration)>, Error> {
-        self.require_privacy()?;
+        self.access.require_privacy()?;
         let accounts = std::slice::from_ref(account);
         let mut found = Box::pin(self.runtime.databases.push_registrations(accounts)).await?;
         Ok(found.pop().unwrap_or_default())

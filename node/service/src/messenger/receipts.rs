@@ -115,7 +115,7 @@ impl Service {
     /// Makes the messages up to `mid` unreadable for the account, on all its devices and for good.
     #[crate::boxed]
     pub async fn clear_history(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
-        self.require_feature(Feature::PersonalViews)?;
+        self.access.require_feature(Feature::PersonalViews)?;
         let change = MemberStateChange {
             clear: Some(mid),
             ..MemberStateChange::default()
@@ -126,13 +126,15 @@ impl Service {
     /// Takes a conversation off the account's list until it has a message after `mid`, by default after its newest one.
     #[crate::boxed]
     pub async fn hide(&self, principal: &Principal, chat: &Chat, mid: Option<Mid>) -> Result<(), Error> {
-        self.require_feature(Feature::PersonalViews)?;
+        self.access.require_feature(Feature::PersonalViews)?;
         let mid = match mid {
             Some(mid) => mid,
             None => {
                 let (account, newest) = (&principal.account, HistoryRange::up_to(None));
-                let (conversation, visibility) =
-                    (chat.conversation(account), self.readable(account, chat).await?);
+                let (conversation, visibility) = (
+                    chat.conversation(account),
+                    self.access.readable(account, chat).await?,
+                );
                 let (page, _) = self.history_page(&conversation, &visibility, newest, 1).await?;
                 page.first().map_or(Mid(0), Entry::mid)
             }
@@ -170,8 +172,8 @@ impl Service {
         let after = after
             .map(|token| last_receipt(&self.runtime.ids, token))
             .transpose()?;
-        self.require_administered(principal).await?;
-        self.require_readable(&principal.account, chat).await?;
+        self.access.require_administered(principal).await?;
+        self.access.require_readable(&principal.account, chat).await?;
         let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
         let databases = &self.runtime.databases;
         let mut page = match chat {
@@ -186,9 +188,9 @@ impl Service {
         };
         let last = page.receipts.last().filter(|_| page.more);
         let token = last.map(|(account, _)| BASE64.encode(account.as_bytes()));
-        if self.has_tenants() {
+        if self.access.has_tenants() {
             let readers = page.receipts.iter().map(|(account, _)| account.clone()).collect();
-            let readers = self.accounts_for(&principal.account, readers).await?;
+            let readers = self.access.accounts_for(&principal.account, readers).await?;
             page.receipts.retain(|(account, _)| readers.contains(account));
         }
         let receipt = |(account, mid): &(AccountId, Mid)| TimReceipt {
@@ -223,9 +225,9 @@ impl Service {
         chat: &Chat,
         change: MemberStateChange,
     ) -> Result<(bool, Option<Mid>), Error> {
-        self.require_administered(principal).await?;
-        self.admit_chat(principal, chat).await?;
-        self.require_readable(&principal.account, chat).await?;
+        self.access.require_administered(principal).await?;
+        self.access.admit_chat(principal, chat).await?;
+        self.access.require_readable(&principal.account, chat).await?;
         let id = MemberStateId {
             conversation: chat.conversation(&principal.account),
             account: principal.account.clone(),

@@ -112,7 +112,7 @@ impl Service {
         .concat();
         let token = token.unwrap_or_default();
         let cursor = decode(token, &identity)?;
-        self.require_administered(principal).await?;
+        self.access.require_administered(principal).await?;
         if !principal.is_administered {
             self.search_limits.count(&self.runtime, viewer)?;
         }
@@ -161,7 +161,7 @@ impl Service {
         let Some(chat) = chat else {
             return Box::pin(self.searchable(viewer)).await;
         };
-        self.require_readable(viewer, &chat).await?;
+        self.access.require_readable(viewer, &chat).await?;
         let conversation = chat.conversation(viewer);
         let state = self.runtime.databases.conversation_state(&conversation).await?;
         let only = (chat, (Key([0; 6]), i64::MAX));
@@ -222,7 +222,7 @@ impl Scanner<'_> {
         let (service, chat) = (self.service, &self.chats[index]);
         let visibility = match self.visibilities.remove(&index) {
             Some(visibility) => visibility,
-            None => match service.readable(self.viewer, chat).await {
+            None => match service.access.readable(self.viewer, chat).await {
                 // The account has left since its list was read.
                 Err(Error::Rule(Refusal::NotAMember)) => {
                     self.search.scanned(Vec::new(), None);

@@ -39,7 +39,7 @@ impl Service {
         }
         match chat {
             Chat::Peer(peer) if peer == me => return Ok(()),
-            Chat::Peer(_) => self.require_writable(principal, chat).await?,
+            Chat::Peer(_) => self.access.require_writable(principal, chat).await?,
             Chat::Room(_) => {}
         }
         self.show_typing(me, chat).await?;
@@ -57,7 +57,7 @@ impl Service {
                 relay_to(runtime, &sessions, [peer], &with_peer(&event, me));
             }
             Chat::Room(room) => {
-                let (found, changes) = self.writable_room_with_changes(room, me).await?;
+                let (found, changes) = self.access.writable_room_with_changes(room, me).await?;
                 let event = in_room(event, room);
                 if found.members > ROOM_MEMBERS_MAX {
                     self.events.typists.insert(key, ());

@@ -26,7 +26,7 @@ impl Service {
     /// Fails unless federation is configured and its feature level is active. It does no I/O.
     pub fn require_network(&self) -> Result<&Arc<Network>, Error> {
         let network = self.network.as_ref().ok_or(NetworkError::Disabled)?;
-        self.require_feature(Feature::Federation)?;
+        self.access.require_feature(Feature::Federation)?;
         Ok(network)
     }
 

@@ -1,19 +1,18 @@
 //! The restrictions on addresses, and the last step of their drafts.
 
-use crate::chat::Chat;
+use crate::access::addresses::BY_ADMINISTRATOR;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::{Error, NetworkError};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{Operation, RoomOperation};
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::AccountId;
 use tim_federation::{Address, MAX_EVENT_BYTES, RoomName, Scope};
 use tim_node_runtime::session::Receiver;
 
 /// Leaves room in an event for its header.
 const BODY_BYTES_MAX: usize = MAX_EVENT_BYTES - (16 << 10);
-const BY_ADMINISTRATOR: NetworkError = NetworkError::Unsupported("acting through the admin API");
 
 impl Service {
     /// Refuses a command that involves an address and cannot cross clusters. It does no I/O.
@@ -31,17 +30,18 @@ impl Service {
             | Command::Relay {
                 to: Receiver::Account(to),
                 ..
-            } => self.check_pair(sender, to)?,
+            } => self.access.check_pair(sender, to)?,
             Command::Membership { room, target, .. } => {
-                self.check_room(sender, room)?;
-                self.check_pair(sender, target.as_ref().unwrap_or(sender))?;
+                self.access.check_room(sender, room)?;
+                self.access
+                    .check_pair(sender, target.as_ref().unwrap_or(sender))?;
             }
             Command::SendToRoom { room, .. }
             | Command::UpdateRoom { room, .. }
             | Command::Relay {
                 to: Receiver::Room(room),
                 ..
-            } => self.check_room(sender, room)?,
+            } => self.access.check_room(sender, room)?,
             Command::Notify { .. } | Command::CreateRoom { .. } => {}
         }
         match (self.address_of(sender), unsupported(sender, command)) {
@@ -49,30 +49,6 @@ impl Service {
             (Some(_), Some(operation)) => Err(NetworkError::Unsupported(operation).into()),
             _ => Ok(()),
         }
-    }
-
-    /// Fails if a conversation would have both addresses and local accounts.
-    pub(crate) fn check_chat(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
-        match chat {
-            Chat::Peer(peer) => self.check_pair(account, peer),
-            Chat::Room(room) => self.check_room(account, room),
-        }
-    }
-
-    /// Fails if exactly one of two accounts is an address.
-    pub(crate) fn check_pair(&self, one: &AccountId, other: &AccountId) -> Result<(), Error> {
-        let ids = &self.runtime.ids;
-        unless_mixed(ids.is_address(one.as_str()), ids.is_address(other.as_str()))
-    }
-
-    /// Fails if an address names a local room, or a local account a room that spans clusters.
-    pub(crate) fn check_room(&self, account: &AccountId, room: &RoomId) -> Result<(), Error> {
-        let ids = &self.runtime.ids;
-        let is_shared = ids.is_network_room(room.as_str());
-        if is_shared && *account == AccountId::system() {
-            return Err(BY_ADMINISTRATOR.into());
-        }
-        unless_mixed(ids.is_address(account.as_str()), is_shared)
     }
 
     /// Marks an address's draft for signing. For a local account the future is ready when it is first polled.
@@ -86,7 +62,7 @@ impl Service {
             Operation::Delete(_) | Operation::Room(RoomOperation::Delete(_))
         );
         if let Some(room) = &draft.room {
-            self.check_room(&submission.sender, room)?;
+            self.access.check_room(&submission.sender, room)?;
         }
         match self.address_of(&submission.sender) {
             None => Ok(draft),
@@ -125,10 +101,6 @@ impl Service {
 }
 
 const OWN_CONVERSATION: &str = "a conversation with the own account";
-
-fn unless_mixed(one: bool, other: bool) -> Result<(), Error> {
-    (one == other).then_some(()).ok_or(NetworkError::Mixed.into())
-}
 
 /// Names a command's operation if no event can express it.
 fn unsupported(sender: &AccountId, command: &Command) -> Option<&'static str> {

@@ -97,7 +97,7 @@ impl Service {
             Scope::Room(name) => return Box::pin(self.show_typing(&sender, &Chat::Room(name.id()))).await,
             Scope::Direct(recipient) => recipient.account(),
         };
-        self.check_relations(&sender, &recipient, false).await?;
+        self.access.check_relations(&sender, &recipient, false).await?;
         let Some(presence) = signal.presence else {
             return Box::pin(self.show_typing(&sender, &Chat::Peer(recipient))).await;
         };

@@ -7,7 +7,7 @@ pub(crate) use protocol::{Item, Kind};
 pub use protocol::{Verdict, verdicts};
 
 use crate::error::Error;
-use crate::tenant_settings::PerTenant;
+use crate::tenants::settings::PerTenant;
 use dispatcher::Job;
 use std::sync::Arc;
 use std::time::Duration;

@@ -71,13 +71,13 @@ pub(super) async fn find(
             vouched = match earlier {
                 // Authorising an administrator writes to the conversation lists.
                 Some(earlier) if from.is_administered => earlier.vouched,
-                _ => Box::pin(service.authorise(from, peer, None, None)).await?,
+                _ => Box::pin(service.access.authorise(from, peer, None, None)).await?,
             };
-            Box::pin(service.check_relations(me, peer, vouched)).await?;
+            Box::pin(service.access.check_relations(me, peer, vouched)).await?;
             accounts.extend([me.clone(), peer.clone()]);
         }
         Chat::Room(room) => {
-            let members = Box::pin(service.writable_room(room, me)).await?.members;
+            let members = Box::pin(service.access.writable_room(room, me)).await?.members;
             if mentions_everyone(extend.as_ref()) {
                 service.check_mention_rule(room, me).await?;
             }

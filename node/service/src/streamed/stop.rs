@@ -81,13 +81,13 @@ impl Service {
         id: i64,
     ) -> Result<(), Error> {
         let (me, registry) = (&reader.account, &self.streamed.registry);
-        self.require_feature(Feature::StreamedMessages)?;
+        self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts.refuse_address(me, "a streamed message")?;
-        self.check_chat(me, chat)?;
+        self.access.check_chat(me, chat)?;
         let is_privileged = match chat {
             Chat::Peer(_) => true,
             Chat::Room(room) => {
-                self.room_of_member(room, me).await?.rank(me) >= Rank::Manager || me == writer
+                self.access.room_of_member(room, me).await?.rank(me) >= Rank::Manager || me == writer
             }
         };
         let (conversation, ticket) = (chat.conversation(me), random::number());

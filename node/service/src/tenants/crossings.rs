@@ -1,8 +1,8 @@
 //! Finds the relations between tenants, by reading each account's list. It works with tenants off too.
 
+use super::Tenants;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::service::Service;
 use tim_core::conversation::{Relation, Relations, Side, Standing};
 use tim_core::id::AccountId;
 use tim_core::placement;
@@ -81,7 +81,7 @@ impl Crossing {
     }
 }
 
-impl Service {
+impl Tenants {
     /// Returns the crossings of the next accounts, and the position to continue from unless they were the last.
     #[crate::boxed]
     pub async fn crossings(
@@ -112,7 +112,7 @@ impl Service {
     /// Returns the relations that an account's lists omit. With tenants off, there are none.
     #[crate::boxed]
     pub async fn suspended_relations(&self, account: &AccountId) -> Result<Vec<Crossing>, Error> {
-        match self.has_tenants() {
+        match self.runtime.config.tenants.enabled {
             true => Ok(self.crossings_in_list(account).await?.0),
             false => Ok(Vec::new()),
         }

@@ -1,7 +1,7 @@
 //! The background work of tenants. One node counts the suspended relations, and reports them in its log and in a metric.
 
+use super::Tenants;
 use crate::error::Error;
-use crate::service::Service;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,23 +23,23 @@ pub type CrossingCount = Arc<Mutex<Option<u64>>>;
 
 /// Follows changes of tenants and counts crossings, until the process ends.
 #[crate::boxed]
-pub async fn watch(service: Arc<Service>, count: CrossingCount) {
+pub async fn watch(tenants: Arc<Tenants>, count: CrossingCount) {
     tokio::select! {
-        () = service.runtime.follow_tenant_changes() => {}
-        () = report(&service, &count) => {}
+        () = tenants.runtime.follow_tenant_changes() => {}
+        () = report(&tenants, &count) => {}
     }
 }
 
-async fn report(service: &Service, count: &CrossingCount) {
+async fn report(tenants: &Tenants, count: &CrossingCount) {
     let mut due = Some(Instant::now());
     loop {
         sleep(POLL).await;
-        if !service.runtime.owns(JOB) {
+        if !tenants.runtime.owns(JOB) {
             *count.lock() = None;
             due = Some(Instant::now());
         } else if due.is_some_and(|due| due <= Instant::now()) {
             // Database errors are reported where they occur.
-            let Ok(Some(found)) = count_all(service).await else {
+            let Ok(Some(found)) = count_all(tenants).await else {
                 continue;
             };
             *count.lock() = Some(found);
@@ -54,10 +54,10 @@ async fn report(service: &Service, count: &CrossingCount) {
 }
 
 /// Returns `None` if another node has become responsible.
-async fn count_all(service: &Service) -> Result<Option<u64>, Error> {
+async fn count_all(tenants: &Tenants) -> Result<Option<u64>, Error> {
     let (mut after, mut found) = (AccountPosition::default(), 0);
-    while service.runtime.owns(JOB) {
-        let (crossings, next) = service.crossings(after).await?;
+    while tenants.runtime.owns(JOB) {
+        let (crossings, next) = tenants.crossings(after).await?;
         found += crossings.len() as u64;
         let Some(next) = next else { return Ok(Some(found)) };
         after = next;

@@ -4,7 +4,7 @@
 
 use super::content;
 use crate::accounts::named_devices;
-use crate::tenant_settings;
+use crate::tenants::settings;
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -140,7 +140,7 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
     {
         return Ok(Some(tenant));
     }
-    Ok(or_truncated(tenant_settings::tenant_of(runtime, account).await)?.flatten())
+    Ok(or_truncated(settings::tenant_of(runtime, account).await)?.flatten())
 }
 
 /// Returns copies of the events with their content. It fails like [`add`].

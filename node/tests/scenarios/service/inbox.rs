@@ -228,7 +228,9 @@ async fn unchanged_list_and_permissions_need_no_statement() {
         };
         token = call(&service, &alice, sync).await.unwrap().token;
         for chat in &chats {
-            Box::pin(service.require_writable(&alice, chat)).await.unwrap();
+            Box::pin(service.access.require_writable(&alice, chat))
+                .await
+                .unwrap();
         }
         database.statements_sent() == before
     })

@@ -246,7 +246,7 @@ async fn mute_and_close_stop_transient_and_private_messages() {
             );
         }
         assert_eq!(send(&service, &bob, &alice, Some(&room)).await.err(), expected);
-        assert_eq!(service.require_writable(&bob, &chat).await.err(), expected);
+        assert_eq!(service.access.require_writable(&bob, &chat).await.err(), expected);
     };
     let by_member = service.mute_member(&bob, &room, &alice.account, 60).await;
     assert_eq!(by_member, Err(Refusal::NotAllowed.into()));

@@ -68,11 +68,11 @@ async fn read(
         ),
         business::ROOM_USERS => (
             node_kind::ROOM_USERS,
-            accounts(service.members(&named(Error::InvalidId)?, own).await?),
+            accounts(service.access.members(&named(Error::InvalidId)?, own).await?),
         ),
         _ => (
             node_kind::BANNED_MEMBERS,
-            accounts(service.banned(&named(Error::Invalid)?, Some(own)).await?),
+            accounts(service.access.banned(&named(Error::Invalid)?, Some(own)).await?),
         ),
     };
     let node = room.filter(|_| matches!(ntype, node_kind::ROOM_USERS | node_kind::BANNED_MEMBERS));

@@ -136,7 +136,7 @@ fn accepted(
         let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
         return refused(connection, refusal, encoding, begun);
     }
-    match edge.service.tenant_limits.open_session(&live.principal()) {
+    match edge.service.tenants.limits.open_session(&live.principal()) {
         Ok(session) => connection.tenant_session = session,
         Err(error) => {
             live.forget(&edge);

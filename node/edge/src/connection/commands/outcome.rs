@@ -47,7 +47,7 @@ pub(crate) fn outcome(
             );
             if let Some(pending) = pending {
                 edge.runtime.metrics.acknowledged(pending.since);
-                edge.service.tenant_limits.committed(pending.submitted);
+                edge.service.tenants.limits.committed(pending.submitted);
                 match refusal {
                     Some(refusal) => answer(connection, pending, Error::Rule(refusal)),
                     None => succeeded(connection, &pending),

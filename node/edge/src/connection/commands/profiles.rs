@@ -71,7 +71,7 @@ impl Subject for Profiles {
         ids: Vec<AccountId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
         Box::pin(async move {
-            let ids = service.accounts_for(&viewer, ids).await?;
+            let ids = service.access.accounts_for(&viewer, ids).await?;
             service.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
             let (mut told, mut missing) = (Vec::new(), Vec::new());

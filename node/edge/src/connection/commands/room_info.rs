@@ -39,7 +39,7 @@ impl Subject for Rooms {
         ids: Vec<RoomId>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimRoomBean>>, Error>> {
         Box::pin(async move {
-            let found = service.rooms(&viewer, ids).await?;
+            let found = service.access.rooms(&viewer, ids).await?;
             let told = found.into_iter().map(|(id, room)| {
                 let bean = room.as_deref().map_or_else(private, bean);
                 Found {

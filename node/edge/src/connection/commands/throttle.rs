@@ -46,7 +46,7 @@ pub(super) fn is_question(frame: &ClientFrame) -> bool {
 /// If the frame must wait because its tenant's load delays other tenants, returns a channel that completes at its turn.
 pub(super) fn tenant_turn(connection: &Connection, frame: &ClientFrame) -> Option<oneshot::Receiver<()>> {
     let session = connection.tenant_session.as_ref().filter(|_| !is_free(frame))?;
-    connection.edge.service.tenant_limits.turn(&session.tenant)
+    connection.edge.service.tenants.limits.turn(&session.tenant)
 }
 
 /// The rate limiter's decision on a frame.

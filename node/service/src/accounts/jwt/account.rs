@@ -4,7 +4,7 @@ use super::{Identity, Tokens, refused};
 use crate::accounts::passwords::marks;
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
-use crate::tenant_settings::tenant_of;
+use crate::tenants::settings::tenant_of;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;

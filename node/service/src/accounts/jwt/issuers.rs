@@ -1,7 +1,7 @@
 //! The cluster's issuer and those of its tenants.
 
 use super::{Tokens, verify};
-use crate::tenant_settings::PerTenant;
+use crate::tenants::settings::PerTenant;
 use std::sync::Arc;
 use tim_config::NodeConfig;
 use tim_core::tenant::Tenant;

@@ -17,7 +17,7 @@ impl Service {
         body: &mut UploadBody,
     ) -> Result<Progress, Error> {
         let ticket = self.decode(ticket)?;
-        self.require_feature(Feature::ResumableUploads)?;
+        self.access.require_feature(Feature::ResumableUploads)?;
         Box::pin(self.require_access(&ticket)).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());

@@ -19,7 +19,7 @@ impl Service {
         };
         let sender = Sender::new(Tid::of(ticket.account.as_str()));
         let owner = Principal::user(ticket.account.clone(), &sender, DeviceClass(0));
-        let checked = Box::pin(self.require_writable(&owner, &chat)).await;
+        let checked = Box::pin(self.access.require_writable(&owner, &chat)).await;
         self.cancel_if_refused(ticket, id, checked).await
     }
 

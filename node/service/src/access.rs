@@ -1,24 +1,38 @@
 //! The feature levels and permissions that several features check.
 
+pub(crate) mod addresses;
+mod direct;
+mod rooms;
+mod tenants;
+
+use crate::accounts::Accounts;
 use crate::chat::{Chat, Visibility};
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
 use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::change_feed::Changes;
-use tim_node_runtime::clock;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::MemberStateId;
 
-/// The guard of the operations that need [`Feature::Credentials`].
-pub(super) fn require_credentials(service: &Service, _: &Principal) -> Result<(), Error> {
-    service.require_feature(Feature::Credentials)
+/// Decides what a principal may read and write.
+#[derive(Debug)]
+pub struct AccessControl {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
 }
 
-impl Service {
+impl AccessControl {
+    pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+        }
+    }
+
     /// Fails until the cluster's feature level enables the messenger. It does no I/O.
     pub fn require_messenger(&self) -> Result<(), Error> {
         self.require_feature(Feature::Messenger)
@@ -36,8 +50,9 @@ impl Service {
         }
     }
 
-    /// Fails until the feature level allows an operation, and for an address. `operation` is a noun phrase.
-    pub(super) fn require_invitations(
+    /// Guards invitations, links, pins, announcement rooms and the removal of reactions. They share a feature level, and
+    /// addresses cannot use them. `operation` is a noun phrase.
+    pub(super) fn require_local_extension(
         &self,
         principal: &Principal,
         operation: &'static str,
