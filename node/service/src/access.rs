@@ -52,7 +52,7 @@ impl AccessControl {
 
     /// Guards invitations, links, pins, announcement rooms and the removal of reactions. They share a feature level, and
     /// addresses cannot use them. `operation` is a noun phrase.
-    pub(super) fn require_local_extension(
+    pub(crate) fn require_local_extension(
         &self,
         principal: &Principal,
         operation: &'static str,
@@ -63,7 +63,7 @@ impl AccessControl {
 
     /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that
     /// administrators share.
-    pub(super) async fn moderated_room(
+    pub(crate) async fn moderated_room(
         &self,
         principal: &Principal,
         room: &RoomId,
@@ -77,7 +77,7 @@ impl AccessControl {
     }
 
     /// Checks that the account exists if an administrator acts for it.
-    pub(super) async fn require_administered(&self, principal: &Principal) -> Result<(), Error> {
+    pub(crate) async fn require_administered(&self, principal: &Principal) -> Result<(), Error> {
         if principal.is_administered {
             self.accounts.require(&principal.account).await?;
         }
@@ -141,7 +141,7 @@ impl AccessControl {
     }
 
     /// Also returns the changes for further reads from the cache.
-    pub(super) async fn writable_room_with_changes(
+    pub(crate) async fn writable_room_with_changes(
         &self,
         room: &RoomId,
         account: &AccountId,

@@ -49,7 +49,6 @@ mod search_limits;
 mod send_hook;
 mod send_once;
 mod service;
-mod signal_queue;
 mod stream_registry;
 pub mod streamed;
 mod submit;

@@ -21,6 +21,7 @@ mod push;
 mod read_events;
 pub mod receipts;
 mod search;
+mod signals;
 mod streams;
 mod typing;
 

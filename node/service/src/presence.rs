@@ -42,12 +42,16 @@ impl Service {
         let are_all_known = !self.access.has_tenants() || self.keep_known(from, &mut accounts).await?;
         // Like a blocked sender's, an address's presence skips non-friends without an error.
         // So does a large one.
-        if self.address_of(&from.account).is_some()
+        if self.addresses.address_of(&from.account).is_some()
             || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
         {
             let friends = Box::pin(self.accounts.friends(&from.account)).await?;
             accounts.retain(|account| friends.contains(account));
-            Box::pin(self.signal_presence(&from.account, &accounts, &presence)).await?;
+            Box::pin(
+                self.addresses
+                    .signal_presence(&from.account, &accounts, &presence),
+            )
+            .await?;
         }
         let found = self.runtime.look_up_all(accounts).await;
         // An account that is online exists.
@@ -136,7 +140,7 @@ impl Service {
         is_recipient: fn(&SessionEntry) -> bool,
     ) -> Result<(), Error> {
         let friends = self.accounts.friends(account).await?;
-        Box::pin(self.signal_presence(account, &friends, presence)).await?;
+        Box::pin(self.addresses.signal_presence(account, &friends, presence)).await?;
         let mut found = self.runtime.look_up_all(friends).await;
         for (_, sessions) in &mut found {
             sessions.retain(is_recipient);

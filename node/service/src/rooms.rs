@@ -68,7 +68,7 @@ impl Service {
     }
 
     fn new_room_id(&self, from: &Principal) -> Result<RoomId, Error> {
-        if let Some(founder) = self.address_of(&from.account) {
+        if let Some(founder) = self.addresses.address_of(&from.account) {
             let suffix = random::bytes();
             return Ok(RoomName { founder, suffix }.id());
         }
@@ -113,7 +113,7 @@ impl Service {
             if RoomName::of(&room).is_none_or(|name| name.founder.account() != from.account) {
                 return Err(Refusal::FounderOnly.into());
             }
-            self.require_consent(&from.account, &target).await?;
+            self.addresses.require_consent(&from.account, &target).await?;
         }
         if matches!(operation, Pull | Ban) {
             self.accounts.require(&target).await?;

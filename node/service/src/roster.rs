@@ -20,7 +20,7 @@ impl Service {
         operation: Operation,
         text: String,
     ) -> Result<Draft, Error> {
-        let contact = self.address_of(&peer);
+        let contact = self.addresses.address_of(&peer);
         if contact.is_none() {
             self.accounts.users.refuse_friends()?;
         }
@@ -34,7 +34,7 @@ impl Service {
                 return Err(Refusal::OwnAccount.into());
             }
             if let Some(contact) = contact {
-                self.resolve_contact(contact, operation).await?;
+                self.addresses.resolve_contact(contact, operation).await?;
             }
             if from.is_bot && !from.is_administered {
                 Box::pin(self.require_friend_request(&peer, &from.account)).await?;

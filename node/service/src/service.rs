@@ -12,13 +12,13 @@ use crate::limits::ceiling;
 use crate::limits::relationships::RelationshipRates;
 use crate::limits::throttle::Throttle;
 use crate::mailboxes::Mailboxes;
+use crate::network::Addresses;
 use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
 use crate::presence_feed::PresenceFeed;
 use crate::push::Push;
 use crate::search_limits::SearchLimits;
 use crate::send_hook::SendHook;
-use crate::signal_queue::Signals;
 use crate::sync_points::SyncPoints;
 use crate::tenants::Tenants;
 use crate::tenants::settings::PerTenant;
@@ -37,6 +37,7 @@ pub struct Service {
     pub presence_feed: Arc<PresenceFeed>,
     pub tenants: Arc<Tenants>,
     pub access: Arc<AccessControl>,
+    pub addresses: Arc<Addresses>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
@@ -45,7 +46,6 @@ pub struct Service {
     pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) sync_points: SyncPoints,
-    pub(crate) signals: Signals,
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) imports: Imports,
@@ -61,6 +61,7 @@ impl Service {
         let tenants = Arc::new(Tenants::new(&runtime));
         let accounts = Arc::new(accounts);
         let access = Arc::new(AccessControl::new(&runtime, &accounts));
+        let addresses = Arc::new(Addresses::new(&runtime, &accounts, &access, network.clone()));
         Self {
             attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
             budgets: Budgets::new(Arc::clone(&runtime)),
@@ -76,11 +77,11 @@ impl Service {
             tenants,
             accounts,
             access,
+            addresses,
             runtime,
             audiences: Audiences::default(),
             events: PendingEvents::default(),
             sync_points: SyncPoints::default(),
-            signals: Signals::default(),
             turn_failures: LogLimit::default(),
             open_requests: OpenRequests::default(),
             relationship_rates: RelationshipRates::default(),

@@ -59,7 +59,7 @@ impl Service {
     /// For a message between local friends or to a local room, the future is ready when it is first polled.
     #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
-        self.check_command(principal, &command)?;
+        self.addresses.check_command(principal, &command)?;
         if self.access.has_tenants() {
             self.access.admit_command(principal, &command).await?;
         }
@@ -115,7 +115,7 @@ impl Service {
                 Box::pin(self.update_room(principal, room, &mut change)).await?
             }
         };
-        let draft = self.finish(draft).await?;
+        let draft = self.addresses.finish(draft).await?;
         self.budgets.admit(&draft.submission, prepaid).await?;
         Ok(match subject {
             Some(subject) => Prepared::Moderate(subject.with(draft)),
@@ -170,7 +170,7 @@ impl Service {
     /// Returns the entry and whether an earlier submission has stored it, or `None` if the draft changes nothing.
     pub(crate) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
-        let Draft { submission, .. } = self.finish(self.if_available(draft)?).await?;
+        let Draft { submission, .. } = self.addresses.finish(self.if_available(draft)?).await?;
         let (operation, since) = (submission.operation, Instant::now());
         match self.runtime.engine.tell(submission).await {
             Some(submit::Outcome::Stored {

@@ -274,7 +274,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     );
     let repair = tim_node_service::accounts::rewind::run(accounts());
     supervisor.run("rewind repair", in_phase(node, Phase::replicates, repair));
-    let rekeys = Arc::clone(&node.service).resume_rekeys();
+    let rekeys = Arc::clone(&node.service.addresses).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
     supervisor.run("password cache", password_cache::run(accounts()));
 }

@@ -156,7 +156,7 @@ pub(super) async fn usage(
     let owner = rooms::actor("account", &account, None)?;
     let work = async {
         caller.service.accounts.require(&owner.account).await?;
-        let copies = caller.service.file_progress(&owner.account).await?;
+        let copies = caller.service.addresses.file_progress(&owner.account).await?;
         Ok((caller.service.limits(&owner).await?, copies))
     };
     let (limits, copies) = caller.read("read_attachment_usage", work).await?;

@@ -128,10 +128,10 @@ pub(super) async fn change_profile(
 
 /// Fails for an address of another cluster, on which a block or a login token would have no effect.
 async fn refuse_foreign(service: &Service, account: &AccountId) -> Result<(), Problem> {
-    let Some(address) = service.address_of(account) else {
+    let Some(address) = service.addresses.address_of(account) else {
         return Ok(());
     };
-    let host = Box::pin(service.current_host(&address)).await;
+    let host = Box::pin(service.addresses.current_host(&address)).await;
     let observed = "this cluster does not host the address; to refuse its cluster, use federation.deny";
     let host = host.map_err(Problem::database)?;
     host.map(drop).ok_or_else(|| Problem::field("account", observed))

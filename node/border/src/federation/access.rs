@@ -232,7 +232,7 @@ async fn revoking_author(
 }
 
 pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bool {
-    host.is_some_and(|host| federation.service.hosting_state(host).is_some())
+    host.is_some_and(|host| federation.service.addresses.hosting_state(host).is_some())
 }
 
 /// Returns whether a user has added a founder as a friend, and thereby consents to the founder's rooms.

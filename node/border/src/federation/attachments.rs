@@ -60,8 +60,8 @@ async fn queue_copy(
     let service = &federation.service;
     if let Some(entry) = federation.runtime.databases.entry_at(&conversation, seq).await?
         && let Some(sender) = Address::of(&entry.sender)
-        && let Some(host) = service.current_host(&sender).await?
-        && let Some(other) = service.other_host(&host)
+        && let Some(host) = service.addresses.current_host(&sender).await?
+        && let Some(other) = service.addresses.other_host(&host)
     {
         let source = (&federation.network, other);
         service
@@ -80,6 +80,7 @@ async fn authorise(
 ) -> Result<(bool, bool), Status> {
     let host = federation
         .service
+        .addresses
         .current_host(&sender)
         .await
         .map_err(unavailable)?;

@@ -204,9 +204,10 @@ impl Attempt<'_> {
     /// Returns the address's row if this cluster hosts it in one of these states.
     async fn host_in(self, states: &[HostingState]) -> Result<Option<Host>, Retry> {
         let service = &self.federation.service;
-        let host = service.current_host(&self.address).await?;
+        let host = service.addresses.current_host(&self.address).await?;
         Ok(host.filter(|host| {
             service
+                .addresses
                 .hosting_state(host)
                 .is_some_and(|state| states.contains(&state))
         }))
@@ -214,7 +215,13 @@ impl Attempt<'_> {
 
     /// Fails while the address has a task of one of the kinds.
     async fn after(self, kinds: &[Kind]) -> Result<(), Retry> {
-        match self.federation.service.has_task(self.address, kinds).await? {
+        match self
+            .federation
+            .service
+            .addresses
+            .has_task(self.address, kinds)
+            .await?
+        {
             true => Err(format!("waiting for {kinds:?}").into()),
             false => Ok(()),
         }

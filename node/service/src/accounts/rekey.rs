@@ -35,11 +35,11 @@ pub(crate) trait Originate: Sync {
 
 /// Changes the epochs and clears the account's mark. After an error the account stays pending.
 ///
-/// An address needs the `service`, which signs for it. Without that, or while this cluster is handing the address over, it stays
+/// An address needs a `signer`. Without that, or while this cluster is handing the address over, it stays
 /// pending and the result is `false`.
 pub(crate) async fn rekey(
     runtime: &Runtime,
-    service: Option<&dyn Originate>,
+    signer: Option<&dyn Originate>,
     account: &AccountId,
     generation: KeyGeneration,
 ) -> Result<bool, Error> {
@@ -48,7 +48,7 @@ pub(crate) async fn rekey(
         let hosting = databases.host(&address).await?.and_then(|host| host.hosting);
         let has_left =
             |hosting: Hosting| matches!(hosting.state, HostingState::Leaving | HostingState::Erasing);
-        if service.is_none() || hosting.is_none_or(has_left) {
+        if signer.is_none() || hosting.is_none_or(has_left) {
             return Ok(false);
         }
     }
@@ -65,7 +65,7 @@ pub(crate) async fn rekey(
     }
     futures::stream::iter(drafts)
         .map(Ok)
-        .try_for_each_concurrent(REKEYS_AT_ONCE, |draft| submit(runtime, service, draft))
+        .try_for_each_concurrent(REKEYS_AT_ONCE, |draft| submit(runtime, signer, draft))
         .await?;
     databases.finish_rekey(account, generation).await?;
     Ok(true)
@@ -91,9 +91,9 @@ fn draft(principal: &Principal, listed: ListedConversation) -> Draft {
     }
 }
 
-async fn submit(runtime: &Runtime, service: Option<&dyn Originate>, mut draft: Draft) -> Result<(), Error> {
-    if let Some(service) = service {
-        draft = match service.originate(draft).await {
+async fn submit(runtime: &Runtime, signer: Option<&dyn Originate>, mut draft: Draft) -> Result<(), Error> {
+    if let Some(signer) = signer {
+        draft = match signer.originate(draft).await {
             // The conversation is being copied. The other host gives it a new epoch, or else the end of the copy does.
             Err(Error::Unavailable(cause, _)) if cause.code == ADDRESS_MOVING.code => return Ok(()),
             finished => finished?,
@@ -110,7 +110,7 @@ async fn submit(runtime: &Runtime, service: Option<&dyn Originate>, mut draft: D
 }
 
 /// Finishes interrupted passes. Never returns.
-pub(crate) async fn resume(runtime: &Runtime, service: &dyn Originate) {
+pub(crate) async fn resume(runtime: &Runtime, signer: &dyn Originate) {
     let mut previous = Vec::new();
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
@@ -120,7 +120,7 @@ pub(crate) async fn resume(runtime: &Runtime, service: &dyn Originate) {
             if !previous.contains(&(account.clone(), *generation)) {
                 continue;
             }
-            match Box::pin(rekey(runtime, Some(service), account, *generation)).await {
+            match Box::pin(rekey(runtime, Some(signer), account, *generation)).await {
                 Ok(false) => {}
                 Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
                 Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),

@@ -193,7 +193,7 @@ impl Service {
         self.access.require_messenger()?;
         let mut description = (file_name(name)?, media_type(declared_type)?);
         // The description is part of the message, which other clusters can read.
-        if self.address_of(&principal.account).is_some() {
+        if self.addresses.address_of(&principal.account).is_some() {
             description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
         }
         self.access.admit_chat(principal, chat).await?;

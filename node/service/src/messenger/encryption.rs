@@ -113,7 +113,13 @@ impl Service {
                 rekey_pending,
             } => {
                 if rekey_pending && update.rekey {
-                    Box::pin(rekey(&self.runtime, Some(self), account, version.generation())).await?;
+                    Box::pin(rekey(
+                        &self.runtime,
+                        Some(&*self.addresses),
+                        account,
+                        version.generation(),
+                    ))
+                    .await?;
                 }
                 Ok(version.token())
             }
@@ -124,7 +130,7 @@ impl Service {
 
     /// Returns the records that exist, in order, as far as they fit.
     async fn key_records(&self, accounts: &[AccountId], bytes_max: usize) -> Reply {
-        let failed = self.refresh(accounts, Part::KeyRecord).await?;
+        let failed = self.addresses.refresh(accounts, Part::KeyRecord).await?;
         let found = self.runtime.databases.key_records(accounts).await?;
         let unavailable: Vec<String> = (accounts.iter().zip(&found))
             .filter(|(account, record)| record.is_none() && failed.contains(account))
@@ -226,7 +232,7 @@ impl Service {
         };
         let senders: BTreeSet<AccountId> = found.iter().map(|grant| grant.sender.clone()).collect();
         let senders = Vec::from_iter(senders);
-        self.refresh(&senders, Part::KeyRecord).await?;
+        self.addresses.refresh(&senders, Part::KeyRecord).await?;
         let records = databases.key_records(&senders).await?;
         let mut records: BTreeMap<_, _> = senders.into_iter().zip(records).collect();
         let mut items = Vec::with_capacity(found.len());

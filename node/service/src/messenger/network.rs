@@ -59,33 +59,40 @@ impl Handler for Request {
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         let (account, mut response) = (&principal.account, TimResponse::default());
         match self {
-            Self::Status => response.network = Some(service.network_status(account).await?),
-            Self::Find { address } => response.network = Some(service.find_address(&address).await?),
+            Self::Status => response.network = Some(service.addresses.network_status(account).await?),
+            Self::Find { address } => {
+                response.network = Some(service.addresses.find_address(&address).await?)
+            }
             Self::Join {
                 record,
                 proof,
                 sources,
             } => {
-                Box::pin(service.join_network(account, (&record, &proof), sources)).await?;
-                response.network = Some(service.network_status(account).await?);
+                Box::pin(
+                    service
+                        .addresses
+                        .join_network(account, (&record, &proof), sources),
+                )
+                .await?;
+                response.network = Some(service.addresses.network_status(account).await?);
             }
             Self::Leave { record } => {
-                Box::pin(service.leave_network(account, &record)).await?;
-                response.network = Some(service.network_status(account).await?);
+                Box::pin(service.addresses.leave_network(account, &record)).await?;
+                response.network = Some(service.addresses.network_status(account).await?);
             }
-            Self::Token => response.token = Some(service.address_token(account).await?),
+            Self::Token => response.token = Some(service.addresses.address_token(account).await?),
         }
         Ok(response)
     }
 }
 
 fn require_network(service: &Service, _: &Principal) -> Result<(), Error> {
-    service.require_network().map(drop)
+    service.addresses.require_network().map(drop)
 }
 
 /// Only a local account can own an address.
 fn require_owner(service: &Service, principal: &Principal) -> Result<(), Error> {
-    service.require_network()?;
+    service.addresses.require_network()?;
     service
         .accounts
         .refuse_address(&principal.account, "joining, leaving or requesting a token")

@@ -43,7 +43,7 @@ impl Service {
             Chat::Room(_) => {}
         }
         self.show_typing(me, chat).await?;
-        Box::pin(self.signal_typing(me, chat)).await
+        Box::pin(self.addresses.signal_typing(me, chat)).await
     }
 
     /// Notifies this cluster's sessions. In a direct conversation, the caller has checked that `me` may write.

@@ -1,13 +1,12 @@
 //! The steps that precede an address's operations on other addresses.
 
-use super::Part;
+use super::{Addresses, Part};
 use crate::error::{Error, NetworkError};
-use crate::service::Service;
 use tim_core::conversation::{Operation, Refusal};
 use tim_core::id::AccountId;
 use tim_federation::Address;
 
-impl Service {
+impl Addresses {
     /// Resolves the target of a friend request or a block, and gives it an account. A known address needs no lookup.
     pub(crate) async fn resolve_contact(&self, contact: Address, operation: Operation) -> Result<(), Error> {
         let record = self.require_network()?.resolve(&contact, None).await?;

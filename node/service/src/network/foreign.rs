@@ -1,7 +1,7 @@
 //! The key records and profiles of addresses: fetching them from their hosts, and serving those of hosted addresses.
 
+use super::Addresses;
 use crate::error::Error;
-use crate::service::Service;
 use bytes::Bytes;
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +40,7 @@ impl Part {
     }
 }
 
-impl Service {
+impl Addresses {
     /// Returns a part of each address for another cluster, or `None` unless this cluster hosts the address and has that part.
     #[crate::boxed]
     pub async fn hosted_parts(&self, addresses: &[Address], part: Part) -> Result<Vec<Option<Bytes>>, Error> {

@@ -8,8 +8,8 @@ mod events;
 mod requests;
 mod unnamed;
 
+use super::Addresses;
 use crate::error::Error;
-use crate::service::Service;
 use std::collections::BTreeSet;
 use tim_catalogue::{Report, protocol};
 use tim_core::id::AccountId;
@@ -17,7 +17,7 @@ use tim_federation::{Address, ClusterId, RoomName, Scope};
 use tim_store::hosting_task::{FilesPass, Kind, Subject, Task, Work};
 use tim_store::{Host, HostingState, Listed, ListedConversation};
 
-impl Service {
+impl Addresses {
     /// The most conversations that are copied or handed over for one address.
     pub const TRANSFERS_MAX: usize = 20_000;
 

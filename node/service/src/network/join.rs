@@ -1,15 +1,15 @@
 //! Joining the network, and logging in as the own address.
 
+use super::Addresses;
 use crate::accounts::Verified;
 use crate::error::{Error, NetworkError};
-use crate::service::Service;
 use tim_core::id::AccountId;
 use tim_federation::{Address, HostRecord, JoinProof, RoomName, Signed};
 use tim_node_network::HostChange;
 use tim_store::{Host, Hosting, HostingState};
 use tim_wire::Tid;
 
-impl Service {
+impl Addresses {
     /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms` name the conversations
     /// to restore if no other host remains. Repeating it is safe.
     pub(crate) async fn join_network(

@@ -9,20 +9,50 @@ pub mod hosting;
 mod join;
 mod rekey;
 mod rules;
+mod signal_queue;
 mod signals;
 mod status;
 
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
 
+use crate::access::AccessControl;
+use crate::accounts::Accounts;
 use crate::error::{Error, NetworkError};
-use crate::service::Service;
+use signal_queue::Signals;
 use std::sync::Arc;
 use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_federation::Address;
 use tim_node_network::Network;
+use tim_node_runtime::Runtime;
 
-impl Service {
+/// Hosts addresses, and fetches those of other clusters.
+#[derive(Debug)]
+pub struct Addresses {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+    /// Present with the section `[federation]`.
+    network: Option<Arc<Network>>,
+    signals: Signals,
+}
+
+impl Addresses {
+    pub(crate) fn new(
+        runtime: &Arc<Runtime>,
+        accounts: &Arc<Accounts>,
+        access: &Arc<AccessControl>,
+        network: Option<Arc<Network>>,
+    ) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+            network,
+            signals: Signals::default(),
+        }
+    }
+
     /// Fails unless federation is configured and its feature level is active. It does no I/O.
     pub fn require_network(&self) -> Result<&Arc<Network>, Error> {
         let network = self.network.as_ref().ok_or(NetworkError::Disabled)?;

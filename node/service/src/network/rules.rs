@@ -1,11 +1,11 @@
 //! The restrictions on addresses, and the last step of their drafts.
 
+use super::Addresses;
 use crate::access::addresses::BY_ADMINISTRATOR;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::{Error, NetworkError};
 use crate::principal::Principal;
-use crate::service::Service;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::AccountId;
 use tim_federation::{Address, MAX_EVENT_BYTES, RoomName, Scope};
@@ -14,7 +14,7 @@ use tim_node_runtime::session::Receiver;
 /// Leaves room in an event for its header.
 const BODY_BYTES_MAX: usize = MAX_EVENT_BYTES - (16 << 10);
 
-impl Service {
+impl Addresses {
     /// Refuses a command that involves an address and cannot cross clusters. It does no I/O.
     pub(crate) fn check_command(&self, principal: &Principal, command: &Command) -> Result<(), Error> {
         if self.network.is_none() {

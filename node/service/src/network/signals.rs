@@ -1,17 +1,17 @@
 //! Typing and presence between clusters. They are best effort: a signal that cannot be sent is dropped.
 
+use super::Addresses;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::service::Service;
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, Conversation, RoomName, Scope};
 use tim_peer::shipments::{Presence, Signal};
-use tim_wire::{Tid, TimPresence};
+use tim_wire::TimPresence;
 
 /// In a room that spans more other clusters, typing stays local, because signals are not relayed.
 const ROOM_CLUSTERS_MAX: usize = 6;
 
-impl Service {
+impl Addresses {
     /// Notifies the other hosts of a conversation that an address is typing. It does nothing for a local account.
     pub(crate) async fn signal_typing(&self, typist: &AccountId, chat: &Chat) -> Result<(), Error> {
         let (Some(network), Some(sender)) = (&self.network, Address::of(typist)) else {
@@ -86,28 +86,5 @@ impl Service {
             }
         }
         Ok(())
-    }
-
-    /// Passes a signal to this cluster's sessions, if its sender may write to the conversation. The caller has checked that it
-    /// comes from a host of the sender.
-    #[crate::boxed]
-    pub async fn receive_signal(&self, signal: Signal) -> Result<(), Error> {
-        let sender = signal.sender.account();
-        let recipient = match signal.scope {
-            Scope::Room(name) => return Box::pin(self.show_typing(&sender, &Chat::Room(name.id()))).await,
-            Scope::Direct(recipient) => recipient.account(),
-        };
-        self.access.check_relations(&sender, &recipient, false).await?;
-        let Some(presence) = signal.presence else {
-            return Box::pin(self.show_typing(&sender, &Chat::Peer(recipient))).await;
-        };
-        let presence = TimPresence {
-            offline: presence.offline.then_some(true),
-            sub_status: presence.sub_status,
-            show: presence.show,
-            from_tid: Some(Tid::of(sender.as_str())),
-            ..TimPresence::default()
-        };
-        Box::pin(self.broadcast_presence(vec![recipient], &presence)).await
     }
 }

@@ -1,7 +1,7 @@
 //! Describes the network and its addresses to clients.
 
+use super::Addresses;
 use crate::error::{Error, NetworkError};
-use crate::service::Service;
 use bytes::Bytes;
 use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_FILES_STALLED;
@@ -16,7 +16,7 @@ use tim_wire::extension::{TimHost, TimNetwork, hosting};
 /// How long a response waits for another cluster's client URL.
 const CLIENT_URL_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Service {
+impl Addresses {
     /// Returns the network, with the address that the caller is or owns.
     pub(crate) async fn network_status(&self, account: &AccountId) -> Result<TimNetwork, Error> {
         let network = self.require_network()?;

@@ -24,7 +24,7 @@ impl Attempt<'_> {
             return Ok(Vec::new());
         };
         network.publish(&host.record);
-        let scopes = service.scopes_of(&self.address).await?;
+        let scopes = service.addresses.scopes_of(&self.address).await?;
         let mut clusters: BTreeSet<ClusterId> = former.iter().chain(&host.record.hosts).copied().collect();
         for chunk in scopes.chunks(HOLDERS_PER_READ) {
             let conversations: Vec<Conversation> =
@@ -35,11 +35,11 @@ impl Attempt<'_> {
         }
         clusters.remove(&network.id());
         let mut work: Vec<Work> = clusters.into_iter().map(Work::Announce).collect();
-        if service.hosting_state(&host).is_none() {
+        if service.addresses.hosting_state(&host).is_none() {
             work.push(Work::Erase);
             return Ok(work);
         }
-        if let Some(other) = service.other_host(&host) {
+        if let Some(other) = service.addresses.other_host(&host) {
             network.mark_known(other);
             work.push(Work::Sync);
         }
@@ -61,7 +61,7 @@ impl Attempt<'_> {
 
     pub(super) async fn log(self, scope: Scope) -> Followers {
         if let Some(host) = self.acting_host(scope).await? {
-            self.federation.service.log_record(&host, scope).await?;
+            self.federation.service.addresses.log_record(&host, scope).await?;
         }
         Ok(Vec::new())
     }
@@ -80,7 +80,11 @@ impl Attempt<'_> {
             let holders = databases.holders(&[scope.conversation(address)]).await?;
             let participants = holders.iter().flat_map(|holders| &holders.participants);
             let members: Vec<Address> = participants.map(|one| one.address).collect();
-            self.federation.service.restate(&host, scope, &members).await?;
+            self.federation
+                .service
+                .addresses
+                .restate(&host, scope, &members)
+                .await?;
         }
         Ok(Vec::new())
     }
@@ -92,7 +96,7 @@ impl Attempt<'_> {
         let Some(host) = self.host_in(&[Copying, Active]).await? else {
             return Ok(None);
         };
-        self.federation.service.acts_for(&host, scope).await?;
+        self.federation.service.addresses.acts_for(&host, scope).await?;
         self.catch_up(scope).await?;
         Ok(Some(host))
     }

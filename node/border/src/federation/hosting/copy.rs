@@ -56,7 +56,7 @@ impl Attempt<'_> {
             return Ok(Vec::new());
         };
         let mut scopes = Vec::new();
-        if let Some(other) = service.other_host(&host) {
+        if let Some(other) = service.addresses.other_host(&host) {
             let synced = self.sync_with(&host, other, true).await?;
             if matches!(synced.state, State::None | State::Joining) {
                 return Err("the other host does not serve the address".into());
@@ -76,14 +76,14 @@ impl Attempt<'_> {
         let Some(host) = self.host_in(&[Copying, Active, Leaving]).await? else {
             return Ok(Vec::new());
         };
-        if service.hosting_state(&host) == Some(Leaving) {
+        if service.addresses.hosting_state(&host) == Some(Leaving) {
             return Err("the address is leaving, but may stay".into());
         }
         if let Scope::Room(_) = scope {
-            service.list_scopes(self.address, &[scope]).await?;
+            service.addresses.list_scopes(self.address, &[scope]).await?;
         }
         let mut work = vec![Work::Activate];
-        if let Some(other) = service.other_host(&host) {
+        if let Some(other) = service.addresses.other_host(&host) {
             self.admit_sources(scope, &[]).await?;
             match self.fetch(other, scope).await {
                 Source::Copied => {
@@ -99,7 +99,7 @@ impl Attempt<'_> {
             }
             work.extend(sources.contains(&Source::Copied).then_some(Work::Rekey(scope)));
         }
-        service.log_record(&host, scope).await?;
+        service.addresses.log_record(&host, scope).await?;
         Ok(work)
     }
 
@@ -121,8 +121,12 @@ impl Attempt<'_> {
     /// copied, and no other host makes up for that.
     pub(super) async fn rekey(self, scope: Scope) -> Followers {
         if let Some(host) = self.host_in(&[Copying, Active]).await? {
-            self.federation.service.acts_for(&host, scope).await?;
-            self.federation.service.begin_key_epoch(&host, scope).await?;
+            self.federation.service.addresses.acts_for(&host, scope).await?;
+            self.federation
+                .service
+                .addresses
+                .begin_key_epoch(&host, scope)
+                .await?;
         }
         Ok(Vec::new())
     }
@@ -148,6 +152,7 @@ impl Attempt<'_> {
         self.after(&[Kind::Join, Kind::Copy]).await?;
         let service = &self.federation.service;
         service
+            .addresses
             .change_hosting_state(&self.address, Copying, Active)
             .await?;
         Ok(Vec::new())

@@ -129,7 +129,7 @@ fn is_enabled(federation: &Federation) -> bool {
 impl Attempt<'_> {
     /// Begins to offer the address's files to a host, unless that is under way.
     pub(super) async fn ensure_offers(self, other: ClusterId) -> Result<(), Retry> {
-        let pass = self.federation.service.files_pass(self.address).await?;
+        let pass = self.federation.service.addresses.files_pass(self.address).await?;
         if pass.is_none_or(|pass| pass.other != other) {
             self.restart_offers(other, false).await?;
         }
@@ -151,7 +151,7 @@ impl Attempt<'_> {
 
     /// Call it once the conversations are handed over. Returns the result of a pass that began afterwards, if there is one yet.
     pub(super) async fn final_tally(self, other: ClusterId) -> Result<Option<FileTally>, Retry> {
-        match self.federation.service.files_pass(self.address).await? {
+        match self.federation.service.addresses.files_pass(self.address).await? {
             Some(pass) if pass.is_final && pass.other == other => Ok(pass.last),
             _ => Ok((!self.restart_offers(other, true).await?).then(FileTally::default)),
         }
@@ -161,12 +161,12 @@ impl Attempt<'_> {
     pub(super) async fn offer_files(self, pass: &FilesPass) -> Followers {
         let (service, sender) = (&self.federation.service, self.address.account());
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
-        let Some(host) = host.filter(|host| service.other_host(host) == Some(pass.other)) else {
+        let Some(host) = host.filter(|host| service.addresses.other_host(host) == Some(pass.other)) else {
             return Ok(Vec::new());
         };
         let mut pass = Box::new(pass.clone());
         // A move may have been cancelled.
-        pass.is_final &= service.hosting_state(&host) == Some(Leaving);
+        pass.is_final &= service.addresses.hosting_state(&host) == Some(Leaving);
         let (messages, next) = service.attachments.list_sent_by(&sender, pass.after).await?;
         let offered = timeout(OFFER_TIMEOUT, Box::pin(self.offer(&pass, &messages))).await;
         let standings = offered.unwrap_or(Err(Obstacle::Unreachable));
@@ -226,7 +226,11 @@ pub(super) async fn answer(
     }
     let address = decode_address(&request.address).filter(|_| request.files.len() <= OFFERED_MAX);
     let address = address.ok_or_else(malformed)?;
-    let host = service.current_host(&address).await.map_err(unavailable)?;
+    let host = service
+        .addresses
+        .current_host(&address)
+        .await
+        .map_err(unavailable)?;
     let Some(host) = host.filter(|host| host.record.hosts.contains(&peer)) else {
         return Err(Status::permission_denied(
             "the two clusters do not host the address together",
@@ -235,7 +239,7 @@ pub(super) async fn answer(
     network
         .charge(peer, request.files.len() / FILES_PER_EVENT, 0)
         .await;
-    let awaits_messages = !request.is_final && service.hosting_state(&host) == Some(Copying);
+    let awaits_messages = !request.is_final && service.addresses.hosting_state(&host) == Some(Copying);
     let (sender, mut states) = (address.account(), Vec::new());
     for file in request.files {
         let conversation = ConversationId(file.conversation[..].try_into().map_err(|_| malformed())?);

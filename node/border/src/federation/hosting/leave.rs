@@ -35,7 +35,10 @@ impl Attempt<'_> {
             return Ok(Vec::new());
         };
         let signed = network.verify(record)?;
-        let other = service.other_host(&host).filter(|other| signed.hosts == [*other]);
+        let other = service
+            .addresses
+            .other_host(&host)
+            .filter(|other| signed.hosts == [*other]);
         let Some(other) = other.filter(|_| signed.supersedes(Some(&host.record))) else {
             return self.stay().await;
         };
@@ -52,6 +55,7 @@ impl Attempt<'_> {
             self.restart_offers(other, false).await?;
             let (record, is_planned) = (record.clone(), true);
             let handovers = service
+                .addresses
                 .scopes_of(&self.address)
                 .await?
                 .into_iter()
@@ -74,10 +78,12 @@ impl Attempt<'_> {
     async fn stay(self) -> Followers {
         let service = &self.federation.service;
         if !service
+            .addresses
             .has_task(self.address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
             .await?
         {
             service
+                .addresses
                 .change_hosting_state(&self.address, Leaving, Copying)
                 .await?;
         }
@@ -89,7 +95,9 @@ impl Attempt<'_> {
         let (federation, conversation) = (self.federation, self.conversation(scope));
         let databases = &federation.runtime.databases;
         let host = self.host_in(&[Leaving]).await?;
-        let other = host.as_ref().and_then(|host| federation.service.other_host(host));
+        let other = host
+            .as_ref()
+            .and_then(|host| federation.service.addresses.other_host(host));
         let log = databases.signed_logs(&[conversation.id()]).await?.pop().flatten();
         let (Some(host), Some(other), Some(log)) = (host, other, log) else {
             return Ok(Vec::new());
@@ -147,11 +155,11 @@ impl Attempt<'_> {
     /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other host.
     pub(super) async fn close(self, sent: SentMessages) -> Followers {
         let service = &self.federation.service;
-        service.log_out_address(&self.address).await?;
+        service.addresses.log_out_address(&self.address).await?;
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(vec![Work::Erase]);
         };
-        let is_last = match service.other_host(&host) {
+        let is_last = match service.addresses.other_host(&host) {
             None => true,
             Some(other) => match self.sync_with(&host, other, false).await {
                 Ok(synced) => synced.state == State::None,
@@ -159,7 +167,7 @@ impl Attempt<'_> {
                 Err(retry) => return Err(retry),
             },
         };
-        let scopes = service.scopes_of(&self.address).await?.into_iter();
+        let scopes = service.addresses.scopes_of(&self.address).await?.into_iter();
         let mut work: Vec<Work> = match is_last {
             true => scopes.map(|scope| Work::Withdraw(scope, sent)).collect(),
             false => scopes.map(Work::Handover).collect(),
@@ -172,7 +180,11 @@ impl Attempt<'_> {
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(Vec::new());
         };
-        self.federation.service.withdraw(&host, scope, sent).await?;
+        self.federation
+            .service
+            .addresses
+            .withdraw(&host, scope, sent)
+            .await?;
         let databases = &self.federation.runtime.databases;
         match databases
             .owed_peers(&self.conversation(scope).id())
@@ -193,6 +205,7 @@ impl Attempt<'_> {
         if let Some(host) = self.host_in(&[Leaving]).await? {
             // The deletion of an account waits for its files only while they can be copied.
             if let Some(other) = service
+                .addresses
                 .other_host(&host)
                 .filter(|_| self.age_ms <= DELETION_WAIT_MS)
             {
@@ -202,11 +215,12 @@ impl Attempt<'_> {
                 }
             }
             service
+                .addresses
                 .change_hosting_state(&self.address, Leaving, Erasing)
                 .await?;
             tokio::time::sleep(Duration::from_millis(SETTLE_MS.unsigned_abs())).await;
         }
-        if !service.erase_address(self.address).await? {
+        if !service.addresses.erase_address(self.address).await? {
             return Err("a repartition is copying a slot range".into());
         }
         service.attachments.sweep_departed(self.address).await;

@@ -5,7 +5,7 @@ use crate::federation::Federation;
 use tim_core::border::account::AccountRecord;
 use tim_federation::{Address, ClusterId, Conversation, Scope};
 use tim_node_network::MESSAGE_BYTES_MAX;
-use tim_node_service::Service;
+use tim_node_service::network::Addresses;
 use tim_peer::shipments::{decode_name, encode_address, encode_name};
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::sync_account_response::State;
@@ -27,7 +27,7 @@ impl Attempt<'_> {
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
         let other = host
             .as_ref()
-            .and_then(|host| self.federation.service.other_host(host));
+            .and_then(|host| self.federation.service.addresses.other_host(host));
         let Some((host, other)) = host.zip(other) else {
             return Ok(Vec::new());
         };
@@ -44,7 +44,7 @@ impl Attempt<'_> {
         wants_conversations: bool,
     ) -> Result<Synced, Retry> {
         let (service, network) = (&self.federation.service, &self.federation.network);
-        let account = service.shared_account(&self.address).await?;
+        let account = service.addresses.shared_account(&self.address).await?;
         let request = SyncAccountRequest {
             record: host.record.bytes().clone(),
             account: account.ok_or("the address has no account")?.encode().into(),
@@ -63,9 +63,12 @@ impl Attempt<'_> {
         }
         if !response.account.is_empty() {
             let theirs = AccountRecord::decode(&response.account)?;
-            service.merge_shared_account(&self.address, theirs).await?;
+            service
+                .addresses
+                .merge_shared_account(&self.address, theirs)
+                .await?;
         }
-        let names = response.conversations.iter().take(Service::TRANSFERS_MAX);
+        let names = response.conversations.iter().take(Addresses::TRANSFERS_MAX);
         let scope = |conversation| match conversation {
             Conversation::Direct(one, peer) if one == self.address => Some(Scope::Direct(peer)),
             Conversation::Direct(peer, one) => (one == self.address).then_some(Scope::Direct(peer)),

@@ -7,7 +7,7 @@ use tim_catalogue::Report;
 use tim_core::border::account::AccountRecord;
 use tim_federation::Address;
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
-use tim_node_service::Service;
+use tim_node_service::network::Addresses;
 use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
 use tim_proto::federation::v1::sync_account_response::State;
@@ -39,7 +39,7 @@ impl Hosting for Handler {
         let record = network.verify(&request.record).map_err(invalid)?;
         let (address, mut response) = (record.address, SyncAccountResponse::default());
         let stored = |result: Result<Option<Host>, Report>| result.map_err(Error::Storage);
-        if stored(service.current_host(&address).await)?.is_some() {
+        if stored(service.addresses.current_host(&address).await)?.is_some() {
             network.learn(&record).await?;
         }
         let Some(host) = stored(self.0.runtime.databases.host(&address).await)? else {
@@ -77,7 +77,7 @@ impl Hosting for Handler {
         let named = decode_address(&request.address).zip(decode_name(request.conversation.as_ref()));
         let (address, conversation) =
             named.ok_or_else(|| invalid("expected an address and a conversation"))?;
-        let host = self.0.service.current_host(&address).await;
+        let host = self.0.service.addresses.current_host(&address).await;
         let host = host.map_err(Error::Storage)?;
         if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
             return Err(Status::permission_denied(
@@ -98,17 +98,25 @@ impl Handler {
         response: &mut SyncAccountResponse,
     ) -> Result<(), Report> {
         let (service, address) = (&self.0.service, host.record.address);
-        let state = match service.hosting_state(host) {
+        let state = match service.addresses.hosting_state(host) {
             Some(HostingState::Active) => State::Active,
-            Some(HostingState::Copying) if service.has_task(address, &[Kind::Join]).await? => State::Joining,
+            Some(HostingState::Copying) if service.addresses.has_task(address, &[Kind::Join]).await? => {
+                State::Joining
+            }
             Some(HostingState::Copying) => State::Copying,
             // Without that task, the owner is being deleted.
-            Some(HostingState::Leaving) if service.has_task(address, &[Kind::Leave]).await? => State::Leaving,
+            Some(HostingState::Leaving) if service.addresses.has_task(address, &[Kind::Leave]).await? => {
+                State::Leaving
+            }
             Some(HostingState::Leaving | HostingState::Erasing) | None => return Ok(()),
         };
         response.set_state(state);
-        service.merge_shared_account(&address, theirs.clone()).await?;
+        service
+            .addresses
+            .merge_shared_account(&address, theirs.clone())
+            .await?;
         if let Some(ours) = service
+            .addresses
             .shared_account(&address)
             .await?
             .filter(|ours| *ours != theirs)
@@ -124,17 +132,18 @@ impl Handler {
     async fn copied_conversations(&self, address: Address) -> Result<Vec<ConversationName>, Report> {
         let service = &self.0.service;
         let pending = service
-            .tasks_of(address, &[Kind::Copy], Service::TRANSFERS_MAX)
+            .addresses
+            .tasks_of(address, &[Kind::Copy], Addresses::TRANSFERS_MAX)
             .await?;
         let pending: BTreeSet<_> = pending
             .iter()
             .filter_map(Task::conversation)
             .map(|one| one.id())
             .collect();
-        let scopes = service.scopes_of(&address).await?.into_iter();
+        let scopes = service.addresses.scopes_of(&address).await?.into_iter();
         let conversations = scopes.map(|scope| scope.conversation(address));
         let copied = conversations.filter(|one| !pending.contains(&one.id()));
-        Ok(copied.take(Service::TRANSFERS_MAX).map(encode_name).collect())
+        Ok(copied.take(Addresses::TRANSFERS_MAX).map(encode_name).collect())
     }
 }
 

@@ -195,7 +195,10 @@ async fn copy_if_moved_here(
             .record()
             .is_some_and(|record| !record.hosts.contains(&federation.network.id()));
         if is_former && is_hosted_here(federation, access.host(&header.sender)) {
-            let queued = federation.service.copy_before_acting(header.sender, header.scope);
+            let queued = federation
+                .service
+                .addresses
+                .copy_before_acting(header.sender, header.scope);
             queued.await.map_err(unavailable)?;
         }
     }

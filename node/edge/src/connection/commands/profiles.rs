@@ -72,7 +72,7 @@ impl Subject for Profiles {
     ) -> BoxFuture<'static, Result<Vec<Found<TimUserBean>>, Error>> {
         Box::pin(async move {
             let ids = service.access.accounts_for(&viewer, ids).await?;
-            service.refresh(&ids, Part::Profile).await?;
+            service.addresses.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
             let (mut told, mut missing) = (Vec::new(), Vec::new());
             for (id, row) in ids.into_iter().zip(found) {

@@ -1,6 +1,6 @@
 //! The part of an address's account that its two hosts replicate, with the merge rule of data centres.
 
-use crate::service::Service;
+use crate::network::Addresses;
 use tim_catalogue::Report;
 use tim_core::border::account::{AccountRecord, AccountState, LiveAccount, profile};
 use tim_core::id::DataCenterNumber;
@@ -9,7 +9,7 @@ use tim_federation::Address;
 /// The source of a merge. It only keeps the change from being sent back.
 const OTHER_HOST: DataCenterNumber = DataCenterNumber(0);
 
-impl Service {
+impl Addresses {
     /// Returns a hosted address's profile, devices and keys.
     #[crate::boxed]
     pub async fn shared_account(&self, address: &Address) -> Result<Option<AccountRecord>, Report> {

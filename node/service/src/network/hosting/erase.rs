@@ -1,7 +1,7 @@
 //! Erases what a cluster holds only for an address that it no longer hosts. Every step is safe to repeat.
 
 use crate::accounts::revocation;
-use crate::service::Service;
+use crate::network::Addresses;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_federation::{Address, Conversation};
@@ -11,7 +11,7 @@ use tim_store::{Host, Removal};
 /// The pause between two pieces of a conversation, so that other writers hardly wait.
 const PAUSE: Duration = Duration::from_millis(5);
 
-impl Service {
+impl Addresses {
     /// Closes an address's sessions and revokes its login tokens.
     #[crate::boxed]
     pub async fn log_out_address(&self, address: &Address) -> Result<(), Report> {

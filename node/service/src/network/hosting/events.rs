@@ -2,8 +2,8 @@
 
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::network::Addresses;
 use crate::principal::Principal;
-use crate::service::Service;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use tim_catalogue::storage::DISK_FULL;
@@ -19,7 +19,7 @@ const SUBMISSIONS_AT_ONCE: usize = 32;
 /// Messages per page of the search for a deleted user's messages.
 const PAGE_MESSAGES: u32 = 200;
 
-impl Service {
+impl Addresses {
     /// Adds the address's newest record to a conversation's log, unless the log has it or is empty.
     #[crate::boxed]
     pub async fn log_record(&self, host: &Host, scope: Scope) -> Result<(), Error> {

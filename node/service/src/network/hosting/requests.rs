@@ -2,14 +2,14 @@
 
 use super::moving;
 use crate::error::{Error, NetworkError};
-use crate::service::Service;
+use crate::network::Addresses;
 use tim_core::id::{AccountId, ConversationId};
 use tim_federation::{Address, HostRecord, RoomName, Scope, Signed};
 use tim_node_network::HostChange;
 use tim_store::hosting_task::{Kind, Work};
 use tim_store::{Host, Hosting, HostingState};
 
-impl Service {
+impl Addresses {
     /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted already. The caller
     /// has verified the record and the proof, and has claimed the address for `owner`.
     pub(in crate::network) async fn join_as_new_host(

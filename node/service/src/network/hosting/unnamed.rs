@@ -3,7 +3,7 @@
 //! They must be copied like the named ones: an event of this cluster would make the former host's events void here.
 
 use crate::error::Error;
-use crate::service::Service;
+use crate::network::Addresses;
 use futures::future::join_all;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -22,7 +22,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const COPY_POLL: Duration = Duration::from_millis(100);
 const COPY_POLLS: u32 = 50;
 
-impl Service {
+impl Addresses {
     /// Runs before an operation that can begin a direct conversation. If only the contact's hosts have a log, it copies that.
     pub(in crate::network) async fn copy_earlier_log(&self, host: &Host, peer: Address) -> Result<(), Error> {
         let (databases, scope) = (&self.runtime.databases, Scope::Direct(peer));

@@ -20,10 +20,10 @@ const RESPONSE_BYTES_MAX: usize = 1 << 10;
 
 /// One queue per cluster, so that a user's presences arrive in order. A queue exists while a task is sending it.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Signals(Arc<Mutex<HashMap<ClusterId, VecDeque<Signal>>>>);
+pub(super) struct Signals(Arc<Mutex<HashMap<ClusterId, VecDeque<Signal>>>>);
 
 impl Signals {
-    pub(crate) fn push(&self, network: &Arc<Network>, to: ClusterId, signal: Signal) {
+    pub(super) fn push(&self, network: &Arc<Network>, to: ClusterId, signal: Signal) {
         if to == network.id() {
             return;
         }
