@@ -4,24 +4,16 @@ pub(crate) mod allow_list;
 pub(crate) mod edit;
 pub(crate) mod mentions;
 
-use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
-use crate::principal::Principal;
-use crate::service::Service;
 use bytes::Bytes;
-use tim_core::id::{MessageKey, RoomId};
+use tim_core::id::RoomId;
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
     ATTACHMENT, CONTENT_WITHHELD, KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO,
 };
 use tim_wire::structs::operation::NORMAL;
-
-fn has_key(message: &TimMessage, key: &str) -> bool {
-    let extend = message.extend.as_ref();
-    extend.is_some_and(|extend| extend.contains_key(key))
-}
 
 fn check_reaction(message: &TimMessage) -> Result<(), Error> {
     let text_bytes = message.data_string.as_ref().map_or(0, String::len);
@@ -83,22 +75,6 @@ impl Body {
     pub(crate) fn withhold_content(&mut self) {
         let extend = self.0.extend.get_or_insert_default();
         extend.insert(CONTENT_WITHHELD.to_owned(), "1".to_owned());
-    }
-}
-
-impl Service {
-    /// If a message names an attachment, stamps its details and returns the key that the message must be stored under.
-    pub(crate) async fn attachment_key(
-        &self,
-        from: &Principal,
-        chat: impl FnOnce() -> Chat,
-        body: &mut Body,
-    ) -> Result<Option<MessageKey>, Error> {
-        if !has_key(&body.0, ATTACHMENT) {
-            return Ok(None);
-        }
-        self.access.require_messenger()?;
-        Box::pin(self.attach(from, &chat(), &mut body.0)).await.map(Some)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The use cases of a node, independent of any client protocol or connection.
 //!
-//! Adapters change conversations through [`Service::submit`], or through its two halves if they pipeline requests. Events leave the
+//! Adapters change conversations through [`SendPath::submit`], or through its two halves if they pipeline requests. Events leave the
 //! cluster through the transactional [`outbox`]. [`tim`] holds the translations that the adapters for tim's protocols share.
 
 #![warn(clippy::disallowed_methods)]
@@ -9,7 +9,6 @@
 mod access;
 pub mod accounts;
 pub mod attachments;
-mod audience;
 pub mod bots;
 mod chat;
 mod command;
@@ -17,7 +16,6 @@ mod content;
 mod draft;
 mod error;
 mod fields;
-mod friend_requests;
 pub mod history;
 mod history_item;
 mod import;
@@ -25,10 +23,7 @@ mod import_state;
 pub mod limits;
 mod listing;
 pub mod mailboxes;
-mod mention_rule;
-mod messaging;
 pub mod messenger;
-mod moderate;
 pub mod network;
 mod open_streams;
 pub mod outbox;
@@ -41,22 +36,16 @@ pub mod presence_notifier;
 mod principal;
 pub mod profiles;
 pub mod push;
-mod reactions;
 pub mod retention;
-mod rooms;
-mod roster;
 mod search_limits;
+mod send;
 mod send_hook;
-mod send_once;
 mod service;
 mod stream_registry;
 pub mod streamed;
-mod submit;
 mod sync_points;
 pub mod tenants;
 pub mod tim;
-mod transient;
-mod unsolicited;
 pub mod webhooks;
 mod withdrawal;
 
@@ -68,13 +57,14 @@ pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};
 pub use limits::budget::{Budgets, StorageUsage};
 pub use limits::throttle::Throttle;
-pub use moderate::Unmoderated;
 pub use principal::Principal;
 pub use principal::local_store::LocalStore;
-pub use rooms::names_another;
+pub use send::SendPath;
+pub use send::moderate::Unmoderated;
+pub use send::once::Sent;
+pub use send::rooms::names_another;
+pub use send::submit::{Outcome, Prepared};
+pub use send::transient::Relay;
 pub use send_hook::{Verdict as HookVerdict, verdicts as hook_verdicts};
-pub use send_once::Sent;
 pub use service::Service;
-pub use submit::{Outcome, Prepared};
 pub use tenants::limits::{TenantLimits, TenantSession};
-pub use transient::Relay;

@@ -3,13 +3,10 @@
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
-use crate::audience::Audiences;
 use crate::content::edit::merge_stored_edit;
-use crate::friend_requests::OpenRequests;
 use crate::import_state::Imports;
 use crate::limits::budget::Budgets;
 use crate::limits::ceiling;
-use crate::limits::relationships::RelationshipRates;
 use crate::limits::throttle::Throttle;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
@@ -18,10 +15,9 @@ use crate::pending_events::PendingEvents;
 use crate::presence_feed::PresenceFeed;
 use crate::push::Push;
 use crate::search_limits::SearchLimits;
-use crate::send_hook::SendHook;
+use crate::send::SendPath;
 use crate::sync_points::SyncPoints;
 use crate::tenants::Tenants;
-use crate::tenants::settings::PerTenant;
 use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
@@ -33,17 +29,16 @@ pub struct Service {
     pub runtime: Arc<Runtime>,
     pub accounts: Arc<Accounts>,
     pub attachments: Arc<Attachments>,
-    pub budgets: Budgets,
+    pub budgets: Arc<Budgets>,
     pub presence_feed: Arc<PresenceFeed>,
     pub tenants: Arc<Tenants>,
     pub access: Arc<AccessControl>,
     pub addresses: Arc<Addresses>,
+    pub send_path: Arc<SendPath>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
-    pub(crate) send_hooks: PerTenant<Option<SendHook>>,
-    pub(crate) audiences: Audiences,
     pub(crate) events: PendingEvents,
     pub(crate) sync_points: SyncPoints,
     pub(crate) turn_failures: LogLimit,
@@ -51,8 +46,6 @@ pub struct Service {
     pub(crate) imports: Imports,
     pub(crate) streamed: Arc<OpenStreams>,
     pub(crate) search_limits: SearchLimits,
-    pub(crate) open_requests: OpenRequests,
-    pub(crate) relationship_rates: RelationshipRates,
 }
 
 impl Service {
@@ -62,13 +55,21 @@ impl Service {
         let accounts = Arc::new(accounts);
         let access = Arc::new(AccessControl::new(&runtime, &accounts));
         let addresses = Arc::new(Addresses::new(&runtime, &accounts, &access, network.clone()));
+        let attachments = Arc::new(Attachments::new(Arc::clone(&runtime)));
+        let budgets = Arc::new(Budgets::new(Arc::clone(&runtime)));
+        let send_path = Arc::new(SendPath::new(
+            &runtime,
+            &accounts,
+            &access,
+            &addresses,
+            &attachments,
+            &budgets,
+            &tenants,
+        ));
         Self {
-            attachments: Arc::new(Attachments::new(Arc::clone(&runtime))),
-            budgets: Budgets::new(Arc::clone(&runtime)),
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
-            send_hooks: SendHook::start_all(&runtime),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
             imports: Imports::default(),
@@ -78,13 +79,13 @@ impl Service {
             accounts,
             access,
             addresses,
+            attachments,
+            budgets,
+            send_path,
             runtime,
-            audiences: Audiences::default(),
             events: PendingEvents::default(),
             sync_points: SyncPoints::default(),
             turn_failures: LogLimit::default(),
-            open_requests: OpenRequests::default(),
-            relationship_rates: RelationshipRates::default(),
         }
     }
 

@@ -166,6 +166,7 @@ async fn send<N>(
     let command = tim::message_command(&service.runtime.ids, message)?;
     let work = async move {
         service
+            .send_path
             .submit(&principal, command)
             .await
             .map_err(Problem::of_message)

@@ -259,7 +259,7 @@ pub(super) async fn send(
     }
     let work = async move {
         let command = tim::message_command(&service.runtime.ids, message)?;
-        match service.submit(&sender, command).await? {
+        match service.send_path.submit(&sender, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid.0),
             Outcome::Relayed | Outcome::Unchanged => Err(Problem::field("id", "the message was not stored")),
         }

@@ -147,7 +147,7 @@ pub(super) async fn send(
         }
         _ => return Err(Problem::field("peer", "set either peer or room")),
     };
-    let work = async move { Ok(service.send_once(&principal, message).await?) };
+    let work = async move { Ok(service.send_path.send_once(&principal, message).await?) };
     let sent = caller.change("send_message", concerned, work).await?;
     let status = match sent.is_repeat {
         true => StatusCode::OK,

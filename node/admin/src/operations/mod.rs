@@ -365,7 +365,11 @@ pub(super) async fn tell(
             to: to.clone(),
             body: body.clone(),
         };
-        let error = service.submit(&Principal::system(), command).await.err()?;
+        let error = service
+            .send_path
+            .submit(&Principal::system(), command)
+            .await
+            .err()?;
         service
             .runtime
             .metrics
@@ -403,6 +407,7 @@ pub(super) async fn send_for(
     message: TimMessage,
 ) -> Result<(), Problem> {
     service
+        .send_path
         .submit(&actor, tim::message_command(&service.runtime.ids, message)?)
         .await?;
     Ok(())

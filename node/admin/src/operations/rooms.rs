@@ -49,6 +49,7 @@ pub(crate) async fn roster(
         text.unwrap_or_default(),
     );
     service
+        .send_path
         .submit(
             &actor,
             Command::Roster {
@@ -104,7 +105,7 @@ pub(crate) async fn room(
         target: target.transpose()?,
         text: about.text.unwrap_or_default(),
     };
-    service.submit(&actor, command).await?;
+    service.send_path.submit(&actor, command).await?;
     Ok(room)
 }
 
@@ -116,6 +117,7 @@ pub(crate) async fn create(
     private: bool,
 ) -> Result<RoomId, Problem> {
     match service
+        .send_path
         .submit(&founder, Command::CreateRoom { topic, private })
         .await?
     {
@@ -137,6 +139,7 @@ pub(crate) async fn change(
     given: TimRoomBean,
 ) -> Result<(), Problem> {
     service
+        .send_path
         .submit(&actor, tim::room_update(&service.runtime.ids, &room, given)?)
         .await?;
     Ok(())

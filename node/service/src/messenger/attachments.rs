@@ -24,8 +24,7 @@ use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_wire::complete::{TimAttachment, TimLimits, TimResponse, op};
-use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
-use tim_wire::{Tid, TimMessage};
+use tim_wire::extension::message::ATTACHMENT;
 
 /// The paths on the client port begin with this, and end with a ticket.
 pub const PATH_PREFIX: &str = "/attachments/";
@@ -273,35 +272,6 @@ impl Service {
             return Err(AttachmentError::InvalidPath.into());
         };
         Box::pin(self.attachments.cancel(&ticket.account, id)).await
-    }
-
-    /// Describes a message's attachment in its `extend`, and returns the key under which it must be submitted.
-    pub async fn attach(
-        &self,
-        principal: &Principal,
-        chat: &Chat,
-        message: &mut TimMessage,
-    ) -> Result<MessageKey, Error> {
-        self.access.require_messenger()?;
-        let extend = message.extend.get_or_insert_default();
-        let id = extend
-            .get(ATTACHMENT)
-            .and_then(|id| parse_id(id))
-            .ok_or_else(|| {
-                Error::Invalid(format!(
-                    "message.extend: {ATTACHMENT} must be the ID of an upload"
-                ))
-            })?;
-        let attachment = self.attachments.find(&principal.account, id).await?;
-        if attachment.conversation != chat.conversation(&principal.account) {
-            return Err(AttachmentError::NoSuchUpload.into());
-        }
-        extend.insert(ATTACHMENT_NAME.to_owned(), attachment.name.clone());
-        extend.insert(ATTACHMENT_TYPE.to_owned(), attachment.media_type.clone());
-        extend.insert(ATTACHMENT_SIZE.to_owned(), attachment.size.to_string());
-        let (_, content) = Envelope::seal(message.clone(), &Tid::default(), None, None);
-        let client_id = message.id.filter(|id| *id != 0);
-        Box::pin(self.attachments.bind(attachment, client_id, content)).await
     }
 
     /// Returns a message's attachment, and the path to `GET` it from.

@@ -167,7 +167,7 @@ impl Service {
                 return Err(Error::EncryptionNotSetUp(party));
             }
         }
-        match Box::pin(self.commit(draft)).await {
+        match Box::pin(self.send_path.commit(draft)).await {
             Ok(_) | Err(Error::Rule(Refusal::AlreadyEncrypted)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -207,7 +207,7 @@ impl Service {
     /// Commits a draft unless the conversation's key epoch has changed.
     async fn commit_keys(&self, draft: Draft, epoch: u64) -> Result<(), Error> {
         let draft = draft.with_key_epoch(Some(epoch));
-        Box::pin(self.commit(draft)).await.map(drop)
+        Box::pin(self.send_path.commit(draft)).await.map(drop)
     }
 
     /// Returns the caller's grants in order, as far as they fit, with the records of their senders.

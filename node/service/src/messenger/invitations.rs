@@ -13,7 +13,7 @@ use crate::fields::required;
 use crate::listing::list_room;
 use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
-use crate::rooms::notice;
+use crate::send::rooms::notice;
 use crate::service::Service;
 use crate::tim;
 use crate::withdrawal;
@@ -213,7 +213,7 @@ impl Service {
         }
         let target = (room.clone(), principal.account.clone());
         let draft = Draft::in_room(principal, target, RoomOperation::Decline, Default::default());
-        Box::pin(self.commit(draft)).await.map(drop)
+        Box::pin(self.send_path.commit(draft)).await.map(drop)
     }
 
     /// Returns a link's token and its expiry in Unix milliseconds. The principal is the founder or a manager.
@@ -311,7 +311,8 @@ impl Service {
     #[crate::boxed]
     async fn preview_link(&self, principal: &Principal, token: &str) -> Result<TimLinkPreview, Error> {
         let (link, room) = self.valid_link(principal, token).await?;
-        self.count_link_preview(&principal.account, &link.room)?;
+        self.send_path
+            .count_link_preview(&principal.account, &link.room)?;
         if self.standing(principal, &link.room).await?.is_banned() {
             return Err(invalid("the room has banned this account"));
         }
@@ -413,11 +414,11 @@ impl Service {
             target: None,
             text: String::new(),
         };
-        self.limit_unsolicited(principal, &join).await?;
+        self.send_path.limit_unsolicited(principal, &join).await?;
         list_room(&self.runtime.databases, &principal.account, room).await?;
         let sealed = notice(principal, (room, &principal.account), String::new());
         let draft = Draft::in_room(principal, (room.clone(), peer.clone()), operation, sealed);
-        match Box::pin(self.commit(draft)).await {
+        match Box::pin(self.send_path.commit(draft)).await {
             Ok(_) | Err(Error::Rule(Refusal::AlreadyMember)) => Ok(()),
             Err(error) => Err(error),
         }

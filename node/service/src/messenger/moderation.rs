@@ -6,10 +6,10 @@ use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
-use crate::mention_rule::parse_rule;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
-use crate::reactions::{is_removed, reaction_of};
+use crate::send::mention_rule::parse_rule;
+use crate::send::reactions::{is_removed, reaction_of};
 use crate::service::Service;
 use crate::tim::{self, stored_message};
 use bytes::Bytes;
@@ -87,7 +87,7 @@ impl Handler for Request {
                         .access
                         .moderated_room(principal, &room, RoomOperation::Configure)
                         .await?;
-                    service.set_mention_rule(principal, &room, rule).await?;
+                    service.send_path.set_mention_rule(principal, &room, rule).await?;
                 }
             }
             Self::RemoveReaction(room, mid, author) => {
@@ -186,7 +186,7 @@ impl Service {
             operation,
             sealed,
         );
-        Box::pin(self.commit(draft)).await.map(drop)
+        Box::pin(self.send_path.commit(draft)).await.map(drop)
     }
 
     async fn moderate(
@@ -201,7 +201,9 @@ impl Service {
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
         let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());
-        Box::pin(self.commit(draft.with_key(key))).await.map(drop)
+        Box::pin(self.send_path.commit(draft.with_key(key)))
+            .await
+            .map(drop)
     }
 
     /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
@@ -233,7 +235,7 @@ impl Service {
         let sealed = Envelope::seal(revoke, &author.address, to, Some(mid));
         let draft = Draft::new(&author, (conversation, peer.clone()), operation, sealed);
         drop(entry);
-        Box::pin(self.commit(draft)).await.map(drop)
+        Box::pin(self.send_path.commit(draft)).await.map(drop)
     }
 
     /// Closes a room, removes its members and cancels it. After a failure, another call continues with the remaining members.
@@ -254,7 +256,7 @@ impl Service {
                 target,
                 text: String::new(),
             };
-            self.submit(founder, command)
+            self.send_path.submit(founder, command)
         };
         let databases = &self.runtime.databases;
         let mut members = databases.stored_room_accounts(room, &[Standing::MEMBER]).await?;

@@ -88,7 +88,7 @@ impl Service {
             let operations = (Operation::Pin, RoomOperation::Pin);
             let mut draft = Draft::in_chat(principal, chat, operations, change.to_body());
             draft.submission.vouched = vouched;
-            Box::pin(self.commit(draft)).await?;
+            Box::pin(self.send_path.commit(draft)).await?;
         }
         Ok(())
     }

@@ -63,7 +63,7 @@ impl Service {
                     self.events.typists.insert(key, ());
                     return Ok(());
                 } else if found.members > SMALL_ROOM_MEMBERS_MAX {
-                    let audience = self.audiences.of(runtime, room, found.members).await?;
+                    let audience = self.send_path.audiences.of(runtime, room, found.members).await?;
                     let own = runtime.look_up(me).await;
                     let own: Vec<SessionId> = own.iter().map(|entry| entry.origin_id()).collect();
                     relay_event(runtime, &audience.sessions, &own, &event);

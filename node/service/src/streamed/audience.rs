@@ -3,9 +3,9 @@
 use super::Start;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::mention_rule::mentions_everyone;
 use crate::open_streams::{Sessions, look_up};
 use crate::principal::Principal;
+use crate::send::mention_rule::mentions_everyone;
 use crate::service::Service;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub(super) async fn find(
     let config = &runtime.config.streamed_messages;
     let has_pieces = config.unmoderated_pieces
         || config.moderation_interval_millis > 0
-        || !service.has_send_hook(from).await?;
+        || !service.send_path.has_send_hook(from).await?;
     // Read first, so that a change during the other reads shows in the next poll.
     let state = runtime
         .databases
@@ -79,7 +79,7 @@ pub(super) async fn find(
         Chat::Room(room) => {
             let members = Box::pin(service.access.writable_room(room, me)).await?.members;
             if mentions_everyone(extend.as_ref()) {
-                service.check_mention_rule(room, me).await?;
+                service.send_path.check_mention_rule(room, me).await?;
             }
             if has_pieces && members <= config.room_members_max {
                 accounts = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;

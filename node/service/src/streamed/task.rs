@@ -10,9 +10,9 @@ use crate::command::Command;
 use crate::error::Error;
 use crate::open_streams::{BATCH_DELAY, CHECK_TIMEOUT};
 use crate::principal::Principal;
+use crate::send::submit::Outcome;
 use crate::service::Service;
 use crate::stream_registry::StoreLock;
-use crate::submit::Outcome;
 use crate::tim;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,6 +99,7 @@ impl Task {
             let partial = message(&self.start, part.to_owned());
             match self
                 .service
+                .send_path
                 .moderate_partial(&self.from, &self.start.chat, partial)
                 .await
             {
@@ -183,7 +184,7 @@ impl Task {
         if let Some(repeated) = repeated {
             return repeated.confirm(command);
         }
-        match self.service.submit(&self.from, command).await? {
+        match self.service.send_path.submit(&self.from, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid),
             _ => Err(Error::overloaded("the streamed message was not stored")),
         }

@@ -30,7 +30,7 @@ fn text(chat: &Chat, text: &str) -> TimMessage {
 
 async fn post(service: &Service, from: &Principal, message: TimMessage) -> Option<i64> {
     let command = tim::message_command(&service.runtime.ids, message).unwrap();
-    match service.submit(from, command).await.unwrap() {
+    match service.send_path.submit(from, command).await.unwrap() {
         Outcome::Stored { mid, .. } => Some(mid.0.cast_signed()),
         _ => panic!("not stored"),
     }
@@ -167,7 +167,11 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
     let (room, change) = (Chat::Room(id.clone()), |operation| {
         membership(&id, operation, None)
     });
-    service.submit(&alice, change(RoomOperation::Join)).await.unwrap();
+    service
+        .send_path
+        .submit(&alice, change(RoomOperation::Join))
+        .await
+        .unwrap();
     let first = post(&service, &bob, text(&room, "one")).await;
     run(op::HIDE, &room, first).await.unwrap();
     assert!(list(&service, &alice).await.is_empty());
@@ -197,7 +201,7 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
     run(op::HIDE, &room, None).await.unwrap();
     assert!(list(&service, &alice).await.is_empty());
     for operation in [RoomOperation::Leave, RoomOperation::Join] {
-        service.submit(&alice, change(operation)).await.unwrap();
+        service.send_path.submit(&alice, change(operation)).await.unwrap();
     }
     assert_eq!(list(&service, &alice).await.len(), 1);
 }

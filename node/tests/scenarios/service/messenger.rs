@@ -36,7 +36,7 @@ async fn post(
         }
     }
     let command = tim::message_command(&service.runtime.ids, message)?;
-    Ok(match service.submit(from, command).await? {
+    Ok(match service.send_path.submit(from, command).await? {
         Outcome::Stored { mid, .. } => mid,
         Outcome::Relayed | Outcome::Unchanged => Mid(0),
     })
@@ -235,7 +235,7 @@ async fn mute_and_close_stop_transient_and_private_messages() {
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     let room = create_room(&service, &alice).await;
     let join = membership(&room, RoomOperation::Join, None);
-    service.submit(&bob, join).await.unwrap();
+    service.send_path.submit(&bob, join).await.unwrap();
     let chat = Chat::Room(room.clone());
     let expect = async |refusal: Option<Refusal>| {
         let expected = refusal.map(Error::Rule);

@@ -94,8 +94,11 @@ async fn send(
         within: within.cloned(),
         content: Transient::Message(body(within)),
     };
-    let relayed = service.submit(from, relay).await;
-    let stored = service.submit(from, direct(to, within, Operation::Message)).await;
+    let relayed = service.send_path.submit(from, relay).await;
+    let stored = service
+        .send_path
+        .submit(from, direct(to, within, Operation::Message))
+        .await;
     assert_eq!(relayed.err(), stored.clone().err());
     match stored? {
         Outcome::Stored { mid, .. } => Ok(mid),
@@ -109,7 +112,7 @@ async fn roster(service: &Service, from: &Principal, peer: &Principal, operation
         operation,
         text: String::new(),
     };
-    service.submit(from, command).await.unwrap();
+    service.send_path.submit(from, command).await.unwrap();
 }
 
 async fn create_room(service: &Service, founder: &Principal) -> RoomId {
@@ -117,7 +120,8 @@ async fn create_room(service: &Service, founder: &Principal) -> RoomId {
         topic: "topic".to_owned(),
         private: false,
     };
-    let Ok(Outcome::Stored { room: Some(room), .. }) = service.submit(founder, command).await else {
+    let Ok(Outcome::Stored { room: Some(room), .. }) = service.send_path.submit(founder, command).await
+    else {
         panic!("no room was created");
     };
     room
@@ -145,6 +149,7 @@ async fn users_need_friendship_and_their_messages_need_no_lookup() {
     roster(&service, &bob, &alice, Operation::AddFriend).await;
     send(&service, &alice, &bob, None).await.unwrap();
     let prepared = service
+        .send_path
         .prepare(&alice, direct(&bob, None, Operation::Message))
         .now_or_never();
     assert!(matches!(prepared, Some(Ok(Prepared::Store(draft))) if !draft.submission.vouched));
@@ -188,15 +193,18 @@ async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
         Err(Refusal::NotAMember.into())
     );
     service
+        .send_path
         .submit(&bob, membership(&room, RoomOperation::Join, None))
         .await
         .unwrap();
     let seq = send(&service, &alice, &bob, Some(&room)).await.unwrap();
     service
+        .send_path
         .submit(&bob, membership(&room, RoomOperation::Leave, None))
         .await
         .unwrap();
     service
+        .send_path
         .submit(&bob, direct(&alice, None, Operation::Burn(seq)))
         .await
         .unwrap();
@@ -211,8 +219,12 @@ async fn only_the_system_sends_system_messages() {
         body: body(None),
     };
     assert_eq!(
-        service.submit(&alice, notify()).await,
+        service.send_path.submit(&alice, notify()).await,
         Err(Refusal::NotAllowed.into())
     );
-    service.submit(&Principal::system(), notify()).await.unwrap();
+    service
+        .send_path
+        .submit(&Principal::system(), notify())
+        .await
+        .unwrap();
 }

@@ -53,7 +53,7 @@ pub(super) fn submit(
         Err(error) => return fail(connection, error),
     };
     connection.call(
-        |service, principal| async move { service.prepare(&principal, command).await },
+        |service, principal| async move { service.send_path.prepare(&principal, command).await },
         move |connection, prepared| match prepared {
             Ok(Prepared::Store(draft)) => enqueue(connection, frame, draft),
             Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, unmoderated),
@@ -72,15 +72,23 @@ fn relay(
     let Some(live) = &connection.live else { return };
     let cached = live.routes.get(&relay.to, clock::now());
     if let Some(route) = cached.filter(|route| route.vouched == relay.vouched) {
-        return connection.edge.service.relay(&live.principal(), relay, &route);
+        return connection
+            .edge
+            .service
+            .send_path
+            .relay(&live.principal(), relay, &route);
     }
     connection.call(
-        |service, principal| async move { Ok((service.route(&principal, &relay).await?, relay)) },
+        |service, principal| async move { Ok((service.send_path.route(&principal, &relay).await?, relay)) },
         |connection, routed| match (routed, &mut connection.live) {
             (Ok((route, relay)), Some(live)) => {
                 let route = Arc::new(route);
                 live.routes.remember(relay.to.clone(), Arc::clone(&route));
-                connection.edge.service.relay(&live.principal(), relay, &route);
+                connection
+                    .edge
+                    .service
+                    .send_path
+                    .relay(&live.principal(), relay, &route);
             }
             (Ok(_), None) => {}
             (Err(error), _) => fail(connection, error),
@@ -156,7 +164,7 @@ fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmode
         unmoderated.draft().submission.key,
     );
     live.pending.moderation.push(Box::pin(async move {
-        let draft = service.call_send_hook(unmoderated, trace).await;
+        let draft = service.send_path.call_send_hook(unmoderated, trace).await;
         Moderated { key, trace, draft }
     }));
 }

@@ -2,6 +2,7 @@
 //!
 //! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
 
+use super::SendPath;
 use crate::chat::Chat;
 use crate::command::{Body, Command};
 use crate::content::allow_list;
@@ -9,7 +10,6 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::send_hook::{Item, Kind, Verdict};
-use crate::service::Service;
 use crate::tenants::settings::tenant_for;
 use bytes::Bytes;
 use tim_catalogue::protocol::REFUSED_BY_HOOK;
@@ -20,7 +20,7 @@ use tim_telemetry::TraceContext;
 use tim_wire::structs::operation::BUSINESS;
 use tim_wire::{ErrorCode, IdScheme, TimMessage};
 
-/// An authorised draft that must pass [`Service::call_send_hook`].
+/// An authorised draft that must pass [`SendPath::call_send_hook`].
 #[derive(Debug)]
 pub struct Unmoderated {
     pub(crate) draft: Draft,
@@ -134,7 +134,7 @@ fn refusal(reason: &str) -> Error {
     Error::refused(ErrorCode::PermissionDenied, &REFUSED_BY_HOOK, detail)
 }
 
-impl Service {
+impl SendPath {
     /// Returns whether a send hook sees a principal's messages.
     #[crate::boxed]
     pub(crate) async fn has_send_hook(&self, principal: &Principal) -> Result<bool, Error> {

@@ -29,7 +29,7 @@ struct Estimate {
 
 /// The estimates, by addressee.
 #[derive(Debug)]
-pub(crate) struct OpenRequests(ExpiringCache<AccountId, Arc<Mutex<Estimate>>>);
+pub(super) struct OpenRequests(ExpiringCache<AccountId, Arc<Mutex<Estimate>>>);
 
 impl Default for OpenRequests {
     fn default() -> Self {
@@ -39,7 +39,7 @@ impl Default for OpenRequests {
 
 impl OpenRequests {
     /// Checks that `addressee`, which must exist, has room for a friend request of `sender`. A blocked sender gets the same result as any other.
-    pub(crate) async fn admit(
+    pub(super) async fn admit(
         &self,
         runtime: &Runtime,
         sender: &AccountId,

@@ -1,21 +1,21 @@
 //! Stored messages: direct, to rooms, and from the system.
 
+use super::SendPath;
+use super::mention_rule::mentions_everyone;
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_own;
-use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
-use crate::service::Service;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::session::Envelope;
 use tim_wire::Tid;
 
-impl Service {
-    pub(crate) async fn send_direct(
+impl SendPath {
+    pub(super) async fn send_direct(
         &self,
         from: &Principal,
         (to, within): (AccountId, Option<RoomId>),
@@ -91,7 +91,7 @@ impl Service {
     }
 
     /// The room's home checks membership.
-    pub(crate) async fn send_to_room(
+    pub(super) async fn send_to_room(
         &self,
         from: &Principal,
         room: RoomId,
@@ -137,7 +137,7 @@ impl Service {
         self.if_available(draft.with_key(key))
     }
 
-    pub(crate) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {
+    pub(super) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {
         if from.account != AccountId::system() {
             return Err(Refusal::NotAllowed.into());
         }
@@ -154,7 +154,7 @@ impl Service {
     }
 
     /// Fails fast while the conversation's database is down.
-    pub(crate) fn if_available(&self, draft: Draft) -> Result<Draft, Error> {
+    pub(super) fn if_available(&self, draft: Draft) -> Result<Draft, Error> {
         let trouble = self
             .runtime
             .databases

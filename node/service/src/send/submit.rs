@@ -1,15 +1,15 @@
 //! The entry point for commands.
 
+use super::SendPath;
+use super::moderate::{Subject, Unmoderated};
+use super::transient::Relay;
 use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::limits::budget::Prepaid;
-use crate::moderate::{Subject, Unmoderated};
 use crate::principal::Principal;
-use crate::service::Service;
 use crate::tenants::limits::is_message;
 use crate::tenants::settings::tenant_for;
-use crate::transient::Relay;
 use std::sync::Arc;
 use tim_core::conversation::{Entry, Operation, Refusal};
 use tim_core::id::{Mid, RoomId};
@@ -37,7 +37,7 @@ pub enum Outcome {
     Unchanged,
 }
 
-impl Service {
+impl SendPath {
     /// Runs a command and waits for its outcome.
     #[crate::boxed]
     pub async fn submit(&self, principal: &Principal, command: Command) -> Result<Outcome, Error> {
@@ -168,7 +168,7 @@ impl Service {
     }
 
     /// Returns the entry and whether an earlier submission has stored it, or `None` if the draft changes nothing.
-    pub(crate) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
+    pub(super) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
         let Draft { submission, .. } = self.addresses.finish(self.if_available(draft)?).await?;
         let (operation, since) = (submission.operation, Instant::now());

@@ -1,12 +1,12 @@
 //! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
 //! room: that accounts exist, and blocks between them.
 
+use super::SendPath;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_room;
 use crate::principal::Principal;
-use crate::service::Service;
 use crate::withdrawal;
 use bytes::Bytes;
 use tim_core::conversation::{
@@ -33,8 +33,8 @@ pub(crate) fn notice(
     Body::notice(text, Some(room)).seal(from, Some(target), None)
 }
 
-impl Service {
-    pub(crate) async fn create_room(
+impl SendPath {
+    pub(super) async fn create_room(
         &self,
         from: &Principal,
         topic: String,
@@ -77,7 +77,7 @@ impl Service {
         RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))
     }
 
-    pub(crate) async fn update_room(
+    pub(super) async fn update_room(
         &self,
         from: &Principal,
         room: RoomId,
@@ -98,7 +98,7 @@ impl Service {
         Ok(draft.marked_for(from))
     }
 
-    pub(crate) async fn change_membership(
+    pub(super) async fn change_membership(
         &self,
         from: &Principal,
         (room, target): (RoomId, Option<AccountId>),

@@ -1,19 +1,19 @@
 //! Friends and blocked accounts.
 
+use super::SendPath;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::{list_both, list_direct};
 use crate::principal::Principal;
-use crate::service::Service;
 use crate::withdrawal;
 use tim_core::conversation::{Operation, Refusal, Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_store::Listed;
 
-impl Service {
-    pub(crate) async fn change_roster(
+impl SendPath {
+    pub(super) async fn change_roster(
         &self,
         from: &Principal,
         peer: AccountId,

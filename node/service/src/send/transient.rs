@@ -2,12 +2,12 @@
 //!
 //! A [`Route`] is valid for one second, so a stream costs one lookup per second, and the end of a friendship takes effect within it.
 
-use crate::audience::{AUDIENCE_TTL, Audience};
+use super::SendPath;
+use super::audience::{AUDIENCE_TTL, Audience};
+use super::mention_rule::mentions_everyone;
 use crate::command::Transient;
 use crate::error::Error;
-use crate::mention_rule::mentions_everyone;
 use crate::principal::Principal;
-use crate::service::Service;
 use std::sync::Arc;
 use tim_core::id::RoomId;
 use tim_node_runtime::session::{Receiver, Relayed, Route};
@@ -23,8 +23,8 @@ pub struct Relay {
     content: Transient,
 }
 
-impl Service {
-    pub(crate) async fn prepare_relay(
+impl SendPath {
+    pub(super) async fn prepare_relay(
         &self,
         from: &Principal,
         (to, within): (Receiver, Option<RoomId>),

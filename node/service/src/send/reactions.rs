@@ -3,10 +3,10 @@
 //! A home cannot tell a removal from another reaction, because it does not decode bodies. The sender's node therefore marks the
 //! removal's key with the reaction that it removes. That allows exactly one entry, however many requests are in flight.
 
+use super::SendPath;
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
-use crate::service::Service;
 use tim_core::conversation::Reaction;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid};
 use tim_node_runtime::databases::Databases;
@@ -43,9 +43,9 @@ pub(crate) async fn reaction_of(
         .and_then(|found| found.annotations.reactions.get(author).cloned()))
 }
 
-impl Service {
+impl SendPath {
     /// Returns the key for a reaction to `mid` that removes its author's present one, and `None` for any other reaction.
-    pub(crate) async fn removal_key(
+    pub(super) async fn removal_key(
         &self,
         (author, chat): (&AccountId, Chat),
         mid: Mid,

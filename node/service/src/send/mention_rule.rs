@@ -2,10 +2,10 @@
 //!
 //! The setting is a key in the `extend` of the room's details, which every version stores, replicates and returns.
 
+use super::SendPath;
 use crate::command::Command;
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
 use std::collections::BTreeMap;
 use tim_catalogue::protocol::MENTION_RESTRICTED;
 use tim_core::conversation::{Rank, Room, RoomChange, RoomOperation};
@@ -16,7 +16,7 @@ use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
 
 type Keys = BTreeMap<String, String>;
 
-/// Whether a message with this `extend` needs [`Service::check_mention_rule`].
+/// Whether a message with this `extend` needs [`SendPath::check_mention_rule`].
 pub(crate) fn mentions_everyone(extend: Option<&Keys>) -> bool {
     let list = extend.and_then(|extend| extend.get(MENTIONS));
     list.is_some_and(|list| list.split(',').any(|id| id == EVERYONE))
@@ -42,7 +42,7 @@ fn is_restricted(room: &Room) -> bool {
     matches!(given_rule(room.profile.extend.as_ref()), Ok(Some(LEADERS)))
 }
 
-impl Service {
+impl SendPath {
     /// Fails if the account may not mention everyone. Membership is for the caller to check.
     #[crate::boxed]
     pub(crate) async fn check_mention_rule(&self, room: &RoomId, account: &AccountId) -> Result<(), Error> {
@@ -82,7 +82,7 @@ impl Service {
 
     /// An application that replaces a room's `extend` must not lift the restriction by accident.
     #[crate::boxed]
-    pub(crate) async fn keep_mention_rule(&self, room: &RoomId, extend: &mut Keys) -> Result<(), Error> {
+    pub(super) async fn keep_mention_rule(&self, room: &RoomId, extend: &mut Keys) -> Result<(), Error> {
         if given_rule(Some(&*extend))?.is_none()
             && self
                 .access

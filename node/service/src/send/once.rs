@@ -1,15 +1,14 @@
 //! Idempotent sending, for callers without a session.
 
+use super::SendPath;
+use super::submit::Prepared;
 use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
-use crate::submit::Prepared;
 use crate::tim;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
 use tim_core::id::ContentHash;
-
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Tid, TimMessage};
 
@@ -42,7 +41,7 @@ impl Sent {
     }
 }
 
-impl Service {
+impl SendPath {
     /// Stores a message, unless one is stored with the same `id`, sender and conversation.
     #[crate::boxed]
     pub async fn send_once(&self, principal: &Principal, message: TimMessage) -> Result<Sent, Error> {

@@ -1,10 +1,10 @@
 //! Limits on requests that reach other accounts without their consent.
 
+use super::SendPath;
 use crate::command::Command;
 use crate::error::{Error, Limit};
 use crate::limits::relationships::Counted;
 use crate::principal::Principal;
-use crate::service::Service;
 use std::collections::HashSet;
 use tim_catalogue::protocol;
 use tim_core::conversation::{Refusal, RoomOperation, Standing};
@@ -23,7 +23,7 @@ const UNJOINED_ROOMS_MAX: usize = 16;
 
 const FROM_NON_FRIENDS: &str = "limits.rooms_from_non_friends_max";
 
-impl Service {
+impl SendPath {
     /// Applies the limits on size, rate and count to a command that needs no friendship or membership. Administrators are
     /// bound only by the size.
     pub(crate) async fn limit_unsolicited(&self, from: &Principal, command: &Command) -> Result<(), Error> {
@@ -79,7 +79,7 @@ impl Service {
     }
 
     /// Returns whether adding `invitee` to a room must be an invitation. Fails if that would exceed a limit.
-    pub(crate) async fn needs_consent(
+    pub(super) async fn needs_consent(
         &self,
         sender: &AccountId,
         (room, invitee): (&RoomId, &AccountId),
