@@ -311,7 +311,7 @@ impl Shell {
                 .health
                 .raise(Component::Drain, HealthEffect::NotReady, report);
             // The last node of a cluster can store them only while it is in the view.
-            parts.service.until_streams_have_ended().await;
+            parts.service.streams.until_streams_have_ended().await;
             let _ = parts.membership.set_state(MemberState::Draining).await;
             tokio::spawn(async move {
                 left_view(&parts, settle).await;

@@ -40,7 +40,7 @@ pub async fn send_events(service: Arc<Service>) {
         () = events::send_events(&service) => {}
         () = pins::send_events(&service) => {}
         () = read_events::send_events(&service) => {}
-        () = crate::streamed::serve_stops(&service) => {}
+        () = crate::streamed::serve_stops(&service.streams) => {}
         () = crate::withdrawal::follow(&service.runtime) => {}
     }
 }

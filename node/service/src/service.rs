@@ -10,12 +10,12 @@ use crate::limits::ceiling;
 use crate::limits::throttle::Throttle;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
-use crate::open_streams::OpenStreams;
 use crate::pending_events::PendingEvents;
 use crate::presence_feed::PresenceFeed;
 use crate::push::Push;
 use crate::search_limits::SearchLimits;
 use crate::send::SendPath;
+use crate::streamed::Streams;
 use crate::sync_points::SyncPoints;
 use crate::tenants::Tenants;
 use std::sync::Arc;
@@ -35,6 +35,7 @@ pub struct Service {
     pub access: Arc<AccessControl>,
     pub addresses: Arc<Addresses>,
     pub send_path: Arc<SendPath>,
+    pub streams: Arc<Streams>,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
@@ -44,7 +45,6 @@ pub struct Service {
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) imports: Imports,
-    pub(crate) streamed: Arc<OpenStreams>,
     pub(crate) search_limits: SearchLimits,
 }
 
@@ -68,12 +68,12 @@ impl Service {
         ));
         Self {
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
+            streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
             imports: Imports::default(),
-            streamed: Arc::default(),
             search_limits: SearchLimits::new(&runtime.config.search),
             tenants,
             accounts,

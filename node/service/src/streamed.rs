@@ -5,6 +5,8 @@
 
 mod audience;
 pub mod input;
+mod open;
+mod registry;
 mod repeat;
 mod shared;
 mod stop;
@@ -13,10 +15,13 @@ mod task;
 pub use input::Start;
 pub(crate) use stop::serve_stops;
 
+use crate::access::AccessControl;
+use crate::accounts::Accounts;
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
-use crate::stream_registry::{Name, Stoppable};
+use crate::send::SendPath;
+use open::OpenStreams;
+use registry::{Name, Stoppable};
 use repeat::Repeated;
 use shared::Shared;
 use std::sync::Arc;
@@ -27,7 +32,7 @@ use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_core::rate::{Meter, Rate};
 use tim_core::streamed::{Config, Ending};
-use tim_node_runtime::clock;
+use tim_node_runtime::{Runtime, clock};
 use tim_wire::complete::TimEvent;
 use tokio::sync::oneshot;
 
@@ -44,7 +49,32 @@ pub struct Writer {
     stopped: Option<oneshot::Receiver<TimEvent>>,
 }
 
-impl Service {
+/// A node's streamed messages.
+#[derive(Debug)]
+pub struct Streams {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+    send_path: Arc<SendPath>,
+    open: Arc<OpenStreams>,
+}
+
+impl Streams {
+    pub(crate) fn new(
+        runtime: &Arc<Runtime>,
+        accounts: &Arc<Accounts>,
+        access: &Arc<AccessControl>,
+        send_path: &Arc<SendPath>,
+    ) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+            send_path: Arc::clone(send_path),
+            open: Arc::default(),
+        }
+    }
+
     /// Opens a stream, if the principal may send a plain message to the conversation.
     #[crate::boxed]
     pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
@@ -56,7 +86,7 @@ impl Service {
         let moderation_interval = self.moderation_interval(self.send_path.has_send_hook(&from).await?);
         let config = self.stream_config(&start, moderation_interval.is_some())?;
         task::command(&self, &start, String::new(), false)?;
-        let slot = self.streamed.admit(&self.runtime, &from.account)?;
+        let slot = self.open.admit(&self.runtime, &from.account)?;
         if self.is_draining() {
             let detail = "this node is starting or shutting down; start the message on another node";
             return Err(Error::Unavailable(&DRAINING, detail.to_owned()));
@@ -83,8 +113,8 @@ impl Service {
         let ((reply, outcome), (notify, stopped)) = (oneshot::channel(), oneshot::channel());
         let stoppable: Arc<dyn Stoppable> = Arc::<Shared>::clone(&shared);
         let task = task::Task {
-            storing: self.streamed.registry.insert(name.clone(), &stoppable),
-            service: self,
+            storing: self.open.registry.insert(name.clone(), &stoppable),
+            streams: self,
             shared: Arc::clone(&shared),
             from,
             start,
@@ -93,7 +123,7 @@ impl Service {
         };
         tokio::spawn(async move {
             let outcome = Box::pin(task.run(audience)).await;
-            task.service.streamed.registry.remove(&name, &stoppable);
+            task.streams.open.registry.remove(&name, &stoppable);
             drop(slot);
             // The writer may be gone.
             if let Some(event) = task.shared.stop_event() {
@@ -114,7 +144,7 @@ impl Service {
     #[crate::boxed]
     pub async fn until_streams_have_ended(&self) {
         let ended = async {
-            while !self.streamed.is_empty() {
+            while !self.open.is_empty() {
                 tokio::time::sleep(DRAIN_INTERVAL).await;
             }
         };

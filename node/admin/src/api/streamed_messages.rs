@@ -158,7 +158,15 @@ pub(super) async fn write(
         Chat::Peer(peer) => concerned.account(peer.as_str()),
         Chat::Room(room) => concerned.room(room.as_str()),
     };
-    let work = async move { copy(upload, service.start_message(principal, start).await?).await };
+    let work = async move {
+        copy(
+            upload,
+            Arc::clone(&service.streams)
+                .start_message(principal, start)
+                .await?,
+        )
+        .await
+    };
     let number = caller
         .change("stream_message", concerned, work)
         .await?

@@ -37,6 +37,7 @@ impl Handler for Request {
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         service
+            .streams
             .stop_message(principal, &self.chat, &self.writer, self.id)
             .await?;
         Ok(TimResponse::default())

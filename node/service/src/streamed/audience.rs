@@ -1,12 +1,11 @@
 //! Checks a writer's permission, and finds the sessions that may see its pieces.
 
-use super::Start;
+use super::open::{Sessions, look_up};
+use super::{Start, Streams};
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::open_streams::{Sessions, look_up};
 use crate::principal::Principal;
 use crate::send::mention_rule::mentions_everyone;
-use crate::service::Service;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::{Refusal, Standing};
@@ -44,16 +43,16 @@ pub(super) struct Audience {
 
 /// Applies the checks that a stored message must pass.
 pub(super) async fn find(
-    service: &Service,
+    streams: &Streams,
     from: &Principal,
     Start { chat, extend, .. }: &Start,
     earlier: Option<&Audience>,
 ) -> Result<(Audience, Recipients), Error> {
-    let (runtime, me, since) = (&*service.runtime, &from.account, clock::now());
+    let (runtime, me, since) = (&*streams.runtime, &from.account, clock::now());
     let config = &runtime.config.streamed_messages;
     let has_pieces = config.unmoderated_pieces
         || config.moderation_interval_millis > 0
-        || !service.send_path.has_send_hook(from).await?;
+        || !streams.send_path.has_send_hook(from).await?;
     // Read first, so that a change during the other reads shows in the next poll.
     let state = runtime
         .databases
@@ -62,7 +61,7 @@ pub(super) async fn find(
         .pop();
     let state = state.unwrap_or_default();
     if from.is_administered {
-        Box::pin(service.accounts.require(me)).await?;
+        Box::pin(streams.accounts.require(me)).await?;
     }
     let (mut vouched, mut accounts) = (false, Vec::new());
     match chat {
@@ -71,15 +70,15 @@ pub(super) async fn find(
             vouched = match earlier {
                 // Authorising an administrator writes to the conversation lists.
                 Some(earlier) if from.is_administered => earlier.vouched,
-                _ => Box::pin(service.access.authorise(from, peer, None, None)).await?,
+                _ => Box::pin(streams.access.authorise(from, peer, None, None)).await?,
             };
-            Box::pin(service.access.check_relations(me, peer, vouched)).await?;
+            Box::pin(streams.access.check_relations(me, peer, vouched)).await?;
             accounts.extend([me.clone(), peer.clone()]);
         }
         Chat::Room(room) => {
-            let members = Box::pin(service.access.writable_room(room, me)).await?.members;
+            let members = Box::pin(streams.access.writable_room(room, me)).await?.members;
             if mentions_everyone(extend.as_ref()) {
-                service.send_path.check_mention_rule(room, me).await?;
+                streams.send_path.check_mention_rule(room, me).await?;
             }
             if has_pieces && members <= config.room_members_max {
                 accounts = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
@@ -111,19 +110,19 @@ impl Audience {
     /// Returns the present recipients. While the conversation is unchanged, this takes no query of its own.
     pub(super) async fn refresh(
         &mut self,
-        service: &Service,
+        streams: &Streams,
         from: &Principal,
         start: &Start,
         now: Moment,
     ) -> Result<Recipients, Error> {
         if !self.is_due(now) {
             let asked = (start.chat.conversation(&from.account), Arc::clone(&self.accounts));
-            let polled = service.streamed.poll(&service.runtime, asked).await;
+            let polled = streams.open.poll(&streams.runtime, asked).await;
             if let Some((_, sessions)) = polled.filter(|(version, _)| *version == self.version) {
                 return Ok(self.recipients(from, &sessions));
             }
         }
-        let (audience, recipients) = Box::pin(find(service, from, start, Some(&*self))).await?;
+        let (audience, recipients) = Box::pin(find(streams, from, start, Some(&*self))).await?;
         let due = if self.is_due(now) {
             now.plus_ms(FULL_CHECK_MS)
         } else {

@@ -1,9 +1,8 @@
 //! A stream whose ID already names a message. It relays and stores nothing, so that replaced text does not come back.
 
-use super::Start;
+use super::{Start, Streams};
 use crate::command::Command;
 use crate::error::Error;
-use crate::service::Service;
 use crate::tim;
 use tim_catalogue::protocol::MESSAGE_ID_IN_USE;
 use tim_core::id::{AccountId, ContentHash, Mid};
@@ -22,11 +21,11 @@ impl Repeated {
     /// Fails if the stored message is incomplete, because no finished stream can equal it.
     #[crate::boxed]
     pub(super) async fn find(
-        service: &Service,
+        streams: &Streams,
         sender: &AccountId,
         start: &Start,
     ) -> Result<Option<Self>, Error> {
-        let (databases, conversation) = (&service.runtime.databases, start.chat.conversation(sender));
+        let (databases, conversation) = (&streams.runtime.databases, start.chat.conversation(sender));
         let Some((entry, content)) = databases
             .message_with_id(&conversation, (sender, start.id))
             .await?

@@ -2,10 +2,10 @@
 
 use super::Start;
 use super::audience::{Recipient, Recipients};
+use super::registry::Stoppable;
 use super::repeat::Repeated;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::stream_registry::Stoppable;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -1,11 +1,10 @@
 //! A reader stops a stream. Only the writer's node knows where the stream is, so the request and its answer go to every node.
 
-use super::Start;
+use super::registry::{Name, Registry};
+use super::{Start, Streams};
 use crate::chat::Chat;
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::service::Service;
-use crate::stream_registry::{Name, Registry};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +69,7 @@ impl Drop for Pending<'_> {
     }
 }
 
-impl Service {
+impl Streams {
     /// Ends the stream `id` of `writer`. It succeeds for a message that is already stored too, so it can be retried.
     #[crate::boxed]
     pub(crate) async fn stop_message(
@@ -80,7 +79,7 @@ impl Service {
         writer: &AccountId,
         id: i64,
     ) -> Result<(), Error> {
-        let (me, registry) = (&reader.account, &self.streamed.registry);
+        let (me, registry) = (&reader.account, &self.open.registry);
         self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts.refuse_address(me, "a streamed message")?;
         self.access.check_chat(me, chat)?;
@@ -146,9 +145,9 @@ impl Service {
 }
 
 /// Handles the signals of all nodes. Never returns.
-pub(crate) async fn serve_stops(service: &Service) {
+pub(crate) async fn serve_stops(streams: &Streams) {
     let inbox = Arc::new(Mailbox::default());
-    service
+    streams
         .runtime
         .sessions
         .insert_guest(NODE_INBOX, Arc::clone(&inbox));
@@ -156,15 +155,15 @@ pub(crate) async fn serve_stops(service: &Service) {
         let mut inputs = Vec::new();
         std::future::poll_fn(|context| inbox.poll_take(context, &mut inputs)).await;
         for signal in inputs.iter().filter_map(Signal::of) {
-            handle(service, signal);
+            handle(streams, signal);
         }
         // The mailbox itself never yields while it has inputs.
         tokio::task::yield_now().await;
     }
 }
 
-fn handle(service: &Service, signal: Signal) {
-    let registry = &service.streamed.registry;
+fn handle(streams: &Streams, signal: Signal) {
+    let registry = &streams.open.registry;
     match signal {
         Signal::Stop {
             ticket,
@@ -174,7 +173,7 @@ fn handle(service: &Service, signal: Signal) {
         } => {
             for attempt in registry.get(&stream) {
                 let is_allowed = attempt.stop(&reader, is_privileged);
-                Signal::Answer { ticket, is_allowed }.broadcast(&service.runtime);
+                Signal::Answer { ticket, is_allowed }.broadcast(&streams.runtime);
             }
         }
         Signal::Answer { ticket, is_allowed } => {

@@ -1,18 +1,17 @@
 //! The task of one stream: rechecks and moderates it while it is open, then stores it.
 
-use super::Start;
 use super::audience::Audience;
+use super::open::{BATCH_DELAY, CHECK_TIMEOUT};
+use super::registry::StoreLock;
 use super::repeat::Repeated;
 use super::shared::Shared;
+use super::{Start, Streams};
 use crate::accounts::access::Access;
 use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
-use crate::open_streams::{BATCH_DELAY, CHECK_TIMEOUT};
 use crate::principal::Principal;
 use crate::send::submit::Outcome;
-use crate::service::Service;
-use crate::stream_registry::StoreLock;
 use crate::tim;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +33,7 @@ const STORE_RETRIES: u32 = 5;
 const STORE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Task {
-    pub(super) service: Arc<Service>,
+    pub(super) streams: Arc<Streams>,
     pub(super) shared: Arc<Shared>,
     pub(super) from: Principal,
     pub(super) start: Start,
@@ -69,7 +68,7 @@ impl Task {
             stored.unwrap_or_else(|_| Err(Error::overloaded(detail)))
         };
         self.shared.close(stored.is_ok());
-        self.service.streamed.count_ended(match stored {
+        self.streams.open.count_ended(match stored {
             Ok(_) if is_finished => "complete",
             Ok(_) if ending == Ending::Stopped => "stopped",
             Ok(_) => "incomplete",
@@ -98,7 +97,7 @@ impl Task {
             }
             let partial = message(&self.start, part.to_owned());
             match self
-                .service
+                .streams
                 .send_path
                 .moderate_partial(&self.from, &self.start.chat, partial)
                 .await
@@ -119,7 +118,7 @@ impl Task {
     async fn recheck(&self, mut audience: Audience) {
         loop {
             sleep(CHECK_INTERVAL.saturating_sub(BATCH_DELAY)).await;
-            if self.service.is_draining() {
+            if self.streams.is_draining() {
                 return self.shared.update(|stream, _, _| stream.end(Ending::Drain));
             }
             let since = clock::now();
@@ -128,7 +127,7 @@ impl Task {
                     self.require_access().await?;
                 }
                 audience
-                    .refresh(&self.service, &self.from, &self.start, since)
+                    .refresh(&self.streams, &self.from, &self.start, since)
                     .await
             };
             match timeout(CHECK_TIMEOUT, refresh).await {
@@ -141,7 +140,7 @@ impl Task {
     }
 
     async fn require_access(&self) -> Result<(), Error> {
-        let (accounts, account) = (&self.service.accounts, &self.from.account);
+        let (accounts, account) = (&self.streams.accounts, &self.from.account);
         let is_revoked = match (self.access, self.from.session) {
             (None, _) => false,
             (Some(access), Some(_)) => Box::pin(accounts.is_logged_out(account, access)).await?,
@@ -163,7 +162,7 @@ impl Task {
     async fn store(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
         let _storing = self.storing.lock().await;
         let repeated = match self.shared.repeated {
-            None => retried(|| Repeated::find(&self.service, &self.from.account, &self.start)).await?,
+            None => retried(|| Repeated::find(&self.streams, &self.from.account, &self.start)).await?,
             known => known,
         };
         retried(|| self.submit(text, is_incomplete, repeated)).await
@@ -177,14 +176,14 @@ impl Task {
     ) -> Result<Mid, Error> {
         if is_incomplete {
             // Deleting an account disconnects its writers, which must then leave nothing.
-            self.service.accounts.require(&self.from.account).await?;
+            self.streams.accounts.require(&self.from.account).await?;
         }
         self.require_access().await?;
-        let command = command(&self.service, &self.start, text.to_owned(), is_incomplete)?;
+        let command = command(&self.streams, &self.start, text.to_owned(), is_incomplete)?;
         if let Some(repeated) = repeated {
             return repeated.confirm(command);
         }
-        match self.service.send_path.submit(&self.from, command).await? {
+        match self.streams.send_path.submit(&self.from, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid),
             _ => Err(Error::overloaded("the streamed message was not stored")),
         }
@@ -226,12 +225,12 @@ fn message(start: &Start, text: String) -> TimMessage {
 
 /// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added afterwards.
 pub(super) fn command(
-    service: &Service,
+    streams: &Streams,
     start: &Start,
     text: String,
     is_incomplete: bool,
 ) -> Result<Command, Error> {
-    let mut command = tim::message_command(&service.runtime.ids, message(start, text))?;
+    let mut command = tim::message_command(&streams.runtime.ids, message(start, text))?;
     if is_incomplete && let Command::SendDirect { body, .. } | Command::SendToRoom { body, .. } = &mut command
     {
         body.0

@@ -4,6 +4,7 @@ use crate::connection::{Connection, Continuation, Operation};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tim_catalogue::protocol::STREAM_INTERRUPTED;
 use tim_node_service::policy::{Route, StreamStep};
@@ -105,7 +106,7 @@ fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond:
     };
     let open_max = runtime.config.streamed_messages.streams_per_account_max as usize;
     connection.call(
-        |service, principal| service.start_message(principal, start),
+        |service, principal| Arc::clone(&service.streams).start_message(principal, start),
         move |connection, writer| {
             let result = writer.map(|mut writer| {
                 let writers = connection.writers.get_or_insert_default();

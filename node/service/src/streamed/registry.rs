@@ -9,29 +9,29 @@ use tokio::sync::oneshot;
 
 /// Names a stream, and the message that it becomes.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Name {
-    pub(crate) conversation: ConversationId,
-    pub(crate) writer: AccountId,
-    pub(crate) id: i64,
+pub(super) struct Name {
+    pub(super) conversation: ConversationId,
+    pub(super) writer: AccountId,
+    pub(super) id: i64,
 }
 
 /// An open stream, as its readers see it.
-pub(crate) trait Stoppable: Send + Sync {
+pub(super) trait Stoppable: Send + Sync {
     /// Stops the stream if the reader is privileged or wrote the message that it replies to. Returns whether it did.
     fn stop(&self, reader: &AccountId, is_privileged: bool) -> bool;
 }
 
 /// Held by the stream of a name that is being stored.
-pub(crate) type StoreLock = Arc<tokio::sync::Mutex<()>>;
+pub(super) type StoreLock = Arc<tokio::sync::Mutex<()>>;
 
 /// The streams of one name. A retry can overlap the stream that it repeats.
 type Attempts = (Vec<Arc<dyn Stoppable>>, StoreLock);
 
 #[derive(Default)]
-pub(crate) struct Registry {
+pub(super) struct Registry {
     streams: Mutex<HashMap<Name, Attempts>>,
     /// By ticket. The answer is whether the reader may stop the stream.
-    pub(crate) requests: Mutex<HashMap<u64, oneshot::Sender<bool>>>,
+    pub(super) requests: Mutex<HashMap<u64, oneshot::Sender<bool>>>,
 }
 
 impl std::fmt::Debug for Registry {
@@ -41,14 +41,14 @@ impl std::fmt::Debug for Registry {
 }
 
 impl Registry {
-    pub(crate) fn insert(&self, name: Name, stream: &Arc<dyn Stoppable>) -> StoreLock {
+    pub(super) fn insert(&self, name: Name, stream: &Arc<dyn Stoppable>) -> StoreLock {
         let mut all = self.streams.lock();
         let (streams, lock) = all.entry(name).or_default();
         streams.push(Arc::clone(stream));
         Arc::clone(lock)
     }
 
-    pub(crate) fn remove(&self, name: &Name, stream: &Arc<dyn Stoppable>) {
+    pub(super) fn remove(&self, name: &Name, stream: &Arc<dyn Stoppable>) {
         let mut all = self.streams.lock();
         if let Some((streams, _)) = all.get_mut(name) {
             streams.retain(|other| !Arc::ptr_eq(other, stream));
@@ -58,7 +58,7 @@ impl Registry {
         }
     }
 
-    pub(crate) fn get(&self, name: &Name) -> Vec<Arc<dyn Stoppable>> {
+    pub(super) fn get(&self, name: &Name) -> Vec<Arc<dyn Stoppable>> {
         let all = self.streams.lock();
         all.get(name)
             .map(|(streams, _)| streams.clone())

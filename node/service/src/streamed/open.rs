@@ -1,7 +1,7 @@
 //! The state that a node's streamed messages share: their count, their names, and the batches in which they are checked.
 
+use super::registry::Registry;
 use crate::error::Error;
-use crate::stream_registry::Registry;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use tim_wire::ErrorCode;
 use tokio::sync::oneshot;
 
 /// How long a batch waits for further streams.
-pub(crate) const BATCH_DELAY: Duration = Duration::from_millis(50);
+pub(super) const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The time allowed for a batch, or for the check of one stream.
-pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 const ACCOUNTS_PER_LOOKUP: usize = 8_192;
 
 /// The open sessions of some accounts.
-pub(crate) type Sessions = HashMap<AccountId, Vec<SessionEntry>>;
+pub(super) type Sessions = HashMap<AccountId, Vec<SessionEntry>>;
 
 #[derive(Debug)]
 struct Poll {
@@ -37,18 +37,18 @@ struct Counts {
 }
 
 #[derive(Debug)]
-pub(crate) struct OpenStreams {
+pub(super) struct OpenStreams {
     counts: Mutex<Counts>,
     /// The next batch. Its first poll starts the task that runs it.
     polls: Mutex<Vec<Poll>>,
-    pub(crate) registry: Registry,
+    pub(super) registry: Registry,
     open: UpDownCounter,
     ended: Counter,
 }
 
 /// Counts one stream against the limits until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Slot(Arc<OpenStreams>, AccountId);
+pub(super) struct Slot(Arc<OpenStreams>, AccountId);
 
 impl Default for OpenStreams {
     fn default() -> Self {
@@ -63,7 +63,7 @@ impl Default for OpenStreams {
 }
 
 impl OpenStreams {
-    pub(crate) fn admit(self: &Arc<Self>, runtime: &Runtime, account: &AccountId) -> Result<Slot, Error> {
+    pub(super) fn admit(self: &Arc<Self>, runtime: &Runtime, account: &AccountId) -> Result<Slot, Error> {
         let (config, mut counts) = (&runtime.config.streamed_messages, self.counts.lock());
         let own = counts.by_account.get(account).copied().unwrap_or(0);
         for (key, count, max) in [
@@ -92,17 +92,17 @@ impl OpenStreams {
         Ok(Slot(Arc::clone(self), account.clone()))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.counts.lock().total == 0
     }
 
-    pub(crate) fn count_ended(&self, outcome: &'static str) {
+    pub(super) fn count_ended(&self, outcome: &'static str) {
         self.ended.add(1, &[attribute(&names::STREAMED_OUTCOME, outcome)]);
     }
 
     /// Returns a conversation's version and the sessions of at least `accounts`, with queries that many streams share.
     /// Returns `None` if any database of the batch has failed.
-    pub(crate) async fn poll(
+    pub(super) async fn poll(
         self: &Arc<Self>,
         runtime: &Arc<Runtime>,
         (conversation, accounts): (ConversationId, Arc<[AccountId]>),
@@ -145,7 +145,7 @@ async fn run_batch(runtime: &Runtime, polls: Vec<Poll>) {
     }
 }
 
-pub(crate) async fn look_up(runtime: &Runtime, accounts: &[AccountId]) -> Sessions {
+pub(super) async fn look_up(runtime: &Runtime, accounts: &[AccountId]) -> Sessions {
     let mut sessions = Sessions::new();
     for accounts in accounts.chunks(ACCOUNTS_PER_LOOKUP) {
         sessions.extend(runtime.look_up_all(accounts.to_vec()).await);
