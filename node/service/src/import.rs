@@ -5,16 +5,20 @@
 mod batch;
 mod directory;
 mod messages;
+mod state;
 
-use crate::attachments::UploadBody;
+use crate::access::AccessControl;
+use crate::accounts::Accounts;
+use crate::attachments::{Attachments, UploadBody};
 use crate::error::Error;
-use crate::service::Service;
 use batch::Batch;
 use directory::{Directory, References, Stop};
+use state::State;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
 use tim_core::feature::Feature;
 use tim_import_format::{BatchResult, Mode, Outcome, Record};
+use tim_node_runtime::Runtime;
 use tim_wire::ErrorCode;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -23,11 +27,36 @@ const LINES_MAX: usize = 10_000;
 /// Records that are handled before other tasks get a turn.
 const RECORDS_PER_TURN: usize = 64;
 
-impl Service {
+/// Runs the batches of bulk imports.
+#[derive(Debug)]
+pub struct Importer {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+    attachments: Arc<Attachments>,
+    state: State,
+}
+
+impl Importer {
+    pub(crate) fn new(
+        runtime: &Arc<Runtime>,
+        accounts: &Arc<Accounts>,
+        access: &Arc<AccessControl>,
+        attachments: &Arc<Attachments>,
+    ) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+            attachments: Arc::clone(attachments),
+            state: State::default(),
+        }
+    }
+
     /// Returns the permit for one batch, or why this node cannot import it now.
     pub fn admit_import(&self) -> Result<OwnedSemaphorePermit, Error> {
         self.require_import()?;
-        let permit = Arc::clone(&self.imports.permits).try_acquire_owned();
+        let permit = Arc::clone(&self.state.permits).try_acquire_owned();
         permit.map_err(|_| Error::overloaded("too many concurrent import batches; send the batch again"))
     }
 

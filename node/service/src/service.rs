@@ -4,7 +4,7 @@ use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
-use crate::import_state::Imports;
+use crate::import::Importer;
 use crate::limits::budget::Budgets;
 use crate::limits::ceiling;
 use crate::limits::throttle::Throttle;
@@ -36,6 +36,7 @@ pub struct Service {
     pub addresses: Arc<Addresses>,
     pub send_path: Arc<SendPath>,
     pub streams: Arc<Streams>,
+    pub importer: Importer,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
@@ -44,7 +45,6 @@ pub struct Service {
     pub(crate) sync_points: SyncPoints,
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
-    pub(crate) imports: Imports,
     pub(crate) search_limits: SearchLimits,
 }
 
@@ -69,11 +69,11 @@ impl Service {
         Self {
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
+            importer: Importer::new(&runtime, &accounts, &access, &attachments),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
-            imports: Imports::default(),
             search_limits: SearchLimits::new(&runtime.config.search),
             tenants,
             accounts,

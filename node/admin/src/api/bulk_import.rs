@@ -56,7 +56,7 @@ pub(super) async fn records(
 ) -> Result<Json<BatchResult>, Problem> {
     let service = Arc::clone(&caller.service);
     let mode = options.mode()?;
-    let permit = service.admit_import()?;
+    let permit = service.importer.admit_import()?;
     let lines = axum::body::to_bytes(body, LINE_BYTES_MAX).await.map_err(|_| {
         let observed =
             format!("the batch exceeds {LINE_BYTES_MAX} bytes or is truncated; send fewer records");
@@ -64,7 +64,7 @@ pub(super) async fn records(
     })?;
     let work = async move {
         let _permit = permit;
-        service.import(&lines, mode).await.map_err(Problem::from)
+        service.importer.import(&lines, mode).await.map_err(Problem::from)
     };
     let result = match mode {
         Mode::Apply => caller.change("import_records", Concerned::default(), work),
@@ -97,7 +97,10 @@ pub(super) async fn file(
     let mut content: UploadBody = stream::iter([Ok::<_, std::io::Error>(start)]).chain(rest).boxed();
     let service = Arc::clone(&caller.service);
     let work = async move {
-        let imported = service.import_file(&line, options.size, &mut content).await;
+        let imported = service
+            .importer
+            .import_file(&line, options.size, &mut content)
+            .await;
         imported.map_err(Problem::from)
     };
     Ok(Json(

@@ -1,10 +1,10 @@
 //! Collects the changes of a batch's records, and writes them.
 
+use super::Importer;
 use super::directory::{Directory, Known, References, Stop};
 use super::messages::{self, binaries, past};
 use crate::accounts::bulk::{self, Wanted};
 use crate::error::Error;
-use crate::service::Service;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Group {
 }
 
 pub(super) struct Batch<'a> {
-    service: &'a Service,
+    importer: &'a Importer,
     directory: Directory,
     mode: Mode,
     new_accounts: Vec<Account>,
@@ -68,10 +68,10 @@ fn created_ns(time: Option<format::Time>) -> Result<i64, String> {
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn new(service: &'a Service, directory: Directory, mode: Mode, lines: usize) -> Self {
-        let attachments = &service.runtime.config.attachments;
+    pub(super) fn new(importer: &'a Importer, directory: Directory, mode: Mode, lines: usize) -> Self {
+        let attachments = &importer.runtime.config.attachments;
         Self {
-            service,
+            importer,
             directory,
             mode,
             new_accounts: Vec::new(),
@@ -154,14 +154,14 @@ impl<'a> Batch<'a> {
     }
 
     async fn account(&mut self, index: usize, record: format::Account) -> Result<(), Stop> {
-        let users = self.service.accounts.users.refuse_changes();
+        let users = self.importer.accounts.users.refuse_changes();
         users.map_err(|error| format!("{error}; leave the account's record out"))?;
         let (name, known) = self.directory.name("account", &record.account)?;
         let name = match &record.domain {
             Some(domain) => bulk::with_domain(name.clone(), domain)?,
             None => name.clone(),
         };
-        let has_tenants = self.service.runtime.config.tenants.enabled;
+        let has_tenants = self.importer.runtime.config.tenants.enabled;
         let stated = Tenant::new(name.domain().filter(|_| has_tenants).unwrap_or_default());
         let tenant = known
             .and_then(|known| known.tenant.clone())
@@ -314,19 +314,19 @@ impl<'a> Batch<'a> {
         (index, references): (usize, &mut References),
         record: Box<format::Message>,
     ) -> Result<(), Stop> {
-        let service = self.service;
-        let addressed = messages::address(service, &self.directory, references, &record)?;
+        let importer = self.importer;
+        let addressed = messages::address(importer, &self.directory, references, &record)?;
         let sent_ns = past("sentAt", record.sent_at)?;
         let (mut upload, mut lacks_file) = (None, false);
         if let (Some(file), Mode::Apply) = (&addressed.file, self.mode) {
-            upload = service
+            upload = importer
                 .attachments
                 .find_imported(file)
                 .await
                 .map_err(Stop::Failed)?;
             lacks_file = upload.is_none();
         }
-        let store = service.runtime.databases.store();
+        let store = importer.runtime.databases.store();
         let quoted = record.reply_to.as_deref();
         let reply_to = quoted.map(|id| store.imported_key(&addressed.conversation, id));
         let body = match self.mode {
@@ -366,7 +366,7 @@ impl<'a> Batch<'a> {
                 placement::direct_conversation(&account, &self.directory.account(references, "peer", peer)?)
             }
         };
-        let store = self.service.runtime.databases.store();
+        let store = self.importer.runtime.databases.store();
         let first_unread = record.first_unread.as_deref();
         let first_unread = first_unread.map(|id| store.imported_key(&conversation, id));
         let group = self.groups.entry(conversation).or_default();
@@ -381,7 +381,7 @@ impl<'a> Batch<'a> {
     }
 
     pub(super) async fn finish(mut self) -> Result<BatchResult, Error> {
-        let runtime = &self.service.runtime;
+        let runtime = &self.importer.runtime;
         let writes = self.mode == Mode::Apply;
         if writes {
             runtime.databases.create_accounts(&self.new_accounts).await?;
@@ -389,7 +389,7 @@ impl<'a> Batch<'a> {
                 let change = |account: &mut Account| wanted.apply(account).is_changed;
                 runtime.databases.change_account(id, &change).await?;
             }
-            list(self.service, list_entries(&self.groups)).await?;
+            list(self.importer, list_entries(&self.groups)).await?;
         }
         let (mut imports, mut lines) = (Vec::new(), Vec::new());
         for (conversation, group) in std::mem::take(&mut self.groups) {
@@ -468,12 +468,12 @@ fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
 }
 
 /// Makes the list entries durable before their conversations change.
-async fn list(service: &Service, mut entries: Vec<ListEntry>) -> Result<(), Error> {
-    let databases = &service.runtime.databases;
+async fn list(importer: &Importer, mut entries: Vec<ListEntry>) -> Result<(), Error> {
+    let databases = &importer.runtime.databases;
     let rewind_epoch = databases.store().rewind_epoch();
     // The ID of a deleted external user can return, with an empty list.
-    if !service.accounts.users.are_external() {
-        service.imports.retain_unlisted(rewind_epoch, &mut entries);
+    if !importer.accounts.users.are_external() {
+        importer.state.retain_unlisted(rewind_epoch, &mut entries);
     }
     let (hashes, entries): (Vec<u64>, Vec<(AccountId, ListedConversation)>) = entries.into_iter().unzip();
     if databases.list_all(&entries).await?.contains(&Listing::Deleted) {
@@ -481,8 +481,8 @@ async fn list(service: &Service, mut entries: Vec<ListEntry>) -> Result<(), Erro
             "an account of the batch has just been deleted; send the batch again",
         ));
     }
-    if !service.accounts.users.are_external() {
-        service.imports.note_listed(rewind_epoch, hashes);
+    if !importer.accounts.users.are_external() {
+        importer.state.note_listed(rewind_epoch, hashes);
     }
     Ok(())
 }

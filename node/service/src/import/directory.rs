@@ -1,8 +1,8 @@
 //! The accounts and rooms that a batch refers to. Each is resolved and read once.
 
+use super::Importer;
 use crate::accounts::{LoginName, bulk};
 use crate::error::Error;
-use crate::service::Service;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
@@ -109,8 +109,8 @@ fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, String> {
     Ok(LoginName::from(id))
 }
 
-fn resolve_room(service: &Service, id: &Id) -> Result<RoomId, String> {
-    let (ids, store) = (&service.runtime.ids, service.runtime.databases.store());
+fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, String> {
+    let (ids, store) = (&importer.runtime.ids, importer.runtime.databases.store());
     let text = match id {
         Id::Name { name, .. } if name.is_empty() => return Err("the name is empty".to_owned()),
         Id::Name { name, domain } => ids.room_id(store.imported_room_seed(name, domain), domain),
@@ -131,12 +131,12 @@ fn resolved<'a, T>(all: &'a BTreeMap<Id, Result<T, String>>, field: &str, id: &I
 impl Directory {
     #[crate::boxed]
     pub(super) async fn load(
-        service: &Service,
+        importer: &Importer,
         records: &[(usize, Record)],
         mode: Mode,
     ) -> Result<Self, Error> {
-        let mut directory = Self::resolve(service, records, mode);
-        let runtime = &service.runtime;
+        let mut directory = Self::resolve(importer, records, mode);
+        let runtime = &importer.runtime;
         let accounts: BTreeSet<AccountId> = directory
             .names
             .values()
@@ -152,8 +152,8 @@ impl Directory {
                     directory.deleted.insert(id);
                     continue;
                 }
-                AccountRow::Missing if !service.accounts.users.are_external() => continue,
-                AccountRow::Missing => match service.accounts.exists(&id).await? {
+                AccountRow::Missing if !importer.accounts.users.are_external() => continue,
+                AccountRow::Missing => match importer.accounts.exists(&id).await? {
                     true => None,
                     false => continue,
                 },
@@ -173,17 +173,17 @@ impl Directory {
         Ok(directory)
     }
 
-    fn resolve(service: &Service, records: &[(usize, Record)], mode: Mode) -> Self {
+    fn resolve(importer: &Importer, records: &[(usize, Record)], mode: Mode) -> Self {
         let (mut names, mut room_ids) = (BTreeMap::new(), BTreeMap::new());
         for (_, record) in records {
             let (accounts, room) = subjects(record);
             for id in accounts.into_iter().flatten() {
                 if !names.contains_key(id) {
-                    names.insert(id.clone(), resolve_account(&service.runtime.ids, id));
+                    names.insert(id.clone(), resolve_account(&importer.runtime.ids, id));
                 }
             }
             if let Some(id) = room.filter(|id| !room_ids.contains_key(*id)) {
-                room_ids.insert(id.clone(), resolve_room(service, id));
+                room_ids.insert(id.clone(), resolve_room(importer, id));
             }
         }
         Self {

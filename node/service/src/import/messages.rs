@@ -1,10 +1,10 @@
 //! Turns a message's record into its entry.
 
+use super::Importer;
 use super::directory::{Directory, References, Stop};
 use crate::attachments::ImportedFile;
 use crate::attachments::description::{file_name, media_type};
 use crate::command::Body;
-use crate::service::Service;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::conversation::{Entry, EntryKind};
@@ -59,7 +59,7 @@ fn description(file: &Attachment) -> Result<(String, String), String> {
 }
 
 pub(super) fn address(
-    service: &Service,
+    importer: &Importer,
     directory: &Directory,
     references: &mut References,
     message: &Message,
@@ -80,7 +80,7 @@ pub(super) fn address(
         Some(room) if to.is_none() => placement::room_conversation(room),
         _ => placement::direct_conversation(&sender, to.as_ref().unwrap_or(&sender)),
     };
-    let key = service
+    let key = importer
         .runtime
         .databases
         .store()

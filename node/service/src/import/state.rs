@@ -14,8 +14,8 @@ const LISTED_MAX: usize = 100_000;
 const LISTED_TTL: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
-pub(crate) struct Imports {
-    pub(crate) permits: Arc<Semaphore>,
+pub(super) struct State {
+    pub(super) permits: Arc<Semaphore>,
     listed: Mutex<Listed>,
 }
 
@@ -37,7 +37,7 @@ impl Listed {
     }
 }
 
-impl Default for Imports {
+impl Default for State {
     fn default() -> Self {
         Self {
             permits: Arc::new(Semaphore::new(BATCHES_MAX)),
@@ -46,9 +46,9 @@ impl Default for Imports {
     }
 }
 
-impl Imports {
+impl State {
     /// Removes the list entries, each with its hash, that are known to be stored.
-    pub(crate) fn retain_unlisted<T>(&self, rewind_epoch: u64, entries: &mut Vec<(u64, T)>) {
+    pub(super) fn retain_unlisted<T>(&self, rewind_epoch: u64, entries: &mut Vec<(u64, T)>) {
         let mut listed = self.listed.lock();
         let is_old = listed.rewind_epoch != rewind_epoch || listed.since.elapsed() > LISTED_TTL;
         if is_old || listed.entries.len() > LISTED_MAX {
@@ -58,7 +58,7 @@ impl Imports {
     }
 
     /// Records list entries that were written under a rewind epoch.
-    pub(crate) fn note_listed(&self, rewind_epoch: u64, hashes: Vec<u64>) {
+    pub(super) fn note_listed(&self, rewind_epoch: u64, hashes: Vec<u64>) {
         let mut listed = self.listed.lock();
         if listed.rewind_epoch == rewind_epoch {
             listed.entries.extend(hashes);
