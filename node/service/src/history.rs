@@ -1,16 +1,20 @@
 //! Reads stored messages: history, and what has not been delivered yet.
 
+pub(crate) mod item;
+
+use crate::access::AccessControl;
+use crate::accounts::Accounts;
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
-use crate::history_item::items;
 use crate::principal::Principal;
-use crate::service::Service;
+use item::items;
 use std::collections::HashSet;
 use std::sync::Arc;
 use tim_core::conversation::{Entry, Refusal};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::databases::Waiting;
 use tim_store::PageShape;
 use tim_wire::extension::TimHistoryItem;
@@ -67,10 +71,26 @@ fn is_listed(entry: &Entry, account: &AccountId) -> bool {
     entry.shown_to(account) && !entry.kind.is_extension()
 }
 
-impl Service {
-    /// [`Self::history`] for a user, for whom another tenant's accounts and rooms do not exist.
+/// Reads the messages that an account may see.
+#[derive(Debug)]
+pub struct History {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+}
+
+impl History {
+    pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+        }
+    }
+
+    /// [`Self::page`] for a user, for whom another tenant's accounts and rooms do not exist.
     #[crate::boxed]
-    pub async fn own_history(
+    pub async fn own_page(
         &self,
         viewer: &Principal,
         scope: &HistoryScope,
@@ -82,7 +102,7 @@ impl Service {
         };
         let exists = self.access.is_within(viewer.tenant(), &named).await?;
         match named {
-            _ if exists => self.history(&viewer.account, scope, wanted, false).await,
+            _ if exists => self.page(&viewer.account, scope, wanted, false).await,
             Chat::Peer(_) => Ok(Vec::new()),
             Chat::Room(_) => Err(Refusal::NotAMember.into()),
         }
@@ -90,7 +110,7 @@ impl Service {
 
     /// Returns a page of messages with their latest content.
     #[crate::boxed]
-    pub async fn history(
+    pub async fn page(
         &self,
         viewer: &AccountId,
         scope: &HistoryScope,
@@ -113,7 +133,7 @@ impl Service {
     }
 
     /// Returns the stored messages of a page without their edits, and whether a limit has ended it.
-    pub(crate) async fn history_page(
+    pub(crate) async fn entries(
         &self,
         conversation: &ConversationId,
         visibility: &Visibility,

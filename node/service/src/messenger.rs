@@ -5,7 +5,7 @@
 mod accounts;
 pub mod attachments;
 mod calls;
-pub mod conversations;
+mod conversations;
 mod devices;
 mod dispatch;
 mod encryption;

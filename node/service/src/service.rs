@@ -4,19 +4,20 @@ use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
+use crate::history::History;
 use crate::import::Importer;
 use crate::limits::budget::Budgets;
 use crate::limits::ceiling;
 use crate::limits::throttle::Throttle;
+use crate::lists::Lists;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
 use crate::pending_events::PendingEvents;
 use crate::presence_feed::PresenceFeed;
 use crate::push::Push;
-use crate::search_limits::SearchLimits;
+use crate::search::Search;
 use crate::send::SendPath;
 use crate::streamed::Streams;
-use crate::sync_points::SyncPoints;
 use crate::tenants::Tenants;
 use std::sync::Arc;
 use tim_node_network::Network;
@@ -37,15 +38,16 @@ pub struct Service {
     pub send_path: Arc<SendPath>,
     pub streams: Arc<Streams>,
     pub importer: Importer,
+    pub history: History,
+    pub lists: Arc<Lists>,
+    pub search: Search,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
     pub(crate) events: PendingEvents,
-    pub(crate) sync_points: SyncPoints,
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
-    pub(crate) search_limits: SearchLimits,
 }
 
 impl Service {
@@ -66,15 +68,17 @@ impl Service {
             &budgets,
             &tenants,
         ));
+        let lists = Arc::new(Lists::new(&runtime, &accounts, &access));
         Self {
             presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
+            history: History::new(&runtime, &accounts, &access),
+            search: Search::new(&runtime, &access, &lists),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),
-            search_limits: SearchLimits::new(&runtime.config.search),
             tenants,
             accounts,
             access,
@@ -82,9 +86,9 @@ impl Service {
             attachments,
             budgets,
             send_path,
+            lists,
             runtime,
             events: PendingEvents::default(),
-            sync_points: SyncPoints::default(),
             turn_failures: LogLimit::default(),
         }
     }

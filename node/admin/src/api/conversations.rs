@@ -11,7 +11,8 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::{AccountId, Mid};
-use tim_node_service::messenger::{Chat, conversations, receipts};
+use tim_node_service::lists;
+use tim_node_service::messenger::{Chat, receipts};
 use tim_wire::complete::{TimConversation, TimHistoryItem};
 use utoipa::{IntoParams, ToSchema};
 
@@ -248,11 +249,12 @@ pub(super) async fn list(
     }: Actor,
     Body(query): Body<ConversationQuery>,
 ) -> Result<Json<Conversations>, Problem> {
-    let limit = page_size(query.limit, 50, conversations::PAGE_MAX)?;
+    let limit = page_size(query.limit, 50, lists::PAGE_MAX)?;
     let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
     let work = async move {
         service.access.require_messenger()?;
         Ok(service
+            .lists
             .conversations(&actor, query.token.as_deref(), limit, usize::MAX, false)
             .await?)
     };
@@ -296,7 +298,7 @@ pub(super) async fn search(
     );
     let work = async move {
         service.access.require_messenger()?;
-        let page = service.search(
+        let page = service.search.page(
             &actor,
             chat,
             &query.text,

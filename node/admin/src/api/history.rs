@@ -166,7 +166,7 @@ pub(super) async fn of_accounts(
     let work = async move {
         let with = HistoryScope::Peer(peer.clone());
         service.accounts.require(&account).await?;
-        let messages = Box::pin(service.history(&account, &with, asked, true)).await?;
+        let messages = Box::pin(service.history.page(&account, &with, asked, true)).await?;
         // Distinguish a misspelt ID from an empty history.
         if messages.is_empty() {
             service.accounts.require(&peer).await?;
@@ -189,7 +189,12 @@ pub(super) async fn of_member(
     let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
     let concerned = Concerned::from(&principal.account).room(&room);
     let scope = HistoryScope::Room(rooms::room_id(&service, "room", &room)?);
-    let work = async move { Ok(service.history(&principal.account, &scope, asked, true).await?) };
+    let work = async move {
+        Ok(service
+            .history
+            .page(&principal.account, &scope, asked, true)
+            .await?)
+    };
     let messages = caller.change("read_room_history", concerned, work).await?;
     Ok(page(&part, messages))
 }

@@ -3,7 +3,7 @@
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
 use crate::fields::invalid;
-use crate::history_item::items;
+use crate::history::item::{RESPONSE_OVERHEAD_BYTES, encoded_bytes, items};
 use crate::policy::{Background, BotsToo, Fetchable, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -11,10 +11,6 @@ use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::HistoryRange;
 use tim_store::{AnnotatedPage, PageShape};
 use tim_wire::complete::{TimHistoryItem, TimResponse, op};
-use tim_wire::{Encoding, WireStruct as _};
-
-/// An upper bound for the bytes of a response around its messages.
-pub(super) const RESPONSE_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct Request {
     chat: Chat,
@@ -73,11 +69,6 @@ pub(super) fn response(
     }
 }
 
-/// Measures an item of a response as JSON, which is the longer encoding.
-pub(super) fn encoded_bytes(item: &TimHistoryItem) -> usize {
-    item.encode_payload(Encoding::Json).len() + 1
-}
-
 /// Returns how many items fit a response, but at least one.
 fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
     // Measuring would copy a single large message.
@@ -95,8 +86,8 @@ fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_wire::TimMessage;
     use tim_wire::complete::response_frame;
+    use tim_wire::{Encoding, TimMessage};
 
     #[test]
     fn page_fits_the_frame_limit_in_both_encodings() {

@@ -135,7 +135,10 @@ impl Service {
                     chat.conversation(account),
                     self.access.readable(account, chat).await?,
                 );
-                let (page, _) = self.history_page(&conversation, &visibility, newest, 1).await?;
+                let (page, _) = self
+                    .history
+                    .entries(&conversation, &visibility, newest, 1)
+                    .await?;
                 page.first().map_or(Mid(0), Entry::mid)
             }
         };

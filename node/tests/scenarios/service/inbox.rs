@@ -158,7 +158,7 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
     run(op::CLEAR_HISTORY, &to_bob, mid).await.unwrap();
     let row = list(&service, &alice).await.remove(0);
     assert_eq!((row.cleared_mid, row.preview, row.unread), (mid, None, 0));
-    let waiting = service.undelivered(&alice).await.unwrap();
+    let waiting = service.history.undelivered(&alice).await.unwrap();
     assert!(waiting.iter().all(|entry| !entry.kind.is_message()));
     run(op::HIDE, &to_bob, None).await.unwrap();
     assert!(list(&service, &alice).await.is_empty());

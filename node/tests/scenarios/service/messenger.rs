@@ -278,18 +278,22 @@ async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     for od_type in [EDIT, REACTION, NORMAL] {
         post(&service, to_bob, (od_type, Some(mid)), "two").await.unwrap();
     }
-    let waiting = service.undelivered(&bob).await.unwrap();
+    let waiting = service.history.undelivered(&bob).await.unwrap();
     assert!(waiting.iter().all(|entry| !entry.kind.is_extension()));
     assert_eq!(waiting.iter().filter(|entry| entry.kind.is_message()).count(), 2);
     let ids = waiting.iter().map(|entry| entry.wire_id()).collect();
-    service.confirm(&bob, &ids).await.unwrap();
-    assert!(service.undelivered(&bob).await.unwrap().is_empty());
+    service.history.confirm(&bob, &ids).await.unwrap();
+    assert!(service.history.undelivered(&bob).await.unwrap().is_empty());
 
     let (of, asked) = (
         HistoryScope::Peer(alice.account.clone()),
         PageRange::new(0, None, 10),
     );
-    let history = service.history(&bob.account, &of, asked, false).await.unwrap();
+    let history = service
+        .history
+        .page(&bob.account, &of, asked, false)
+        .await
+        .unwrap();
     let first = &history[1];
     assert_eq!(
         (first.message.data_string.as_deref(), &first.reactions),

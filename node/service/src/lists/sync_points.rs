@@ -17,10 +17,10 @@ const TOKENS_MAX: usize = 4;
 
 /// The state of the databases that a token is known to match.
 #[derive(Debug, Clone)]
-pub(crate) struct SyncPoint {
-    pub(crate) stamp: Stamp,
+pub(super) struct SyncPoint {
+    pub(super) stamp: Stamp,
     /// The activity marks of all conversations in the account's list.
-    pub(crate) marks: Arc<[Mark]>,
+    pub(super) marks: Arc<[Mark]>,
     /// When the whole list is read again anyway.
     expires: Moment,
 }
@@ -28,7 +28,7 @@ pub(crate) struct SyncPoint {
 impl SyncPoint {
     /// Returns the point of a sync that has read all these conversations. Points expire at different times, so that clients that logged
     /// in together do not keep reading together.
-    pub(crate) fn new(stamp: Stamp, marks: Arc<[Mark]>) -> Self {
+    pub(super) fn new(stamp: Stamp, marks: Arc<[Mark]>) -> Self {
         let lifetime_ms = CACHED_FOR.as_millis() as u64;
         let expires = clock::now().plus_ms(lifetime_ms - random::number() % (lifetime_ms / 4));
         Self {
@@ -39,17 +39,17 @@ impl SyncPoint {
     }
 
     /// Returns the point of a sync that has read the conversations that changed since this one.
-    pub(crate) fn advanced_to(self, stamp: Stamp) -> Self {
+    pub(super) fn advanced_to(self, stamp: Stamp) -> Self {
         Self { stamp, ..self }
     }
 }
 
 /// An account, and the salt of its tokens' fingerprints.
-pub(crate) type Owner = (AccountId, u32);
+pub(super) type Owner = (AccountId, u32);
 
 /// By owner: the hashes of its tokens with their points, oldest first.
 #[derive(Debug)]
-pub(crate) struct SyncPoints(ExpiringCache<Owner, Arc<[(u64, SyncPoint)]>>);
+pub(super) struct SyncPoints(ExpiringCache<Owner, Arc<[(u64, SyncPoint)]>>);
 
 impl Default for SyncPoints {
     fn default() -> Self {
@@ -64,14 +64,14 @@ impl Default for SyncPoints {
 
 impl SyncPoints {
     /// Returns a token's point, unless the account may have gained or lost a conversation since.
-    pub(crate) fn get(&self, changes: Changes<'_>, owner: &Owner, token: &str) -> Option<SyncPoint> {
+    pub(super) fn get(&self, changes: Changes<'_>, owner: &Owner, token: &str) -> Option<SyncPoint> {
         let (points, hash) = (self.0.get(owner)?, placement::hash(token.as_bytes()));
         let (_, point) = points.iter().find(|(known, _)| *known == hash)?;
         let list = [Mark::membership_of(owner.0.as_bytes())];
         (clock::now() < point.expires && changes.are_unchanged(&list, point.stamp)).then(|| point.clone())
     }
 
-    pub(crate) fn insert(&self, owner: Owner, token: &str, point: SyncPoint) {
+    pub(super) fn insert(&self, owner: Owner, token: &str, point: SyncPoint) {
         let (known, hash) = (
             self.0.get(&owner).unwrap_or_default(),
             placement::hash(token.as_bytes()),

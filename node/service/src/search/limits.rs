@@ -18,10 +18,10 @@ const PLACE_LIFETIME: Duration = Duration::from_mins(10);
 const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Allows a scan until it is dropped.
-pub(crate) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
+pub(super) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
 
 #[derive(Debug)]
-pub(crate) struct SearchLimits {
+pub(super) struct SearchLimits {
     meters: KeyedLimiter<AccountId>,
     /// An account has one place in the queue of `running`, so it cannot keep others out.
     places: ExpiringCache<AccountId, Arc<tokio::sync::Mutex<()>>>,
@@ -31,7 +31,7 @@ pub(crate) struct SearchLimits {
 }
 
 impl SearchLimits {
-    pub(crate) fn new(config: &Search) -> Self {
+    pub(super) fn new(config: &Search) -> Self {
         Self {
             meters: KeyedLimiter::default(),
             places: ExpiringCache::new(ACCOUNTS_MAX, PLACE_LIFETIME),
@@ -41,7 +41,7 @@ impl SearchLimits {
     }
 
     /// Counts a request towards an account's rate.
-    pub(crate) fn count(&self, runtime: &Runtime, account: &AccountId) -> Result<(), Error> {
+    pub(super) fn count(&self, runtime: &Runtime, account: &AccountId) -> Result<(), Error> {
         let limit = Limit {
             key: "search.requests_per_minute",
             value: runtime.config.search.requests_per_minute,
@@ -51,14 +51,14 @@ impl SearchLimits {
     }
 
     /// Waits a limited time for a turn to scan.
-    pub(crate) async fn turn(&self, account: &AccountId) -> Option<Turn<'_>> {
+    pub(super) async fn turn(&self, account: &AccountId) -> Option<Turn<'_>> {
         let place = self.places.get_with(account.clone(), Arc::default);
         let turn = async { Some((place.lock_owned().await, self.running.acquire().await.ok()?)) };
         tokio::time::timeout(self.wait, turn).await.ok()?
     }
 }
 
-pub(crate) fn overloaded(runtime: &Runtime) -> Error {
+pub(super) fn overloaded(runtime: &Runtime) -> Error {
     runtime.metrics.limit_reached("search.concurrency_max");
     Error::overloaded(
         "the account or the node runs too many searches (search.concurrency_max); retry in a second",

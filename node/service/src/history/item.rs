@@ -7,6 +7,10 @@ use tim_core::id::AccountId;
 use tim_node_runtime::session::Envelope;
 use tim_store::Annotated;
 use tim_wire::extension::{TimHistoryItem, TimReaction};
+use tim_wire::{Encoding, WireStruct as _};
+
+/// An upper bound for the bytes of a response around its messages.
+pub(crate) const RESPONSE_OVERHEAD_BYTES: usize = 64;
 
 /// Omits damaged messages. Each stored message is freed once it is decoded.
 pub(crate) fn items(messages: Vec<(Entry, Annotated)>, viewer: &AccountId) -> Vec<TimHistoryItem> {
@@ -51,4 +55,9 @@ fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
     let mut reactions: Vec<_> = decoded.collect();
     reactions.sort_by_key(|reaction| reaction.timestamp);
     reactions
+}
+
+/// Measures an item of a response as JSON, which is the longer encoding.
+pub(crate) fn encoded_bytes(item: &TimHistoryItem) -> usize {
+    item.encode_payload(Encoding::Json).len() + 1
 }

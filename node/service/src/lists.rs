@@ -1,0 +1,346 @@
+//! The conversation list. [`tim_core::inbox`] explains its paging.
+
+mod page;
+mod sync_points;
+mod view;
+
+use crate::access::AccessControl;
+use crate::accounts::Accounts;
+use crate::chat::Chat;
+use crate::content::edit::merge_edit;
+use crate::content::mentions::{drop_blocked, is_mention};
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::principal::local_store::LocalStore;
+use page::Page;
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+use sync_points::{SyncPoint, SyncPoints};
+use tim_core::change_log::Mark;
+use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_core::inbox::{Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
+use tim_node_runtime::Runtime;
+use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::databases::Previews;
+use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
+use tim_wire::TimMessage;
+use tim_wire::complete::TimResponse;
+
+/// Maximum conversations in a page.
+pub const PAGE_MAX: u32 = 100;
+/// A page reads details at most this often, each time for so many conversations more than it still needs. A further read replaces
+/// conversations that turned out to be empty, or older than their newest entry.
+const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
+/// Maximum reads of edits per read of details.
+const EDIT_READS_MAX: usize = 4;
+const PREVIEWS: Previews = Previews {
+    reduce: view::preview,
+    is_mention,
+};
+
+/// A conversation that is listed, unless its details show that it is empty.
+struct Candidate<'a> {
+    listed: &'a ListedConversation,
+    summary: Summary,
+    /// `None` for a room.
+    contact: Option<Contact>,
+}
+
+impl Candidate<'_> {
+    fn item(&self, salt: u32) -> Item {
+        let mut item = self.summary.item(self.contact);
+        item.fingerprint ^= salt;
+        item
+    }
+
+    fn query(&self, principal: &Principal) -> InboxQuery {
+        let shows_peer = self.contact != Some(Contact::Own) && self.summary.shows_peer_position();
+        InboxQuery {
+            account: principal.account.clone(),
+            conversation: self.listed.conversation,
+            summary: self.summary,
+            peer: match &self.listed.what {
+                Listed::Direct(peer) if shows_peer => Some(peer.clone()),
+                Listed::Direct(_) | Listed::Room(_) => None,
+            },
+            has_open_request: self.contact.is_some_and(Contact::is_request),
+            with_markers: principal.local_store.is_some(),
+        }
+    }
+}
+
+/// The friends and rooms that an external user database defines. They override the stored friendships and memberships.
+struct External {
+    friends: Option<HashSet<AccountId>>,
+    rooms: Option<HashSet<RoomId>>,
+}
+
+/// Reads and syncs the accounts' conversation lists.
+#[derive(Debug)]
+pub struct Lists {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+    sync_points: SyncPoints,
+}
+
+impl Lists {
+    pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+            sync_points: SyncPoints::default(),
+        }
+    }
+
+    /// Returns the top conversations that `token` does not cover, in a response of at most `bytes_max` bytes.
+    #[crate::boxed]
+    pub async fn conversations(
+        &self,
+        principal: &Principal,
+        token: Option<&str>,
+        limit: u32,
+        bytes_max: usize,
+        with_hidden: bool,
+    ) -> Result<TimResponse, Error> {
+        let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
+        let mut page = Page::new(account, token, bytes_max)?;
+        self.access.require_administered(principal).await?;
+        let (databases, metrics) = (&self.runtime.databases, &self.runtime.metrics);
+        databases.request_load.count(account);
+        let external = Box::pin(self.external(account)).await?;
+        let changes = self.runtime.changes().await;
+        let owner = (account.clone(), salt);
+        let point = token.and_then(|token| self.sync_points.get(changes, &owner, token));
+        if point
+            .as_ref()
+            .is_some_and(|point| changes.are_unchanged(&point.marks, point.stamp))
+        {
+            metrics.list_synced("none");
+            return page.finish(account, false);
+        }
+        let list = match point
+            .as_ref()
+            .and_then(|_| databases.cached_inbox_list(changes, account))
+        {
+            Some(list) => list,
+            None => databases.inbox_list(changes, account).await?,
+        };
+        let all = list.conversations();
+        // In a longer list, one conversation can push another out.
+        let point = point.filter(|_| all.len() <= MAX_CONVERSATIONS);
+        metrics.list_synced(if point.is_some() { "changed" } else { "all" });
+        let is_covered = |key: &InboxKey| {
+            point
+                .as_ref()
+                .is_some_and(|point| changes.are_unchanged(&[Mark::activity(key.slot)], point.stamp))
+        };
+        let wanted: Vec<_> = all.iter().filter(|(key, _)| !is_covered(key)).collect();
+        let candidates = Box::pin(self.candidates(account, &wanted, &external)).await?;
+        let items: Vec<Item> = candidates.iter().map(|candidate| candidate.item(salt)).collect();
+        let difference = match point {
+            Some(_) => page
+                .token
+                .reconcile_part(wanted.iter().map(|(key, _)| key.key()), &items),
+            None => page.token.reconcile(&items),
+        };
+        page.removed = difference.removed;
+        let pending = (&candidates[..], &items[..], &difference.pending[..]);
+        let more = Box::pin(self.fill(&mut page, principal, pending, (limit, with_hidden))).await?;
+        let response = page.finish(account, more)?;
+        // No node sees the changes to an external user database.
+        let is_tracked = !more && external.friends.is_none() && external.rooms.is_none();
+        if let (true, Some(stamp), Some(token)) = (is_tracked, changes.stamp(), &response.token) {
+            let point = match point {
+                Some(point) => point.advanced_to(stamp),
+                None => SyncPoint::new(
+                    stamp,
+                    all.iter().map(|(key, _)| Mark::activity(key.slot)).collect(),
+                ),
+            };
+            self.sync_points.insert(owner, token, point);
+        }
+        Ok(response)
+    }
+
+    /// Adds the top of the `pending` indexes to a page, and returns whether any remain.
+    async fn fill(
+        &self,
+        page: &mut Page,
+        principal: &Principal,
+        (candidates, items, mut pending): (&[Candidate<'_>], &[Item], &[usize]),
+        (limit, with_hidden): (u32, bool),
+    ) -> Result<bool, Error> {
+        let limit = limit.clamp(1, PAGE_MAX) as usize;
+        let mut loaded = VecDeque::new();
+        for (round, spare) in (1..).zip(SPARE_PER_READ) {
+            let needed = limit - page.conversations.len();
+            if needed == 0 || pending.is_empty() {
+                break;
+            }
+            let wanted = &pending[..pending.len().min(needed + spare)];
+            let queries: Vec<InboxQuery> = wanted
+                .iter()
+                .map(|index| candidates[*index].query(principal))
+                .collect();
+            let details = Box::pin(self.inbox_details(&principal.account, &queries)).await?;
+            let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
+            pending = &pending[details.len()..];
+            for (index, mut details) in wanted.iter().zip(details) {
+                details.is_hidden &= !with_hidden;
+                let (mut item, store) = (items[*index], principal.local_store);
+                let revision = store.and_then(|store| store.revision(item.key, &details));
+                let conversation = view::conversation(&candidates[*index], details, revision);
+                item.timestamp_ns = conversation
+                    .as_ref()
+                    .map_or(item.timestamp_ns, |listed| listed.timestamp);
+                loaded.push_back((item, conversation));
+            }
+            let next = pending.first().filter(|_| !is_last).map(|index| &items[*index]);
+            if !page.add_in_order(&mut loaded, next, limit) || is_last {
+                break;
+            }
+        }
+        Ok(!(pending.is_empty() && loaded.is_empty()))
+    }
+
+    /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
+    pub(super) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
+        let list = self
+            .runtime
+            .databases
+            .inbox_list(Changes::default(), account)
+            .await?;
+        let (all, external) = (
+            Vec::from_iter(list.conversations()),
+            Box::pin(self.external(account)).await?,
+        );
+        let mut candidates = self.candidates(account, &all, &external).await?;
+        candidates.retain(|Candidate { summary, .. }| {
+            let is_invited =
+                matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
+            !summary.is_encrypted && !is_invited
+        });
+        candidates.sort_unstable_by_key(|candidate| std::cmp::Reverse(candidate.summary.timestamp_ns));
+        let searchable = |Candidate { listed, summary, .. }: Candidate<'_>| {
+            let chat = match &listed.what {
+                Listed::Direct(peer) => Chat::Peer(peer.clone()),
+                Listed::Room(room) => Chat::Room(room.clone()),
+            };
+            (chat, (summary.key, summary.timestamp_ns))
+        };
+        Ok(candidates
+            .into_iter()
+            .take(MAX_CONVERSATIONS)
+            .map(searchable)
+            .collect())
+    }
+
+    async fn external(&self, account: &AccountId) -> Result<External, Error> {
+        let friends = self.accounts.external_roster(account).await.transpose()?;
+        let rooms = self.accounts.external_rooms(account).await.transpose()?;
+        Ok(External {
+            friends: friends.map(HashSet::from_iter),
+            rooms: rooms.map(HashSet::from_iter),
+        })
+    }
+
+    async fn candidates<'a>(
+        &self,
+        account: &AccountId,
+        conversations: &[&'a (InboxKey, ListedConversation)],
+        External { friends, rooms }: &External,
+    ) -> Result<Vec<Candidate<'a>>, Error> {
+        let mut conversations = conversations.to_vec();
+        if self.access.has_tenants() {
+            let listed = conversations.iter().map(|(_, listed)| listed.clone()).collect();
+            let active = self.runtime.databases.active_in_list(account, listed).await?;
+            let active: HashSet<ConversationId> = active.iter().map(|listed| listed.conversation).collect();
+            conversations.retain(|(_, listed)| active.contains(&listed.conversation));
+        }
+        let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
+        let summaries = self.runtime.databases.inbox_summaries(account, &keys).await?;
+        let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
+            let summary = summary?;
+            let contact = match (&listed.what, summary.relationship) {
+                (Listed::Direct(peer), Relationship::Direct(relations)) => {
+                    Some(match Contact::of(relations, account, peer) {
+                        Contact::Unrelated
+                            if friends.as_ref().is_some_and(|friends| friends.contains(peer)) =>
+                        {
+                            Contact::Friend
+                        }
+                        contact => contact,
+                    })
+                }
+                (Listed::Room(room), Relationship::Room(standing))
+                    if (standing.is_member() || standing.is_invited())
+                        && rooms.as_ref().is_none_or(|rooms| rooms.contains(room)) =>
+                {
+                    None
+                }
+                _ => return None,
+            };
+            Some(Candidate {
+                listed,
+                summary,
+                contact,
+            })
+        };
+        let listed = conversations.into_iter().map(|(_, listed)| listed);
+        Ok(listed.zip(summaries).filter_map(candidate).collect())
+    }
+
+    /// Treats the messages to an earlier owner of the account's ID as expired, so that they are no previews and not unread.
+    async fn without_hidden(
+        &self,
+        account: &AccountId,
+        queries: &[InboxQuery],
+    ) -> Result<Vec<InboxQuery>, Error> {
+        let mut queries = queries.to_vec();
+        let is_direct =
+            |query: &&mut InboxQuery| matches!(query.summary.relationship, Relationship::Direct(_));
+        let direct: Vec<&mut InboxQuery> = queries.iter_mut().filter(is_direct).collect();
+        let ids: Vec<ConversationId> = direct.iter().map(|query| query.conversation).collect();
+        let hidden = self.runtime.databases.hidden_until(account, &ids).await?;
+        for (query, hidden) in direct.into_iter().zip(hidden) {
+            query.summary.trimmed = query.summary.trimmed.max(hidden);
+        }
+        Ok(queries)
+    }
+
+    /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.
+    async fn inbox_details(
+        &self,
+        account: &AccountId,
+        queries: &[InboxQuery],
+    ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
+        let databases = &self.runtime.databases;
+        let queries = &self.without_hidden(account, queries).await?;
+        let mut details = databases.inbox_details(queries, PREVIEWS).await?;
+        Box::pin(drop_blocked(databases, account, &mut details)).await;
+        let (mut indexes, mut messages) = (Vec::new(), Vec::new());
+        for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
+            if let Some(preview) = &details.preview {
+                indexes.push(index);
+                messages.push((query.conversation, preview.seq));
+            }
+        }
+        let mut done = 0;
+        for _ in 0..EDIT_READS_MAX {
+            if done == messages.len() {
+                break;
+            }
+            for annotated in databases.inbox_edits(&messages[done..]).await? {
+                let edit = annotated.edit.as_ref().and_then(view::preview);
+                if let (Some(preview), Some(edit)) = (&mut details[indexes[done]].preview, edit) {
+                    preview.content = merge_edit(std::mem::take(&mut preview.content), edit);
+                }
+                done += 1;
+            }
+        }
+        details.truncate(indexes.get(done).copied().unwrap_or(usize::MAX));
+        Ok(details)
+    }
+}
