@@ -15,7 +15,7 @@ use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
 use tim_node_service::Service;
 use tim_node_service::accounts::{blocks, deletion, online};
-use tim_node_service::presence_feed::PresenceChange;
+use tim_node_service::presence::feed::PresenceChange;
 use tim_peer::online::{OnlinePart, list_reply};
 use tim_peer::{changes, passwords, presence, relays};
 use tim_proto::peer::v1 as peer;
@@ -423,7 +423,7 @@ impl Delivery for Services {
         request: Request<peer::WatchOnlineRequest>,
     ) -> Result<Response<Self::WatchOnlineStream>, Status> {
         caller(&request)?;
-        let news = self.service.presence_feed.subscribe_local();
+        let news = self.service.presence.feed.subscribe_local();
         Ok(Response::new(ReceiverStream::new(presence_stream(news))))
     }
 

@@ -23,7 +23,7 @@ use tim_core::stream::Frame;
 use tim_node_runtime::random;
 use tim_node_runtime::session::{Input, Mailbox};
 use tim_node_service::Service;
-use tim_node_service::presence_feed::{PresenceChange, Watcher};
+use tim_node_service::presence::feed::{PresenceChange, Watcher};
 use tim_wire::server_api::{
     AdmAck, AdmSubBean, AdmSubOnlineBean, AuthBean, SocketFrame, socket_answer, socket_command,
 };
@@ -232,7 +232,7 @@ impl AdminSocket {
             SocketFrame::Subscribe(bean) if bean.sub_type == Some(ONLINE) => {
                 let observed = Observed::begin(Interface::WebSocket, "watch_online");
                 self.watcher
-                    .get_or_insert_with(|| Watcher::new(&self.service.presence_feed));
+                    .get_or_insert_with(|| Watcher::new(&self.service.presence.feed));
                 observed.end(&self.service, None);
                 Ok(())
             }

@@ -29,7 +29,6 @@ mod outgoing;
 mod pending_events;
 pub mod policy;
 pub mod presence;
-pub mod presence_feed;
 pub mod presence_notifier;
 mod principal;
 pub mod profiles;

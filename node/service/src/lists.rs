@@ -206,7 +206,7 @@ impl Lists {
     }
 
     /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
-    pub(super) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
+    pub(crate) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let list = self
             .runtime
             .databases

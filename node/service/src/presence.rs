@@ -1,18 +1,24 @@
 //! Presence updates, which go to open sessions and are not stored.
 
-use crate::accounts::named_devices;
+pub mod feed;
+
+use crate::access::AccessControl;
+use crate::accounts::{Accounts, named_devices};
 use crate::chat::Chat;
 use crate::content::allow_list;
 use crate::error::Error;
+use crate::network::Addresses;
 use crate::principal::Principal;
-use crate::send::unsolicited::PRESENCE_BYTES_MAX;
-use crate::service::Service;
+use feed::PresenceFeed;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::presence::SessionEntry;
-use tim_node_runtime::random;
 use tim_node_runtime::session::Relayed;
+use tim_node_runtime::{Runtime, random};
 use tim_wire::{Encoding, Tid, TimPresence, WireStruct};
+
+/// The largest encoded presence that a non-friend receives.
+const PRESENCE_BYTES_MAX: usize = 8 << 10;
 
 /// The recipients of a user's presence.
 #[derive(Debug)]
@@ -23,7 +29,32 @@ pub enum Targets {
 
 type Found = Vec<(AccountId, Vec<SessionEntry>)>;
 
-impl Service {
+/// Sends presence updates to sessions, watchers and other clusters.
+#[derive(Debug)]
+pub struct Presence {
+    runtime: Arc<Runtime>,
+    accounts: Arc<Accounts>,
+    access: Arc<AccessControl>,
+    addresses: Arc<Addresses>,
+    pub feed: Arc<PresenceFeed>,
+}
+
+impl Presence {
+    pub(crate) fn new(
+        runtime: &Arc<Runtime>,
+        accounts: &Arc<Accounts>,
+        access: &Arc<AccessControl>,
+        addresses: &Arc<Addresses>,
+    ) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            accounts: Arc::clone(accounts),
+            access: Arc::clone(access),
+            addresses: Arc::clone(addresses),
+            feed: Arc::new(PresenceFeed::new(Arc::clone(runtime))),
+        }
+    }
+
     /// Sends a user's presence. An unknown recipient is an error after the others have received it.
     #[crate::boxed]
     pub async fn send_presence(

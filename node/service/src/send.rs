@@ -12,7 +12,7 @@ pub(crate) mod rooms;
 mod roster;
 pub(crate) mod submit;
 pub(crate) mod transient;
-pub(crate) mod unsolicited;
+mod unsolicited;
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;

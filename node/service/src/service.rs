@@ -13,7 +13,7 @@ use crate::lists::Lists;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
 use crate::pending_events::PendingEvents;
-use crate::presence_feed::PresenceFeed;
+use crate::presence::Presence;
 use crate::push::Push;
 use crate::search::Search;
 use crate::send::SendPath;
@@ -31,7 +31,6 @@ pub struct Service {
     pub accounts: Arc<Accounts>,
     pub attachments: Arc<Attachments>,
     pub budgets: Arc<Budgets>,
-    pub presence_feed: Arc<PresenceFeed>,
     pub tenants: Arc<Tenants>,
     pub access: Arc<AccessControl>,
     pub addresses: Arc<Addresses>,
@@ -41,6 +40,7 @@ pub struct Service {
     pub history: History,
     pub lists: Arc<Lists>,
     pub search: Search,
+    pub presence: Presence,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
@@ -70,11 +70,11 @@ impl Service {
         ));
         let lists = Arc::new(Lists::new(&runtime, &accounts, &access));
         Self {
-            presence_feed: Arc::new(PresenceFeed::new(Arc::clone(&runtime))),
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),
+            presence: Presence::new(&runtime, &accounts, &access, &addresses),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,

@@ -22,7 +22,7 @@ use tim_node_service::accounts::{
     blocks, deletion, device_limits, password_cache, revocation, token_sessions,
 };
 use tim_node_service::{
-    attachments, outbox, presence_feed, presence_notifier, push, retention, tenants, webhooks,
+    attachments, outbox, presence, presence_notifier, push, retention, tenants, webhooks,
 };
 use tokio::net::TcpListener;
 
@@ -256,7 +256,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("push", push::run(Arc::clone(&node.service.push)));
     supervisor.run(
         "presence feed",
-        presence_feed::follow(Arc::clone(&node.service.presence_feed)),
+        presence::feed::follow(Arc::clone(&node.service.presence.feed)),
     );
     let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans));
     supervisor.run("retention", in_phase(node, Phase::replicates, retention));

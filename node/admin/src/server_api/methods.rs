@@ -305,7 +305,7 @@ async fn tell_presence(caller: &Caller<Admin>, given: AdmPresenceBroadcast) -> R
     let service = Arc::clone(&caller.service);
     let work = async move {
         for accounts in accounts.chunks(TARGETS_MAX) {
-            Box::pin(service.broadcast_presence(accounts.to_vec(), &presence)).await?;
+            Box::pin(service.presence.broadcast_presence(accounts.to_vec(), &presence)).await?;
         }
         Ok(())
     };

@@ -28,6 +28,6 @@ impl Service {
             from_tid: Some(Tid::of(sender.as_str())),
             ..TimPresence::default()
         };
-        Box::pin(self.broadcast_presence(vec![recipient], &presence)).await
+        Box::pin(self.presence.broadcast_presence(vec![recipient], &presence)).await
     }
 }

@@ -46,7 +46,7 @@ async fn report(notifier: &PresenceNotifier, unrecorded: &Unrecorded) {
             logins.added.notified().await;
             continue;
         }
-        if notifier.service.presence_feed.is_watched() {
+        if notifier.service.presence.feed.is_watched() {
             notify_watchers(notifier, &batch).await;
         }
         let local = batch.into_iter().filter(|arrival| arrival.is_local);
@@ -111,7 +111,7 @@ async fn notify_watchers(notifier: &PresenceNotifier, batch: &[Arrival]) {
             .login
             .is_some_and(|own| sessions.any(|entry| (entry.logged_in_ms, entry.session) < own));
         if !was_online {
-            notifier.service.presence_feed.publish(&arrival.account, true);
+            notifier.service.presence.feed.publish(&arrival.account, true);
         }
     }
 }

@@ -40,7 +40,7 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>, mut departures: mpsc::U
             let known = partly_reported.get(&departure.account);
             if known.is_none_or(|known| known.last != last) {
                 partly_reported.remove(&departure.account);
-                notifier.service.presence_feed.publish(&departure.account, false);
+                notifier.service.presence.feed.publish(&departure.account, false);
             }
         }
         let mut notified = notify_friends(&notifier, &gone).await;
@@ -84,7 +84,11 @@ async fn notify_friends(notifier: &PresenceNotifier, gone: &[Departure]) -> Vec<
     }
     let gone: Vec<_> = gone.collect();
     let notified = futures::stream::iter(gone).map(|(account, class)| async move {
-        let notified = notifier.service.send_notice(&account, class, false).await;
+        let notified = notifier
+            .service
+            .presence
+            .send_notice(&account, class, false)
+            .await;
         notified.then_some(account)
     });
     let notified = notified.buffer_unordered(FRIENDS_AT_ONCE).collect::<Vec<_>>();

@@ -101,7 +101,7 @@ pub async fn run(notifier: Arc<PresenceNotifier>, inputs: Inputs) {
 impl PresenceNotifier {
     /// Queues a session's login for reporting.
     pub fn logged_in(&self, account: &AccountId, login: (u64, SessionId)) {
-        if self.webhooks.wants_presence() || self.service.presence_feed.is_watched() {
+        if self.webhooks.wants_presence() || self.service.presence.feed.is_watched() {
             let is_open = |arrival: &Arrival| {
                 arrival
                     .login
@@ -126,7 +126,7 @@ impl PresenceNotifier {
     }
 
     fn report_online_elsewhere(&self, account: &AccountId, login: Option<(u64, SessionId)>) {
-        if self.service.presence_feed.is_watched() {
+        if self.service.presence.feed.is_watched() {
             let arrival = Arrival {
                 account: account.clone(),
                 login,

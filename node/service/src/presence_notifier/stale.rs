@@ -84,7 +84,7 @@ async fn report_offline(notifier: &PresenceNotifier, absent: Vec<AccountId>) {
     // The next scan retries any failures.
     let _ = record(notifier, absent.clone(), false).await;
     for account in &absent {
-        notifier.service.presence_feed.publish(account, false);
+        notifier.service.presence.feed.publish(account, false);
     }
     let found = notifier.runtime.look_up_all(absent).await.into_iter();
     for (account, _) in found.filter(|(_, sessions)| sessions.iter().any(SessionEntry::is_local)) {

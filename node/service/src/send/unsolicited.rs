@@ -16,8 +16,6 @@ use tim_wire::ErrorCode;
 
 /// The longest text of a notice.
 const NOTICE_BYTES_MAX: usize = 1 << 10;
-/// The largest encoded presence that a non-friend receives.
-pub(crate) const PRESENCE_BYTES_MAX: usize = 8 << 10;
 /// The most rooms of one non-friend that a long conversation list holds without its owner being in them.
 const UNJOINED_ROOMS_MAX: usize = 16;
 

@@ -18,7 +18,12 @@ pub(super) fn begin(connection: &mut Connection, command: Command, presence: Tim
         Err(refusal) => return refusal.answer(connection, command.tim_type()),
     };
     connection.call(
-        |service, principal| async move { service.send_presence(&principal, targets, presence).await },
+        |service, principal| async move {
+            service
+                .presence
+                .send_presence(&principal, targets, presence)
+                .await
+        },
         move |connection, sent| {
             let Err(mut refusal) = sent.map_err(Refusal::from) else {
                 return;
