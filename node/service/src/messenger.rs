@@ -9,7 +9,6 @@ mod conversations;
 mod devices;
 mod dispatch;
 mod encryption;
-mod events;
 mod fetch;
 mod history;
 mod invitations;
@@ -18,7 +17,6 @@ mod network;
 mod operation;
 mod pins;
 mod push;
-mod read_events;
 pub mod receipts;
 mod search;
 mod signals;
@@ -37,9 +35,7 @@ use std::sync::Arc;
 #[crate::boxed]
 pub async fn send_events(service: Arc<Service>) {
     tokio::select! {
-        () = events::send_events(&service) => {}
-        () = pins::send_events(&service) => {}
-        () = read_events::send_events(&service) => {}
+        () = service.events.run() => {}
         () = crate::streamed::serve_stops(&service.streams) => {}
         () = crate::withdrawal::follow(&service.runtime) => {}
     }

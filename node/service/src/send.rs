@@ -1,7 +1,7 @@
 //! The send path: authorises, limits and moderates a command, and commits it or relays it.
 
 mod attachment;
-mod audience;
+pub(crate) mod audience;
 mod friend_requests;
 pub(crate) mod mention_rule;
 mod messaging;

@@ -4,6 +4,7 @@ use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
+use crate::events::Events;
 use crate::history::History;
 use crate::import::Importer;
 use crate::limits::budget::Budgets;
@@ -12,7 +13,6 @@ use crate::limits::throttle::Throttle;
 use crate::lists::Lists;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
-use crate::pending_events::PendingEvents;
 use crate::presence::Presence;
 use crate::push::Push;
 use crate::search::Search;
@@ -41,11 +41,11 @@ pub struct Service {
     pub lists: Arc<Lists>,
     pub search: Search,
     pub presence: Presence,
+    pub events: Events,
     pub push: Arc<Push>,
     /// Present with the section `[federation]`.
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
-    pub(crate) events: PendingEvents,
     pub(crate) turn_failures: LogLimit,
     pub mailboxes: Arc<Mailboxes>,
 }
@@ -75,6 +75,7 @@ impl Service {
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),
             presence: Presence::new(&runtime, &accounts, &access, &addresses),
+            events: Events::new(&runtime, &access, &addresses, &send_path.audiences),
             push: Arc::new(push),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,
@@ -88,7 +89,6 @@ impl Service {
             send_path,
             lists,
             runtime,
-            events: PendingEvents::default(),
             turn_failures: LogLimit::default(),
         }
     }

@@ -1,6 +1,5 @@
 //! Pinned messages. A pin is only a `mid`, so each reader gets a message only if its own history has it.
 
-use super::events::{COALESCE_FOR, send_changes};
 use super::history::response;
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, Visibility};
@@ -12,7 +11,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
 use tim_core::id::{AccountId, Mid};
-use tim_wire::complete::{TimResponse, event, op};
+use tim_wire::complete::{TimResponse, op};
 
 pub(super) enum Request {
     Change(Chat, PinChange),
@@ -163,14 +162,5 @@ impl Service {
                 Ok(vouched)
             }
         }
-    }
-}
-
-/// Sends the `pins` events that commits have queued. Never returns.
-pub(super) async fn send_events(service: &Service) {
-    let runtime = &service.runtime;
-    loop {
-        send_changes(runtime, event::PINS, runtime.databases.pin_changes.take().await).await;
-        tokio::time::sleep(COALESCE_FOR).await;
     }
 }

@@ -8,15 +8,13 @@ use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-
 use tim_core::conversation::{Entry, MemberStateChange};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
-
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::IdScheme;
-use tim_wire::complete::{TimReceipt, TimResponse, event, op};
+use tim_wire::complete::{TimReceipt, TimResponse, op};
 
 /// Maximum receipts in a page.
 pub const PAGE_MAX: u32 = 1_000;
@@ -85,7 +83,7 @@ impl Service {
             ..MemberStateChange::default()
         };
         if let (_, Some(position)) = self.change_member_state(principal, chat, change).await? {
-            self.notify_read(&principal.account, chat, position);
+            self.events.notify_read(&principal.account, chat, position);
         }
         Ok(())
     }
@@ -157,7 +155,7 @@ impl Service {
         change: MemberStateChange,
     ) -> Result<(), Error> {
         if let (true, _) = self.change_member_state(principal, chat, change).await? {
-            self.notify_own_change(&principal.account, chat);
+            self.events.notify_own_change(&principal.account, chat);
         }
         Ok(())
     }
@@ -206,19 +204,6 @@ impl Service {
             receipts: Some(page.receipts.iter().map(receipt).collect()),
             ..TimResponse::default()
         })
-    }
-
-    /// Queues a `read` event for the reader's sessions and for those who may see its read position.
-    pub fn notify_read(&self, reader: &AccountId, chat: &Chat, mid: Mid) {
-        let advance = |queued: &mut Mid| *queued = mid.max(*queued);
-        if self
-            .events
-            .reads
-            .push((reader.clone(), chat.clone()), advance)
-            .is_none()
-        {
-            self.runtime.metrics.client_events(1, event::READ, "dropped");
-        }
     }
 
     /// Returns whether the state has changed, and the read position to report.

@@ -14,12 +14,14 @@ impl Service {
     pub async fn receive_signal(&self, signal: Signal) -> Result<(), Error> {
         let sender = signal.sender.account();
         let recipient = match signal.scope {
-            Scope::Room(name) => return Box::pin(self.show_typing(&sender, &Chat::Room(name.id()))).await,
+            Scope::Room(name) => {
+                return Box::pin(self.events.show_typing(&sender, &Chat::Room(name.id()))).await;
+            }
             Scope::Direct(recipient) => recipient.account(),
         };
         self.access.check_relations(&sender, &recipient, false).await?;
         let Some(presence) = signal.presence else {
-            return Box::pin(self.show_typing(&sender, &Chat::Peer(recipient))).await;
+            return Box::pin(self.events.show_typing(&sender, &Chat::Peer(recipient))).await;
         };
         let presence = TimPresence {
             offline: presence.offline.then_some(true),

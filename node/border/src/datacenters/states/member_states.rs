@@ -87,7 +87,7 @@ async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutco
                 Listed::Direct(peer) => Chat::Peer(peer),
                 Listed::Room(room) => Chat::Room(room),
             };
-            border.service.notify_own_change(account, &chat);
+            border.service.events.notify_own_change(account, &chat);
         }
     }
 }

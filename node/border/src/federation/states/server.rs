@@ -147,10 +147,10 @@ impl Server {
                 continue;
             };
             if let Some(position) = receipt {
-                self.0.service.notify_read(&id.account, &chat, position);
+                self.0.service.events.notify_read(&id.account, &chat, position);
             }
             if before.differs_in_view(&after) {
-                self.0.service.notify_own_change(&id.account, &chat);
+                self.0.service.events.notify_own_change(&id.account, &chat);
             }
         }
         Ok(merged)

@@ -1,9 +1,8 @@
 //! Sends the queued `read` events. A batch needs one presence lookup, and no statement while the memberships are cached.
 
-use super::events::{COALESCE_FOR, SMALL_ROOM_MEMBERS_MAX, TIMEOUT, event_of, in_room, relay_to, with_peer};
+use super::{COALESCE_FOR, Events, SMALL_ROOM_MEMBERS_MAX, TIMEOUT, event_of, in_room, relay_to, with_peer};
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::service::Service;
 use futures::StreamExt as _;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -21,18 +20,18 @@ const CONVERSATIONS_PER_LOOKUP: usize = 256;
 type Read = ((AccountId, Chat), Mid);
 
 /// The events of one conversation.
-struct Events {
+struct Addressed {
     reads: Vec<Read>,
     /// The accounts that see each other's positions, sorted. Any other reader sees only its own.
     sharing: Arc<[AccountId]>,
 }
 
 /// Never returns.
-pub(super) async fn send_events(service: &Service) {
-    let runtime = &service.runtime;
+pub(super) async fn send_events(events: &Events) {
+    let runtime = &events.runtime;
     loop {
         let mut conversations: HashMap<ConversationId, Vec<Read>> = HashMap::new();
-        for ((reader, chat), mid) in service.events.reads.take().await {
+        for ((reader, chat), mid) in events.reads.take().await {
             let reads = conversations.entry(chat.conversation(&reader)).or_default();
             reads.push(((reader, chat), mid));
         }
@@ -46,12 +45,14 @@ pub(super) async fn send_events(service: &Service) {
                 .buffer_unordered(CONCURRENCY)
                 .collect()
                 .await;
-            let batch: Vec<Events> = batch.into_iter().flatten().collect();
-            let accounts: HashSet<&AccountId> = batch.iter().flat_map(Events::accounts).collect();
+            let batch: Vec<Addressed> = batch.into_iter().flatten().collect();
+            let accounts: HashSet<&AccountId> = batch.iter().flat_map(Addressed::accounts).collect();
             let sessions = runtime
                 .look_up_shared(accounts.into_iter().cloned().collect())
                 .await;
-            batch.iter().for_each(|events| events.send(runtime, &sessions));
+            batch
+                .iter()
+                .for_each(|addressed| addressed.send(runtime, &sessions));
         }
         tokio::time::sleep(COALESCE_FOR).await;
     }
@@ -62,7 +63,7 @@ async fn with_recipients(
     changes: Changes<'_>,
     id: ConversationId,
     reads: Vec<Read>,
-) -> Option<Events> {
+) -> Option<Addressed> {
     let ((reader, chat), _) = reads.first()?;
     // Database errors are reported where they occur.
     let sharing = tokio::time::timeout(TIMEOUT, sharing(runtime, changes, id, (reader, chat))).await;
@@ -71,13 +72,13 @@ async fn with_recipients(
     runtime
         .metrics
         .client_events(reads.len() as u64, event::READ, outcome);
-    Some(Events {
+    Some(Addressed {
         reads,
         sharing: sharing.flatten()?,
     })
 }
 
-/// Returns [`Events::sharing`], or `None` if the room does not exist.
+/// Returns [`Addressed::sharing`], or `None` if the room does not exist.
 async fn sharing(
     runtime: &Runtime,
     changes: Changes<'_>,
@@ -97,7 +98,7 @@ async fn sharing(
     })
 }
 
-impl Events {
+impl Addressed {
     fn accounts(&self) -> impl Iterator<Item = &AccountId> {
         self.reads
             .iter()

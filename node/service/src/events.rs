@@ -3,32 +3,40 @@
 //! They are best effort. `changed` and `read` wait in bounded queues that keep one item per conversation, and a client
 //! recovers a lost one with its next sync.
 
+mod reads;
+mod typing;
+
+use crate::access::AccessControl;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::service::Service;
+use crate::network::Addresses;
+use crate::send::audience::Audiences;
 use futures::StreamExt as _;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Room, Standing};
-use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
+use tim_core::id::{AccountId, ConversationId, Mid, RoomId, SessionId};
+use tim_node_runtime::coalescing::CoalescingQueue;
+use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_node_runtime::{Runtime, Sessions};
 use tim_wire::complete::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
+use typing::{TYPING_INTERVAL, TYPISTS_MAX};
 
 /// In larger rooms, `typing` is not sent and `changed` goes only to the leaders and the affected accounts.
-pub(super) const ROOM_MEMBERS_MAX: u32 = 1_000;
+const ROOM_MEMBERS_MAX: u32 = 1_000;
 /// In larger rooms, `read` goes only to the reader, and `typing` to the sessions of a recent lookup.
-pub(super) const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
+const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 /// The pause after each batch, in which further events coalesce.
-pub(super) const COALESCE_FOR: Duration = Duration::from_millis(100);
+const COALESCE_FOR: Duration = Duration::from_millis(100);
 /// Conversations per queue whose recipients are looked up concurrently, and the time allowed for one.
 const CONCURRENCY: usize = 8;
-pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
+fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
     TimEvent {
         kind: kind.to_owned(),
         account: account.map(|account| account.as_str().to_owned()),
@@ -36,45 +44,65 @@ pub(super) fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
     }
 }
 
-pub(super) fn with_peer(event: &TimEvent, peer: &AccountId) -> TimEvent {
+fn with_peer(event: &TimEvent, peer: &AccountId) -> TimEvent {
     TimEvent {
         peer: Some(peer.as_str().to_owned()),
         ..event.clone()
     }
 }
 
-pub(super) fn in_room(event: TimEvent, room: &RoomId) -> TimEvent {
+fn in_room(event: TimEvent, room: &RoomId) -> TimEvent {
     TimEvent {
         room: Some(room.as_str().to_owned()),
         ..event
     }
 }
 
-/// Sends the queued `changed` events. Never returns.
-pub(super) async fn send_events(service: &Service) {
-    let runtime = &service.runtime;
-    loop {
-        send_changes(runtime, event::CHANGED, runtime.databases.changes.take().await).await;
-        let dropped = runtime.databases.take_dropped_changes();
-        if dropped > 0 {
-            runtime.metrics.client_events(dropped, event::CHANGED, "dropped");
+/// The events that this node has yet to send, or has just sent.
+#[derive(Debug)]
+pub struct Events {
+    runtime: Arc<Runtime>,
+    access: Arc<AccessControl>,
+    addresses: Arc<Addresses>,
+    audiences: Arc<Audiences>,
+    reads: CoalescingQueue<(AccountId, Chat), Mid>,
+    typists: ExpiringCache<(AccountId, ConversationId), ()>,
+}
+
+impl Events {
+    pub(crate) fn new(
+        runtime: &Arc<Runtime>,
+        access: &Arc<AccessControl>,
+        addresses: &Arc<Addresses>,
+        audiences: &Arc<Audiences>,
+    ) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            access: Arc::clone(access),
+            addresses: Arc::clone(addresses),
+            audiences: Arc::clone(audiences),
+            reads: CoalescingQueue::default(),
+            typists: ExpiringCache::new(TYPISTS_MAX, TYPING_INTERVAL),
         }
-        tokio::time::sleep(COALESCE_FOR).await;
     }
-}
 
-/// Sends an event of this `kind` for each changed conversation.
-pub(super) async fn send_changes(
-    runtime: &Runtime,
-    kind: &'static str,
-    batch: HashMap<ConversationId, Change>,
-) {
-    let send = |(id, change)| attempt(runtime, kind, Box::pin(send_change(runtime, kind, id, change)));
-    let batch = futures::stream::iter(batch);
-    batch.for_each_concurrent(CONCURRENCY, send).await;
-}
+    /// Sends the queued events. Never returns.
+    pub(crate) async fn run(&self) {
+        tokio::select! {
+            () = send_changed(&self.runtime) => {}
+            () = send_pins(&self.runtime) => {}
+            () = reads::send_events(self) => {}
+        }
+    }
 
-impl Service {
+    /// Queues a `read` event for the reader's sessions and for those who may see its read position.
+    pub fn notify_read(&self, reader: &AccountId, chat: &Chat, mid: Mid) {
+        let advance = |queued: &mut Mid| *queued = mid.max(*queued);
+        if self.reads.push((reader.clone(), chat.clone()), advance).is_none() {
+            self.runtime.metrics.client_events(1, event::READ, "dropped");
+        }
+    }
+
     /// Queues a `changed` event for one account's sessions.
     pub fn notify_own_change(&self, account: &AccountId, chat: &Chat) {
         let parties = match chat {
@@ -90,6 +118,33 @@ impl Service {
             .databases
             .queue_change(chat.conversation(account), change);
     }
+}
+
+/// Sends the queued `changed` events. Never returns.
+async fn send_changed(runtime: &Runtime) {
+    loop {
+        send_changes(runtime, event::CHANGED, runtime.databases.changes.take().await).await;
+        let dropped = runtime.databases.take_dropped_changes();
+        if dropped > 0 {
+            runtime.metrics.client_events(dropped, event::CHANGED, "dropped");
+        }
+        tokio::time::sleep(COALESCE_FOR).await;
+    }
+}
+
+/// Sends the `pins` events that commits have queued. Never returns.
+async fn send_pins(runtime: &Runtime) {
+    loop {
+        send_changes(runtime, event::PINS, runtime.databases.pin_changes.take().await).await;
+        tokio::time::sleep(COALESCE_FOR).await;
+    }
+}
+
+/// Sends an event of this `kind` for each changed conversation.
+async fn send_changes(runtime: &Runtime, kind: &'static str, batch: HashMap<ConversationId, Change>) {
+    let send = |(id, change)| attempt(runtime, kind, Box::pin(send_change(runtime, kind, id, change)));
+    let batch = futures::stream::iter(batch);
+    batch.for_each_concurrent(CONCURRENCY, send).await;
 }
 
 /// Sends one event within the time limit, and counts the outcome.
@@ -156,7 +211,7 @@ async fn send_event(runtime: &Runtime, accounts: Vec<AccountId>, event: &TimEven
 }
 
 /// Sends an event to some of the accounts of a lookup.
-pub(super) fn relay_to<'a>(
+fn relay_to<'a>(
     runtime: &Runtime,
     found: &Sessions,
     accounts: impl IntoIterator<Item = &'a AccountId>,
@@ -166,7 +221,7 @@ pub(super) fn relay_to<'a>(
     relay_event(runtime, &sessions.flatten().cloned().collect(), &[], event);
 }
 
-pub(super) fn relay_event(runtime: &Runtime, to: &SessionLocations, without: &[SessionId], event: &TimEvent) {
+fn relay_event(runtime: &Runtime, to: &SessionLocations, without: &[SessionId], event: &TimEvent) {
     let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));
     runtime.relay(to, without, &Arc::new(relayed));
 }
