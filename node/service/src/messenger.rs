@@ -1,6 +1,6 @@
 //! The messenger's features, which command 98 and the admin API share.
 //!
-//! A feature's module holds the inputs, permissions, limits, handlers and events of its operations.
+//! A module declares its operations and decodes their inputs. It also handles them, unless its feature has state.
 
 mod accounts;
 pub mod attachments;

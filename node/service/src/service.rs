@@ -1,4 +1,4 @@
-//! The handles that the use cases share.
+//! Builds the features, and gives each its dependencies.
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
@@ -24,7 +24,7 @@ use tim_node_network::Network;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
 
-/// The entry point for adapters. Each module of this crate adds its use cases as methods.
+/// The entry point for adapters. A feature with state is a field. Stateless operations that combine features are methods.
 #[derive(Debug)]
 pub struct Service {
     pub runtime: Arc<Runtime>,
