@@ -17,15 +17,23 @@ const STATES_MAX: usize = 1_000;
 pub struct Progress {
     seen: HashSet<u64>,
     last: Instant,
+    limit: Duration,
 }
 
 impl Progress {
     /// Starts a wait.
     #[must_use]
     pub fn start() -> Self {
+        Self::start_at(Instant::now(), STALL_LIMIT)
+    }
+
+    /// Starts a wait on the caller's clock, with `limit` in place of [`STALL_LIMIT`].
+    #[must_use]
+    pub fn start_at(now: Instant, limit: Duration) -> Self {
         Self {
             seen: HashSet::new(),
-            last: Instant::now(),
+            last: now,
+            limit,
         }
     }
 
@@ -37,12 +45,16 @@ impl Progress {
         self.observe_at(state, Instant::now())
     }
 
-    fn observe_at(&mut self, state: impl Hash, now: Instant) -> Result<()> {
+    /// [`Self::observe`] on the caller's clock.
+    ///
+    /// # Errors
+    /// Those of [`Self::observe`].
+    pub fn observe_at(&mut self, state: impl Hash, now: Instant) -> Result<()> {
         let hash = self.seen.hasher().hash_one(state);
         if self.seen.insert(hash) {
             self.last = now;
         }
-        ensure!(now - self.last <= STALL_LIMIT, "no progress for {STALL_LIMIT:?}");
+        ensure!(now - self.last <= self.limit, "no progress for {:?}", self.limit);
         ensure!(
             self.seen.len() <= STATES_MAX,
             "not finished after {STATES_MAX} changes"

@@ -2,13 +2,13 @@
 
 use super::messenger::request;
 use super::raw::{self, Raw};
-use super::{PATIENCE, TestCluster, http};
+use super::{TestCluster, Wait, http};
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tim_wire::Encoding;
 use tim_wire::complete::{TimConversation, TimRequest, TimResponse, op};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The values of `tim.sync.scope`.
 pub const SCOPES: [&str; 3] = ["none", "changed", "all"];
@@ -74,7 +74,7 @@ pub async fn sync_counts(admin_port: u16) -> [u64; 3] {
 pub async fn await_trusted(nodes: &[(u16, u16)]) {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     sleep(UNTRUSTED_FOR).await;
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     for &(client_port, admin_port) in nodes {
         let name = format!("probe{}", NEXT.fetch_add(1, Ordering::Relaxed));
         Box::pin(raw::register(client_port, &name, "secret")).await;
@@ -86,7 +86,7 @@ pub async fn await_trusted(nodes: &[(u16, u16)]) {
             if sync_counts(admin_port).await[0] > before {
                 break;
             }
-            assert!(Instant::now() < deadline, "a node does not trust its caches");
+            assert!(wait.continues(), "a node does not trust its caches");
             sleep(Duration::from_secs(1)).await;
         }
         Box::pin(client.close_with(1000)).await;

@@ -47,6 +47,7 @@ pub mod stream;
 pub mod talking_room;
 pub mod thrift_client;
 pub mod virtual_time;
+mod wait;
 
 use authority::Authority;
 use datacenters::proxy::Mode;
@@ -59,8 +60,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 pub use tim_test_support::{database, free_port};
-use tokio::time::Instant;
 use virtual_time::WallClock;
+pub use wait::Wait;
 
 /// The timeout of every wait. It is generous, so that a busy machine fails no test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -145,9 +146,9 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
 
 /// Polls every 50 ms until a condition holds, and panics with `what` after [`PATIENCE`].
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while !holds().await {
-        assert!(Instant::now() < deadline, "timed out: {what}");
+        assert!(wait.continues(), "timed out: {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -589,9 +590,10 @@ log_filter = "info,tim_node=debug"
         what: &str,
         wanted: impl Fn(u16, &str) -> bool,
     ) -> String {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         let mut last = String::new();
-        while Instant::now() < deadline {
+        // Counters and times are no progress.
+        while wait.progresses(|| last.replace(char::is_numeric, "")) {
             if let Ok((code, body)) = http::get(self.nodes[index].admin_port, path).await {
                 if wanted(code, &body) {
                     return body;
@@ -660,7 +662,7 @@ log_filter = "info,tim_node=debug"
 
     /// Waits until an account has confirmed everything, durably.
     pub async fn nothing_waits(&self, name: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let mut client = self.login(0, name).await;
             let waited = client.offline().await;
@@ -668,7 +670,10 @@ log_filter = "info,tim_node=debug"
             if waited.is_empty() {
                 return;
             }
-            assert!(Instant::now() < deadline, "still waiting for {name}: {waited:?}");
+            assert!(
+                wait.progresses(|| waited.len()),
+                "still waiting for {name}: {waited:?}"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

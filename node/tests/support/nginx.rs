@@ -1,11 +1,10 @@
 //! A real nginx in a temporary directory, as a single foreground process.
 
-use super::{PATIENCE, free_port};
+use super::{Wait, free_port};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::time::Instant;
 
 const PROGRAM: &str = "/usr/sbin/nginx";
 const STREAM_MODULE: &str = "/usr/lib/nginx/modules/ngx_stream_module.so";
@@ -53,11 +52,11 @@ impl Nginx {
             .spawn()
             .unwrap();
         let mut nginx = Self { process, directory };
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         // It writes the file after it has opened its ports.
         while !nginx.directory.path().join("pid").exists() {
             let is_running = nginx.process.try_wait().unwrap().is_none();
-            assert!(is_running && Instant::now() < deadline, "nginx did not start");
+            assert!(is_running && wait.continues(), "nginx did not start");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         nginx

@@ -1,6 +1,6 @@
 //! An HTTP endpoint for webhooks and callbacks.
 
-use super::PATIENCE;
+use super::Wait;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
@@ -8,7 +8,6 @@ use serde_json::Value;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// A recorded request.
 #[derive(Debug, Clone)]
@@ -94,10 +93,10 @@ impl Receiver {
 
     /// Waits until `enough` holds.
     pub async fn until(&self, what: &str, enough: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         while !enough(self) {
             assert!(
-                Instant::now() < deadline,
+                wait.progresses(|| self.events().len()),
                 "waited for {what}: {:?}",
                 self.events()
             );

@@ -1,6 +1,6 @@
 //! Starts and observes repartitions through the control API.
 
-use super::{PATIENCE, TestCluster, operator};
+use super::{TestCluster, Wait, operator};
 use std::time::Duration;
 use tim_proto::control::v1::RepartitionPhase;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
@@ -35,13 +35,13 @@ pub async fn await_control_group(cluster: &TestCluster) {
         at: 2,
         ..Default::default()
     };
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     for index in 0..cluster.nodes.len() {
         let mut control = operator::connect(cluster, index).await;
         loop {
             let reply = control.estimate_repartition(split.clone()).await.unwrap();
             match reply.into_inner().cause.filter(|cause| cause.code == "TIM-N111") {
-                Some(cause) => assert!(tokio::time::Instant::now() < deadline, "{cause:?}"),
+                Some(cause) => assert!(wait.continues(), "{cause:?}"),
                 None => break,
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -68,11 +68,14 @@ pub async fn find(control: &mut Control, id: &str) -> Option<Repartition> {
 }
 
 pub async fn until(control: &mut Control, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         match find(control, id).await {
             Some(repartition) if wanted(&repartition) => return repartition,
-            other => assert!(tokio::time::Instant::now() < deadline, "{other:?}"),
+            other => assert!(
+                wait.progresses(|| other.as_ref().map(|found| (found.phase, found.n_rows_copied))),
+                "{other:?}"
+            ),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

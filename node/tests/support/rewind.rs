@@ -2,12 +2,12 @@
 //!
 //! A [`Snapshot`] blocks the thread while it works, so no virtual time passes.
 
-use super::{PATIENCE, TestCluster, sqlite, virtual_time};
+use super::{TestCluster, Wait, sqlite, virtual_time};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 const COPY: &str = "copy.db";
 
@@ -70,9 +70,10 @@ impl Snapshot {
 /// Waits until all running nodes have replaced the rewind epoch `previous`, which is 0 at first, the repair is complete, and no
 /// SQLite database has an account to delete. Returns the new epoch.
 ///
-/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds [`PATIENCE`].
+/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a [`Wait`].
 pub async fn await_repaired(cluster: &TestCluster, previous: u64) -> u64 {
-    let (data, deadline) = (cluster.directory.path().join("data"), Instant::now() + PATIENCE);
+    let data = cluster.directory.path().join("data");
+    let mut wait = Wait::start();
     let deletions = || sqlite::sum(&data, "SELECT COUNT(*) FROM tim_account_deletion");
     loop {
         let mut rewinds = Vec::new();
@@ -85,7 +86,7 @@ pub async fn await_repaired(cluster: &TestCluster, previous: u64) -> u64 {
             return epoch;
         }
         assert!(
-            Instant::now() < deadline,
+            wait.continues(),
             "timed out: the repair of a rewind after epoch {previous}. The nodes report {rewinds:?}, and {} deletions are pending",
             deletions()
         );

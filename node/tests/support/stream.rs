@@ -1,7 +1,7 @@
 //! Virtual rooms and big data, as raw clients use them.
 
 use super::raw::Raw;
-use super::{PATIENCE, TestCluster};
+use super::{TestCluster, Wait};
 use bytes::Bytes;
 use tim_core::id::{Generation, NodeName, VirtualRoomId};
 use tim_core::placement;
@@ -9,7 +9,6 @@ use tim_core::view::{NodeInfo, View};
 use tim_wire::frame::BigData;
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimAck, TimReq, TimStream, WireStruct};
-use tokio::time::Instant;
 
 /// A received stream frame, in either form.
 #[derive(Debug, PartialEq, Eq)]
@@ -146,8 +145,8 @@ pub fn owners(cluster: &TestCluster, room: &str) -> Vec<usize> {
 
 /// Creates virtual rooms until one has node `relay` as its relay.
 pub async fn room_with_relay(cluster: &TestCluster, owner: &mut Raw, relay: usize) -> String {
-    let deadline = Instant::now() + PATIENCE;
-    while Instant::now() < deadline {
+    let mut wait = Wait::start();
+    while wait.continues() {
         let room = owner.create_room().await;
         if owners(cluster, &room)[0] == relay {
             return room;

@@ -87,7 +87,7 @@ pub fn isolate(module: &str, function: &str, test: fn() -> LocalBoxFuture<'stati
 }
 
 /// Whether the current runtime's clock is paused, as in a `#[scenario]`.
-fn is_paused() -> bool {
+pub(super) fn is_paused() -> bool {
     let before = tokio::time::Instant::now();
     std::thread::sleep(Duration::from_micros(1));
     before == tokio::time::Instant::now()

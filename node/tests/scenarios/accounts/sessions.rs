@@ -7,7 +7,7 @@ use crate::support::databases::Databases;
 use crate::support::person::{by_token, of_class};
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
-use crate::support::{self, TestCluster, operator};
+use crate::support::{self, TestCluster, Wait, operator};
 use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_proto::control::v1::{
@@ -340,9 +340,9 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
         .unwrap();
     let (_, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
-    let deadline = Instant::now() + support::PATIENCE;
+    let mut wait = Wait::start();
     while !log_in(&cluster, 1, &of_class("carol", 1)).await.1.ok {
-        assert!(Instant::now() < deadline, "a block ends by itself");
+        assert!(wait.continues(), "a block ends by itself");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let listed = list(control.list_blocked_accounts(ListBlockedAccountsRequest {}).await);

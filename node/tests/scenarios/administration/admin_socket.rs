@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-use crate::support::PATIENCE;
 use crate::support::administered::Administered;
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, texts};
+use crate::support::{PATIENCE, Wait};
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -156,12 +156,12 @@ async fn socket_is_off_by_default_and_allows_only_pings_before_login() {
     assert!(matches!(console.told().await, Received::Closed(Some(1008))));
     drop(console);
     // The node frees the connection's slot once it has seen the close.
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     let url = format!("ws://127.0.0.1:{}/tim", it.cluster.nodes[0].admin_port);
     let mut silent = loop {
         match tokio_tungstenite::connect_async(&url).await {
             Ok((socket, _)) => break Console(socket),
-            Err(_) => assert!(tokio::time::Instant::now() < deadline),
+            Err(_) => assert!(wait.continues()),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     };

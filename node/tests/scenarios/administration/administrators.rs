@@ -5,11 +5,10 @@
 use crate::support::administered::{Administered, FORM, JSON, make_token};
 use crate::support::person::by_token;
 use crate::support::raw::{self, DOMAIN, Raw};
-use crate::support::{PATIENCE, TestCluster, http, replace_file};
+use crate::support::{TestCluster, Wait, http, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::{Command, TimAuth, TimReq, Token};
-use tokio::time::Instant;
 
 on_redis!(full_on_redis:
     blocks_and_forced_logouts_reach_every_node,
@@ -238,7 +237,7 @@ async fn detect_call_closes_dead_connections() {
     assert_eq!(it.post("/timDetect", JSON, &nodes).await.0, 200);
     // A client that reads responds to pings.
     let reads = tokio::spawn(async move { lives.closed().await });
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         let (_, online) = it.post("/timOnline", JSON, "{}").await;
         let online = online.as_array().unwrap();
@@ -249,7 +248,7 @@ async fn detect_call_closes_dead_connections() {
         if online.len() == 1 {
             break;
         }
-        assert!(Instant::now() < deadline, "{online:?}");
+        assert!(wait.continues(), "{online:?}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert!(!reads.is_finished());
@@ -496,9 +495,9 @@ async fn token_removed_from_the_file_is_refused() {
     let file = it.cluster.directory.path().join("administrators.toml");
     let (fresh, lines) = make_token("fresh", "read");
     replace_file(&file, &lines);
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while it.call(0, &fresh, ("GET", "/blocks"), Value::Null).await.0 != 200 {
-        assert!(Instant::now() < deadline);
+        assert!(wait.continues());
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
     assert_eq!(it.api("GET", "/blocks", Value::Null).await.0, 401);

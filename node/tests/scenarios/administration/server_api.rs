@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use crate::support::administered::Administered;
 use crate::support::person::of_class;
 use crate::support::raw::Raw;
 use crate::support::thrift_client::{ThriftClient, Value, only, texts};
 use std::time::Duration;
 use tim_wire::{Command, ConnectionId, TimAck, TimAuth, TimStream, Token, WireStruct};
-use tokio::time::Instant;
 
 const DOMAIN: &str = "tlnet.top";
 
@@ -107,9 +106,9 @@ async fn idle_and_excess_connections_are_closed() {
     closed.await.unwrap().unwrap();
     assert!(bytes.is_empty());
     // The slot becomes free shortly after the connection has ended.
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while !ThriftClient::is_served(port) {
-        assert!(Instant::now() < deadline, "the connection slot is not freed");
+        assert!(wait.continues(), "the connection slot is not freed");
     }
 }
 

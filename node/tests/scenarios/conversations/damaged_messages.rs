@@ -5,7 +5,7 @@
 use crate::support::databases::Databases;
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::Raw;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, Wait};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,6 @@ use tim_core::placement;
 use tim_peer::envelope::Envelope;
 use tim_wire::structs::operation;
 use tim_wire::{Encoding, Tid, TimMessage};
-use tokio::time::Instant;
 
 /// The text that marks a message for corruption.
 const DAMAGED: &[u8] = b"damaged";
@@ -85,7 +84,7 @@ async fn bob(cluster: &TestCluster) -> Raw {
 
 /// Waits until Bob has durably confirmed everything.
 async fn nothing_waits(cluster: &TestCluster) {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         let mut bob = bob(cluster).await;
         let waited = bob.offline().await;
@@ -93,7 +92,7 @@ async fn nothing_waits(cluster: &TestCluster) {
         if waited.is_empty() {
             return;
         }
-        assert!(Instant::now() < deadline, "delivered repeatedly: {waited:?}");
+        assert!(wait.continues(), "delivered repeatedly: {waited:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -10,14 +10,13 @@ use crate::support::database::Kind;
 use crate::support::people::to_room;
 use crate::support::person::{ROOM_HISTORY, history, nodes_query, room_change, texts};
 use crate::support::raw::Raw;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, Wait};
 use serde_json::json;
 use std::time::Duration;
 use tables::{NOT_REMEMBERED, ROOM_MEMBERS, Tables};
 use talk::*;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, Tid, TimRoomBean};
-use tokio::time::Instant;
 
 const EVERYBODY: [&str; 4] = ["anna", "eva", "ida", "otto"];
 
@@ -219,7 +218,7 @@ async fn cached_rooms_work_while_the_database_is_down() {
     let told = cluster.status(0).await.to_string();
     assert!(told.contains("TIM-N125"), "{told}");
     tables.run("ALTER TABLE gone RENAME TO members").await;
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         anna.say_in("sun", "back").await;
         // The message is echoed, or refused during the backoff.
@@ -229,7 +228,7 @@ async fn cached_rooms_work_while_the_database_is_down() {
         if frame.command() == Some(Command::Message) {
             break;
         }
-        assert!(Instant::now() < deadline);
+        assert!(wait.continues());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

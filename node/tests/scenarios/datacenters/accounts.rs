@@ -7,7 +7,7 @@
     reason = "tests stop at the first failure, and a scenario reads best in one piece"
 )]
 
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
 use crate::support::people::to_room;
@@ -62,14 +62,14 @@ impl Sites {
 
     /// Polls the admin API until `wanted` holds for the status and the body.
     async fn until(&self, site: usize, path: &str, wanted: impl Fn(u16, &Value) -> bool) -> Value {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let (code, body) = self.call(site, "GET", path, Value::Null).await;
             if wanted(code, &body) {
                 return body;
             }
             assert!(
-                Instant::now() < deadline,
+                wait.continues(),
                 "{path}: {code} {body}\n{}",
                 self.all[site].log(0)
             );

@@ -3,13 +3,12 @@
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::at;
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{PATIENCE, TestCluster, Wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options};
 use tim_wire::TimMessage;
 use tim_wire::structs::operation;
-use tokio::time::Instant;
 
 const EARLY: usize = 20;
 const ALL: usize = 200;
@@ -101,14 +100,14 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     receive(&bob, &mut events, &mut counts, ALL).await;
     assert!(counts.values().take(EARLY).all(|count| *count == 1), "{counts:?}");
     let (returned, _events) = connect(&deployment[EAST], "alice").await;
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     let listed = loop {
         deployment.in_sync().await;
         let (east, west) = (history(&returned, &to).await, history(&alice, &to).await);
         if east == west {
             break east;
         }
-        assert!(Instant::now() < deadline, "{east:?}\n{west:?}");
+        assert!(wait.progresses(|| (east.len(), west.len())), "{east:?}\n{west:?}");
     };
     let mut listed: Vec<usize> = listed.into_iter().map(|(_, number)| number).collect();
     listed.sort_unstable();

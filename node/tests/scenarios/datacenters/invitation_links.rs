@@ -5,12 +5,12 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request};
 use crate::support::people::PRIVATE;
 use crate::support::raw::{Raw, register};
-use crate::support::{PATIENCE, replace_file};
+use crate::support::{Wait, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::Encoding;
 use tim_wire::complete::{TimRequest, op};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 #[tim_macros::scenario]
 async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
@@ -38,9 +38,9 @@ async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
         ..request(op::JOIN_BY_LINK)
     };
     // The link is refused until the room has been replicated.
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while let Some(error) = bob.try_call(join.clone()).await.error {
-        assert!(Instant::now() < deadline, "{error:?}");
+        assert!(wait.continues(), "{error:?}");
         sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(bob.call(join).await.room, Some(room));

@@ -5,7 +5,7 @@ use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::person::Person;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, http};
+use crate::support::{PATIENCE, TestCluster, Wait, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::operation;
@@ -58,7 +58,7 @@ impl Sites {
     async fn await_sessions(&self, at: (usize, usize), account: &str, sites: &[usize]) {
         let mut wanted: Vec<&str> = sites.iter().map(|site| NAMES[*site]).collect();
         wanted.sort_unstable();
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let body = self.sessions(at, "GET", account).await;
             let sessions = body["sessions"].as_array().into_iter().flatten();
@@ -69,10 +69,7 @@ impl Sites {
             if found == wanted {
                 return;
             }
-            assert!(
-                tokio::time::Instant::now() < deadline,
-                "{at:?}: {body}, not {wanted:?}"
-            );
+            assert!(wait.progresses(|| &found), "{at:?}: {body}, not {wanted:?}");
             tokio::time::sleep(POLL).await;
         }
     }

@@ -7,7 +7,7 @@ use crate::support::databases::Databases;
 use crate::support::raw::{self, Raw};
 use crate::support::socket::{self, Socket};
 use crate::support::stream::big_frame;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, Wait};
 use std::sync::Mutex;
 use std::time::Duration;
 use tim_core::id::AccountId;
@@ -199,9 +199,9 @@ async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
             waiting.push((sender, command));
         }
     }
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while waiting.len() >= SENDERS / 2 {
-        assert!(tokio::time::Instant::now() < deadline, "{} wait", waiting.len());
+        assert!(wait.progresses(|| waiting.len()), "{} wait", waiting.len());
         let mut still = Vec::new();
         for (mut sender, command) in waiting {
             if !is_refused(&mut sender, command).await {
@@ -248,13 +248,9 @@ async fn oldest_stalled_request_is_evicted() {
     for client in &mut asking {
         client.send_struct(Command::Business, &request).await;
     }
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while asking.len() > ROOM_FOR {
-        assert!(
-            tokio::time::Instant::now() < deadline,
-            "{} are left",
-            asking.len()
-        );
+        assert!(wait.progresses(|| asking.len()), "{} are left", asking.len());
         let mut left = Vec::new();
         for mut client in asking {
             match tokio::time::timeout(Duration::from_millis(20), client.closed()).await {

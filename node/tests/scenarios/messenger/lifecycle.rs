@@ -10,7 +10,7 @@ use crate::support::people::{PRIVATE, to_room};
 use crate::support::person::direct;
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, split_request, start, until_phase};
-use crate::support::{PATIENCE, TestCluster, http, operator};
+use crate::support::{TestCluster, Wait, http, operator};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::{AccountId, Seq};
@@ -20,7 +20,6 @@ use tim_store::Annotated;
 use tim_wire::complete::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
-use tokio::time::Instant;
 
 const CONTENT: &[u8] = b"the content of the file";
 /// A data centre may not know yet that a session in the other one has ended.
@@ -52,16 +51,13 @@ async fn end_grace_period(cluster: &TestCluster, owner: &AccountId) {
 }
 
 async fn eventually_equals<T: PartialEq + std::fmt::Debug>(expected: T, mut read: impl AsyncFnMut() -> T) {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         let found = read().await;
         if found == expected {
             return;
         }
-        assert!(
-            Instant::now() < deadline,
-            "expected {expected:?}, found {found:?}"
-        );
+        assert!(wait.continues(), "expected {expected:?}, found {found:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -11,7 +11,7 @@ use crate::model::signals::{Expected, Signal};
 use crate::model::state::Model;
 use crate::model::subject::Subject;
 use crate::support::caches::SyncedList;
-use crate::support::{PATIENCE, virtual_time};
+use crate::support::{Wait, virtual_time};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -452,14 +452,10 @@ impl<'a> Checker<'a> {
 
     async fn await_deletions(&self) -> Checked {
         self.await_replication().await;
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         for site in 0..2 {
             while self.driver.subject.get(site, "/deletions").await.1["deletions"] != json!([]) {
-                check!(
-                    Instant::now() < deadline,
-                    "a deletion completes",
-                    "it is still running"
-                );
+                check!(wait.continues(), "a deletion completes", "it is still running");
                 sleep(10 * POLL_INTERVAL).await;
             }
         }

@@ -12,14 +12,14 @@ use crate::model::driver::{Driver, markers};
 use crate::model::promises::Promised;
 use crate::model::state::Listing;
 use crate::model::subject::Subject;
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use crate::support::federation::Federation;
 use crate::support::federation::users::{Master, befriend, join};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU16, Ordering};
 use tim_wire::complete::{TimConversation, TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 const FOUNDER: User = 0;
 const ROOM: Chat = Chat::Room(PRIVATE);
@@ -232,11 +232,11 @@ impl Run<'_> {
         maybe_void.extend(written.into_iter().filter(is_racing).map(|(_, message)| message));
         maybe_void.retain(|message| self.promised.messages.contains_key(message));
         self.races.maybe_void = maybe_void;
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             self.checker.driver.receive().await;
             match self.compare().await {
-                Err(_) if Instant::now() < deadline => sleep(25 * POLL_INTERVAL).await,
+                Err(_) if wait.continues() => sleep(25 * POLL_INTERVAL).await,
                 result => return result,
             }
         }

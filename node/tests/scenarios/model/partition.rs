@@ -9,10 +9,10 @@ use crate::model::driver::markers;
 use crate::model::generator::STEPS;
 use crate::model::promises::{Promised, is_acknowledged};
 use crate::model::subject::Subject;
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use crate::support::datacenters::{EAST, WEST};
 use std::collections::BTreeSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     let deployment = subject.deployment.as_ref().unwrap();
@@ -36,9 +36,9 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     subject.skew(EAST, 0);
     shipped?;
     // Accounts and the members' own state are replicated apart from the events.
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while let Err(violation) = Box::pin(compare_views(&mut checker, &promised)).await {
-        if Instant::now() > deadline {
+        if !wait.continues() {
             return Err(violation);
         }
         sleep(100 * POLL_INTERVAL).await;

@@ -3,12 +3,12 @@
 use crate::model::action::{Chat, Marker, User};
 use crate::model::checker::{Checked, Checker, POLL_INTERVAL, Violation, check};
 use crate::model::driver::markers;
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use tim_core::conversation::ConversationState;
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 impl Checker<'_> {
     /// Whether some sites hold the same events of a conversation.
@@ -23,13 +23,9 @@ impl Checker<'_> {
 
     /// Waits until both data centres hold the same events of a conversation.
     pub(crate) async fn await_events(&self, chat: Chat) -> Checked {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         while self.is_replicated() && !self.have_same_events([0, 1], chat).await {
-            check!(
-                Instant::now() < deadline,
-                "convergence",
-                "the events of {chat:?} differ"
-            );
+            check!(wait.continues(), "convergence", "the events of {chat:?} differ");
             sleep(2 * POLL_INTERVAL).await;
         }
         Ok(())

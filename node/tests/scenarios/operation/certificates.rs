@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::authority::Authority;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, Wait};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use std::path::PathBuf;
@@ -14,7 +14,6 @@ use std::time::Duration;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Event, Events, Options, Server};
 use tokio::net::TcpStream;
-use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 const NAME: &str = "localhost";
@@ -66,11 +65,11 @@ impl Public {
 
     /// Waits until the port serves a certificate other than `other_than`, and returns it.
     async fn until_shown(&self, port: u16, other_than: &[u8]) -> Vec<u8> {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             match self.shown(port).await {
                 Some(shown) if shown != other_than => return shown,
-                _ => assert!(Instant::now() < deadline, "no other certificate is shown"),
+                _ => assert!(wait.continues(), "no other certificate is shown"),
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

@@ -8,12 +8,11 @@ use crate::support::load::Pair;
 use crate::support::person::befriend;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, eventually, free_port, http, replace_file};
+use crate::support::{TestCluster, Wait, eventually, free_port, http, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::structs::operation;
 use tim_wire::{Command, TimMessage};
-use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -93,7 +92,7 @@ impl Chat {
     /// Sends a stored message at once, waits for a complete registry, and then sends a transient message.
     async fn recovers(&mut self, text: &str) {
         self.alice.say(&self.online[1], text).await;
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let mut is_complete = true;
             for account in self.online.iter().chain(&self.offline) {
@@ -104,7 +103,7 @@ impl Chat {
             if is_complete {
                 break;
             }
-            assert!(Instant::now() < deadline, "{text}: the registry stays incomplete");
+            assert!(wait.continues(), "{text}: the registry stays incomplete");
             tokio::time::sleep(POLL).await;
         }
         assert_eq!(self.bob.text().await, text);

@@ -8,7 +8,7 @@
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
 use crate::support::repartition::{await_control_group, find, start};
-use crate::support::{PATIENCE, TestCluster, operator, replace_file};
+use crate::support::{TestCluster, Wait, operator, replace_file};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
@@ -19,7 +19,6 @@ use tim_proto::control::v1::{
     CancelRepartitionRequest, Repartition, RepartitionOperation as Operation, RepartitionPhase as Phase,
     StartRepartitionRequest as Start, UpdateRepartitionRequest as Update,
 };
-use tokio::time::Instant;
 
 const NODES: usize = 3;
 const DATABASES: [&str; 4] = ["d0", "d1", "d2", "d3"];
@@ -139,13 +138,12 @@ impl Scenario {
 
     /// Waits until every node reports what is wanted, killing coordinators on the way. Returns the last node's report.
     async fn until(&mut self, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
-        let mut deadline = Instant::now() + PATIENCE;
-        let mut progress = None;
+        let mut wait = Wait::start();
         let mut index = 0;
         let mut control = operator::connect(&self.cluster, index).await;
         loop {
             if self.kill_held_coordinator().await {
-                deadline = Instant::now() + PATIENCE;
+                wait = Wait::start();
                 control = operator::connect(&self.cluster, index).await;
             }
             match find(&mut control, id).await {
@@ -155,18 +153,14 @@ impl Scenario {
                     control = operator::connect(&self.cluster, index).await;
                 }
                 other => {
-                    // The time limit applies to a stall, not to the whole repartition.
                     let now = other
                         .as_ref()
                         .map(|found| (found.phase, found.n_rows_copied, found.n_rows_verified));
-                    if std::mem::replace(&mut progress, now) != now {
-                        deadline = Instant::now() + PATIENCE;
-                    }
                     let has_failed = |found: &Repartition| {
                         found.phase() == Phase::Failed || found.n_cutovers > CUTOVERS_MAX
                     };
                     assert!(
-                        !other.as_ref().is_some_and(has_failed) && Instant::now() < deadline,
+                        !other.as_ref().is_some_and(has_failed) && wait.progresses(|| now),
                         "node {index}: {other:?}"
                     );
                     tokio::time::sleep(Duration::from_millis(50)).await;

@@ -13,7 +13,7 @@ use crate::support::administered::{Administered, make_token};
 use crate::support::databases::Databases;
 use crate::support::load::{self, Pair};
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster, http, operator};
+use crate::support::{PATIENCE, TestCluster, Wait, http, operator};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl Scaling {
         expected: impl Fn(&Session, &Value) -> bool,
     ) -> (Vec<(usize, Value)>, usize) {
         let (mut found, mut misses, mut round) = (Vec::new(), 0, 0);
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let lookups = stream::iter(std::mem::take(&mut pending)).map(|index| async move {
                 let path = format!("/accounts/{}/sessions", self.sessions[index].client.node());
@@ -121,7 +121,10 @@ impl Scaling {
             if pending.is_empty() {
                 return (found, misses);
             }
-            assert!(Instant::now() < deadline, "sessions not found: {pending:?}");
+            assert!(
+                wait.progresses(|| pending.len()),
+                "sessions not found: {pending:?}"
+            );
             (misses, round) = (misses + pending.len(), round + 1);
             sleep(POLL_INTERVAL).await;
         }

@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
-use crate::support::{self, TestCluster};
+use crate::support::{self, TestCluster, Wait};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     let mut sender = cluster.login(0, "canary-alice").await;
     let mut receiver = cluster.login(1, "canary-bob").await;
     receiver.offline().await;
-    let deadline = tokio::time::Instant::now() + support::PATIENCE;
+    let mut wait = Wait::start();
     let trace = loop {
         sender.say(&bob, "canary text").await;
         sender.message().await;
@@ -54,7 +54,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
         if let Some(trace) = whole_trace(&collector.spans()) {
             break trace;
         }
-        assert!(tokio::time::Instant::now() < deadline, "{:?}", collector.spans());
+        assert!(wait.continues(), "{:?}", collector.spans());
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
     let stage = |name: &str| trace.iter().find(|span| span.name == name).unwrap();
@@ -124,7 +124,7 @@ async fn spans_account_for_the_acknowledgement_latency() {
         measured.push(after.1 - before.1);
     }
     let seconds = |span: &Span| (span.end_ns - span.begin_ns) as f64 / 1e9;
-    let deadline = tokio::time::Instant::now() + support::PATIENCE;
+    let mut wait = Wait::start();
     // In the order sent.
     let pairs: Vec<(f64, f64)> = loop {
         let spans = collector.spans();
@@ -141,7 +141,7 @@ async fn spans_account_for_the_acknowledgement_latency() {
         if pairs.len() >= MESSAGES {
             break pairs;
         }
-        assert!(tokio::time::Instant::now() < deadline, "{} traces", pairs.len());
+        assert!(wait.progresses(|| pairs.len()), "{} traces", pairs.len());
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     // The trace agrees with the metrics for at least half the messages. A busy machine can delay one measurement but
@@ -252,10 +252,10 @@ async fn admin_calls_have_spans_on_every_interface() {
             )
         },
     );
-    let deadline = tokio::time::Instant::now() + support::PATIENCE;
+    let mut wait = Wait::start();
     while !wanted.iter().all(|call| calls(&collector.spans()).contains(call)) {
         let seen = calls(&collector.spans());
-        assert!(tokio::time::Instant::now() < deadline, "{seen:#?}");
+        assert!(wait.progresses(|| &seen), "{seen:#?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     for span in collector.spans() {

@@ -4,7 +4,7 @@
 
 use crate::support::load::Pair;
 use crate::support::repartition::split_request;
-use crate::support::{self, TestCluster, http, operator};
+use crate::support::{TestCluster, Wait, http, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{
@@ -238,7 +238,7 @@ async fn leader(cluster: &TestCluster) -> usize {
 }
 
 async fn succeeded(control: &mut NodeControlClient<Channel>) {
-    let deadline = tokio::time::Instant::now() + support::PATIENCE;
+    let mut wait = Wait::start();
     loop {
         let status = control
             .repartition_status(RepartitionStatusRequest {
@@ -251,7 +251,10 @@ async fn succeeded(control: &mut NodeControlClient<Channel>) {
         match repartition.phase() {
             RepartitionPhase::Succeeded => break,
             RepartitionPhase::Failed | RepartitionPhase::Cancelled => panic!("{repartition:?}"),
-            _ => assert!(tokio::time::Instant::now() < deadline, "{repartition:?}"),
+            _ => assert!(
+                wait.progresses(|| (repartition.phase, repartition.n_rows_copied)),
+                "{repartition:?}"
+            ),
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

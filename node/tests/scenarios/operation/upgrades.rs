@@ -8,7 +8,7 @@ mod released_peers;
 use crate::support::database::{Kind, Server};
 use crate::support::load::Pair;
 use crate::support::older_node::OlderNode;
-use crate::support::{PATIENCE, TestCluster, http, operator, repartition, replace_file};
+use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
@@ -108,9 +108,9 @@ async fn until_level(cluster: &TestCluster, index: usize, level: u8) {
 }
 
 async fn until_logged(cluster: &TestCluster, text: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     while !(0..cluster.nodes.len()).any(|index| cluster.log(index).contains(text)) {
-        assert!(Instant::now() < deadline, "no node logged: {text}");
+        assert!(wait.continues(), "no node logged: {text}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -199,10 +199,10 @@ async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
     let mut bob = cluster.login(0, "bob").await;
     assert_eq!(texts(bob.offline().await), ["before", "between"]);
     // The cursor passes the last entry although Bob has nothing to confirm for it.
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     let passed = format!("SELECT COUNT(*) FROM tim_member WHERE position < {}", places[3]);
     while server.sql_in(&database, &passed).unwrap() != "0" {
-        assert!(Instant::now() < deadline, "a cursor is stuck");
+        assert!(wait.continues(), "a cursor is stuck");
         bob.ping().await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

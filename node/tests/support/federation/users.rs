@@ -1,7 +1,7 @@
 //! Users with addresses. Nodes do not parse key material, so these clients send made-up keys and ciphertext.
 
 use super::{Federation, NETWORK};
-use crate::support::PATIENCE;
+use crate::support::Wait;
 pub use crate::support::eventually;
 use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
 use crate::support::people::{PRIVATE, to_room};
@@ -19,7 +19,6 @@ use tim_wire::structs::operation::NORMAL;
 use tim_wire::{
     Command, Encoding, ServerFrame, TimAck, TimAuth, TimError, TimMessage, TimReq, Token, WireStruct,
 };
-use tokio::time::Instant;
 
 const SCHEME: Network<'static> = Network {
     name: NETWORK,
@@ -250,7 +249,7 @@ impl User {
 
     /// Sends `text` as ciphertext, again after a stale key epoch. Returns its `mid`.
     pub async fn send(&mut self, chat: &str, text: &str) -> i64 {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let message = self.encrypt(chat, text).await;
             match self.submit(&message).await {
@@ -260,7 +259,7 @@ impl User {
                         .info
                         .as_ref()
                         .is_some_and(|info| info.starts_with("TIM-P118"));
-                    assert!(is_stale && Instant::now() < deadline, "{error:?}");
+                    assert!(is_stale && wait.continues(), "{error:?}");
                 }
             }
         }

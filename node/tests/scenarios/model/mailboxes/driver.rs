@@ -2,7 +2,7 @@
 
 use super::action::{CONNECTIONS, Connection, Data, Key, MAILBOXES, Mailbox, Op, Proof, Token};
 use crate::model::checker::POLL_INTERVAL;
-use crate::support::PATIENCE;
+use crate::support::Wait;
 use crate::support::mailboxes::{Random, code, mailbox_id, with};
 use crate::support::messenger::request;
 use crate::support::raw::Raw;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tim_wire::Encoding;
 use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxRequest, proof_message};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use voprf::{EvaluationElement, Group as _, Ristretto255, VoprfClient};
 
 /// How long an event may take, in virtual time. A subscription's first periodic check comes later.
@@ -61,10 +61,10 @@ pub(super) fn decode(bytes: &Bytes) -> Option<Data> {
 
 /// Repeats a request while it fails transiently.
 pub(super) async fn call(raw: &mut Raw, request: TimRequest) -> TimResponse {
-    let deadline = Instant::now() + PATIENCE;
+    let mut wait = Wait::start();
     loop {
         let response = raw.try_call(request.clone()).await;
-        if !matches!(code(&response), 5103 | 5104) || Instant::now() > deadline {
+        if !matches!(code(&response), 5103 | 5104) || !wait.continues() {
             return response;
         }
         sleep(2 * POLL_INTERVAL).await;

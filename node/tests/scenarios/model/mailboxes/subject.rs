@@ -7,7 +7,7 @@ use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::repartition;
 use crate::support::virtual_time::WallClock;
-use crate::support::{PATIENCE, TestCluster, operator};
+use crate::support::{TestCluster, Wait, operator};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,7 +19,7 @@ use tim_proto::control::v1::{
 };
 use tim_store::Database;
 use tim_store::replication::{self, OwedKind, OwedOrder, OwedQuery};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 pub(super) const ACCOUNT: &str = "alice";
 /// A node's first expiry scan has ended this long after its start.
@@ -175,7 +175,7 @@ impl Subject {
 
     /// Waits until each data centre has had its changes acknowledged by the other.
     pub(super) async fn await_shipped(&self, kind: OwedKind) -> Checked {
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         for (cluster, (database, _)) in self.serving.iter().enumerate() {
             let query = || OwedQuery {
                 peer: number(1 - cluster),
@@ -185,7 +185,7 @@ impl Subject {
             };
             while !database.owed(query()).await.unwrap().is_empty() {
                 check!(
-                    Instant::now() < deadline,
+                    wait.continues(),
                     "convergence",
                     "data centre {cluster} does not ship"
                 );
@@ -247,13 +247,11 @@ impl Subject {
             (request.from, request.at, request.target_database) = (0, 1, "d1".to_owned());
         }
 
-        let (mut control, deadline) = (
-            operator::connect(self.cluster(site), 0).await,
-            Instant::now() + PATIENCE,
-        );
+        let mut control = operator::connect(self.cluster(site), 0).await;
+        let mut wait = Wait::start();
         // The control group may be electing a leader.
         while let Some(code) = repartition::start(&mut control, request.clone()).await {
-            assert!(Instant::now() < deadline, "{code}");
+            assert!(wait.continues(), "{code}");
             sleep(5 * POLL_INTERVAL).await;
         }
         repartition::until(&mut control, &request.operation_id, |found| {
@@ -268,10 +266,8 @@ impl Subject {
             approved: true,
             ..Default::default()
         };
-        let (mut control, deadline) = (
-            operator::connect(self.cluster(site), 0).await,
-            Instant::now() + PATIENCE,
-        );
+        let mut control = operator::connect(self.cluster(site), 0).await;
+        let mut wait = Wait::start();
         while let Some(cause) = control
             .update_repartition(request.clone())
             .await
@@ -279,7 +275,7 @@ impl Subject {
             .into_inner()
             .cause
         {
-            assert!(Instant::now() < deadline, "{cause:?}");
+            assert!(wait.continues(), "{cause:?}");
             sleep(5 * POLL_INTERVAL).await;
         }
         repartition::until(&mut control, &request.operation_id, |found| {

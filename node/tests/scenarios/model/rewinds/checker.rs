@@ -10,7 +10,7 @@ use crate::model::driver::Driver;
 use crate::model::subject::{Subject, Topology};
 use crate::support::raw::{self, Raw};
 use crate::support::rewind::{Snapshot, await_repaired};
-use crate::support::{PATIENCE, TestCluster, eventually, loud_lines};
+use crate::support::{TestCluster, Wait, eventually, loud_lines};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tempfile::TempDir;
 use tim_wire::{Command, Encoding};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// How often a waiting client reads, and a stranger tries to register.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -126,17 +126,14 @@ async fn while_receiving<T>(driver: &mut Driver<'_>, mut task: LocalBoxFuture<'_
 
 /// Registers a name as soon as a node accepts that.
 async fn register_when_free(port: u16, name: &str) -> Checked {
-    let (auth, deadline) = (raw::auth(name, "secret"), Instant::now() + PATIENCE);
+    let auth = raw::auth(name, "secret");
+    let mut wait = Wait::start();
     loop {
         let ack = Box::pin(raw::post(port, Command::Register, Encoding::Thrift, &auth)).await;
         if ack.ok {
             return Ok(());
         }
-        check!(
-            Instant::now() < deadline,
-            "an unused name can be registered",
-            "{ack:?}"
-        );
+        check!(wait.continues(), "an unused name can be registered", "{ack:?}");
         sleep(RETRY_INTERVAL).await;
     }
 }

@@ -5,7 +5,7 @@ use super::placement::MOVING_FROM;
 use super::world::Repartition;
 use crate::model::checker::{Checked, Violation, check};
 use crate::support::repartition::{Control, await_control_group, until, until_phase};
-use crate::support::{PATIENCE, TestCluster, eventually, operator, sqlite, virtual_time};
+use crate::support::{TestCluster, Wait, eventually, operator, sqlite, virtual_time};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tim_proto::control::v1::{
     BackupPhase, BackupRequest, RepartitionOperation, RepartitionPhase, StartRepartitionRequest,
     UpdateRepartitionRequest,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// A rollback window outlasts its history.
 const WINDOW_SECONDS: u32 = 3_600;
@@ -187,7 +187,7 @@ impl<'a> Mover<'a> {
             at: 2,
             ..Default::default()
         };
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         loop {
             let reply = Box::pin(self.control.estimate_repartition(probe.clone()))
                 .await
@@ -196,7 +196,7 @@ impl<'a> Mover<'a> {
                 break;
             };
             check!(
-                Instant::now() < deadline,
+                wait.continues(),
                 "the fences agree after a rewind",
                 "repartitions are still refused: {cause:?}"
             );
@@ -218,7 +218,7 @@ impl<'a> Mover<'a> {
         let request = BackupRequest {
             name: format!("backup-{}", self.backups),
         };
-        let deadline = Instant::now() + PATIENCE;
+        let mut wait = Wait::start();
         let mut reply = Box::pin(self.control.start_backup(request.clone()))
             .await
             .unwrap()
@@ -228,7 +228,7 @@ impl<'a> Mover<'a> {
             if phase == Some(BackupPhase::Complete) {
                 return Ok(());
             }
-            let is_running = phase == Some(BackupPhase::Running) && Instant::now() < deadline;
+            let is_running = phase == Some(BackupPhase::Running) && wait.continues();
             check!(is_running, "a backup succeeds after a rewind", "{reply:?}");
             sleep(POLL_INTERVAL).await;
             reply = Box::pin(self.control.backup_status(request.clone()))
