@@ -5,9 +5,12 @@
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
-use crate::support::{self, TestCluster, Wait};
+use crate::support::{self, PATIENCE, TestCluster, Wait, node_binary};
 use std::collections::BTreeSet;
+use std::process::Command;
 use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 const STAGES: [&str; 6] = [
     "tim.frame message",
@@ -159,22 +162,52 @@ async fn spans_account_for_the_acknowledgement_latency() {
     assert!((0.0..MILLISECOND).contains(&smallest), "{smallest} s");
 }
 
-/// Only a process exports telemetry.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// The collector never responds, and an export's timeout is ten times the limit of any wait here. So a node that waited for an
+/// export, or for room in the queue, would fail. Only a process exports telemetry.
+#[tokio::test]
 #[ignore = "starts processes"]
 async fn unavailable_collector_delays_nothing() {
+    let collector = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = collector.local_addr().unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
-    cluster.telemetry = "otlp_endpoint = \"http://127.0.0.1:9\"\ntrace_ratio = 1.0\n".to_owned();
-    cluster.run_all().await;
+    cluster.telemetry = format!("otlp_endpoint = \"http://{address}\"\ntrace_ratio = 1.0\n");
+    let mut command = Command::new(node_binary());
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[0].directory.join("node.toml"))
+        .env(
+            "OTEL_EXPORTER_OTLP_TIMEOUT",
+            (10 * PATIENCE).as_millis().to_string(),
+        )
+        .envs([
+            ("OTEL_BSP_MAX_QUEUE_SIZE", "4"),
+            ("OTEL_BLRP_MAX_QUEUE_SIZE", "1"),
+        ]);
+    cluster.spawn_as(0, command);
+    cluster.ready(0).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
+    let _export = timeout(PATIENCE, collector.accept()).await.unwrap().unwrap();
+
     let mut sender = cluster.login(0, "alice").await;
-    for number in 0..200 {
-        sender.say(&bob, &number.to_string()).await;
+    let mut receiver = cluster.login(0, "bob").await;
+    receiver.offline().await;
+    for number in 0..10 {
+        sender.send_text(&bob, &number.to_string()).await;
+        assert_eq!(receiver.text().await, number.to_string());
     }
-    for _ in 0..200 {
-        sender.message().await;
-    }
-    cluster.terminate(0).await;
+    let log = cluster.log(0);
+    assert!(
+        log.contains("SpanDroppingStarted") && log.contains("LogDroppingStarted"),
+        "both queues have overflowed: {log}"
+    );
+    assert!(
+        !log.contains("ExportError"),
+        "the exports are still pending: {log}"
+    );
+    sender.close().await;
+    receiver.close().await;
+    cluster.drain(0);
+    assert_eq!(cluster.ended(0).await, Some(0));
 }
 
 /// The interface, operation, outcome and error type of an admin call.
