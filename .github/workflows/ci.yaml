@@ -24,6 +24,12 @@ jobs:
           persist-credentials: false
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cargo/registry
+            target
+          key: macos-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock') }}
       - name: Start, scale and stop a cluster
         run: |
           cargo tim up --detach
@@ -34,7 +40,12 @@ jobs:
       - name: Run the tests
         run: cargo test --locked --no-fail-fast
 
+  # Together, the jobs run the default tiers of e2e/test-all.sh.
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        tiers: [default style, processes, servers bindings, kubernetes]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
@@ -49,8 +60,17 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
+      # Cargo never deletes outdated builds, so other dependencies start an empty cache.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cache/timcluster
+          key: linux-${{ matrix.tiers }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', '**/Cargo.lock', 'e2e/install-tools') }}
       # The Kubernetes test cluster needs root. Ubuntu packages Chromium only as a snap, so the browser tests use the runner's Chrome.
       - name: Run the tests
         run: >-
-          sudo env CI=true "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo"
-          TIM_TEST_CHROMIUM=/usr/bin/google-chrome .ci/run
+          sudo env CI=true "PATH=$PATH" "HOME=$HOME"
+          TIM_TEST_CHROMIUM=/usr/bin/google-chrome .ci/run install ${{ matrix.tiers }}
+      - name: Let the runner save the cache
+        run: sudo chown -R "$USER" ~/.cargo/registry ~/.cache/timcluster

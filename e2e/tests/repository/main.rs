@@ -10,3 +10,4 @@ mod monitoring;
 mod release;
 mod released_paths;
 mod selectors;
+mod workflows;
