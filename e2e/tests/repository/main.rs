@@ -3,6 +3,7 @@
 mod effects;
 mod error_codes;
 mod generated_files;
+mod invariants;
 mod layers;
 mod links;
 mod manifests;

@@ -37,9 +37,14 @@ async fn check_seeds(seeds: Vec<u64>) {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
 async fn rewinds_lose_only_the_lost_interval() {
-    check_seeds(seeds_or(coverage::SEEDS)).await;
+    check_seeds(seeds_or(&coverage::SEEDS[1..])).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn rewinds_under_trusted_caches_lose_only_the_lost_interval() {
+    check_seeds(coverage::SEEDS[..1].to_vec()).await;
 }
 
 #[tim_macros::scenario]

@@ -60,7 +60,6 @@ async fn full_histories_of_all_seeds_stay_within_their_tenant() {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
 async fn no_operation_or_route_crosses_tenants() {
     let plan = Plan {
         nodes: 1,

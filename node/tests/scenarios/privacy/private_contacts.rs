@@ -213,7 +213,6 @@ fn stored(net: &Federation, sites: &[usize]) -> Vec<Record> {
 }
 
 #[tim_macros::scenario]
-#[ignore = "slow"]
 async fn nothing_that_clusters_keep_links_private_contacts() {
     let tracing = Tracing::start();
     let mut net = Federation::prepare(&[1, 1]);
