@@ -23,6 +23,30 @@ pub struct ConversationBatch {
     pub submissions: Vec<Arc<Submission>>,
 }
 
+/// No conversation reaches it.
+const CLAIM_VERSION: Version = Version(1 << 63);
+
+impl ConversationBatch {
+    /// Returns a batch that only raises the stored version, whatever it is, and so ends the tenure of every home.
+    #[must_use]
+    pub fn claim(conversation: ConversationId, epoch: Epoch) -> Self {
+        Self {
+            conversation,
+            expected_version: CLAIM_VERSION,
+            epoch,
+            room_members_max: 0,
+            encrypted_members_max: 0,
+            submissions: Vec::new(),
+        }
+    }
+
+    /// Whether it is a [`Self::claim`].
+    #[must_use]
+    pub fn is_claim(&self) -> bool {
+        self.expected_version == CLAIM_VERSION && self.submissions.is_empty()
+    }
+}
+
 /// The decision about one submission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {

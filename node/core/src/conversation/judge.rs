@@ -91,7 +91,7 @@ pub fn decide_with(
     mut step: impl FnMut(&mut Decider<'_>, &Arc<Submission>) -> Verdict,
 ) -> Decision {
     let known = found.known;
-    if state.version != batch.expected_version {
+    if state.version != batch.expected_version && !batch.is_claim() {
         let known = batch
             .submissions
             .iter()
@@ -106,7 +106,8 @@ pub fn decide_with(
     }
     let mut judge = Decider {
         state: state.clone(),
-        changed: false,
+        // A claim creates no row.
+        changed: batch.is_claim() && state.version.0 > 0,
         known,
         fresh: Vec::new(),
         targets: found.targets,

@@ -33,7 +33,7 @@ pub(super) enum Stage {
     /// The version is being read.
     Loading {
         tenure: Tenure,
-        /// The load in flight, if it has been sent.
+        /// The claim or load in flight, if it has been sent.
         request: Option<RequestId>,
     },
     /// The home knows the version.

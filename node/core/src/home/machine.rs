@@ -1,5 +1,6 @@
 //! The home's state machine and its event handling.
 
+mod claim;
 mod forget;
 mod outcome;
 mod pump;
@@ -33,6 +34,7 @@ pub struct Home {
     databases: BTreeMap<DatabaseName, Database>,
     batches: BTreeMap<RequestId, Running>,
     loads: BTreeMap<RequestId, Running>,
+    claims: claim::Claims,
     /// Submissions in all queues.
     queued: usize,
     /// An upper bound on the total number of cached room members.
@@ -59,6 +61,7 @@ impl Home {
             databases: BTreeMap::new(),
             batches: BTreeMap::new(),
             loads: BTreeMap::new(),
+            claims: claim::Claims::default(),
             queued: 0,
             members_at_most: 0,
             crowded_until: Moment(0),
@@ -175,7 +178,7 @@ impl Home {
         if !known {
             self.hold_conversations(now, conversation, effects);
             if self.hosted.contains_key(&conversation) {
-                self.list_load(conversation);
+                self.claim_and_load(conversation, effects);
             }
         }
     }

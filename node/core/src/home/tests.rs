@@ -1,3 +1,4 @@
+mod claims;
 mod forgetting;
 mod limits;
 mod pacing;

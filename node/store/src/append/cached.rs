@@ -221,7 +221,8 @@ impl Transaction {
                 .database
                 .state_cache()
                 .and_then(|cache| cache.take(&one.batch.conversation, self.rewind_epoch()));
-            let cached = cached.filter(|_| submissions().all(|submission| is_ordinary(submission)));
+            let cached = cached
+                .filter(|_| !one.batch.is_claim() && submissions().all(|submission| is_ordinary(submission)));
             if let Some(Cached { senders, .. }) = cached.as_ref().filter(|cached| cached.state.room.is_some())
             {
                 let mut missing: BTreeSet<_> = submissions()

@@ -126,8 +126,11 @@ impl Transaction {
                 let (by_message, by_client) = transaction.known_queries(prepared, is_read);
                 let conversations = transaction.conversation_query(prepared, is_read);
                 let cursors = transaction.cursor_query(prepared, is_read);
-                let may_have_events =
-                    |place: usize| (replicates || prepared[place].is_signed) && is_read(place);
+                let may_have_events = |place: usize| {
+                    // A claim has no submission that would show a signed conversation, whose row must keep its flags.
+                    let may_be_signed = prepared[place].is_signed || prepared[place].batch.is_claim();
+                    (replicates || may_be_signed) && is_read(place)
+                };
                 let places = (0..prepared.len()).filter(|place| may_have_events(*place));
                 let replicas = transaction.replica_query(conversation_keys(prepared, places));
                 let events = transaction.event_query(prepared, &may_have_events);

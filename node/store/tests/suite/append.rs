@@ -1,7 +1,7 @@
 //! The group commit: numbering, retries, conflicts, and the number of statements.
 
 use tim_core::conversation::{
-    ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
+    ConversationBatch, ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
 };
 use tim_core::id::{ConversationId, Mid, Seq, Version};
 use tim_store::{CursorAdvance, EntriesAfter};
@@ -17,6 +17,7 @@ on_every_engine!(
     one_id_names_one_message_on_every_path,
     another_version_is_a_conflict_and_writes_nothing,
     a_refused_retry_raises_the_version,
+    claim_raises_only_the_version,
     the_number_of_statements_does_not_grow_with_the_batch,
     a_large_batch_is_stored_whole,
     cursors_come_with_a_commit_that_reads,
@@ -34,6 +35,20 @@ async fn entries(database: &tim_store::Database, conversation: ConversationId) -
         max_bytes: usize::MAX,
     };
     database.entries_after(query).await.unwrap()
+}
+
+async fn claim_raises_only_the_version(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (busy, starved) = (fresh.node().await, fresh.node().await);
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&busy).await;
+    let mut expected = state_of(&starved, &pair).await;
+    append_one(&starved, ConversationBatch::claim(pair.id, EPOCH)).await;
+    expected.version = Version(3);
+    assert_eq!(state_of(&starved, &pair).await, expected);
+    let late = append_one(&busy, pair.batch(2, vec![pair.message(b"late")])).await;
+    assert!(matches!(late, ConversationOutcome::Conflict { .. }), "{late:?}");
+    pair.send(&starved, 3).await.unwrap();
 }
 
 async fn messages_are_numbered_in_order_and_read_back(engine: Engine) {

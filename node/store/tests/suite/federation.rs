@@ -191,6 +191,7 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
     alpha.ship(&beta, chat, &both).await;
     beta.send(&by_bob, message, b"as a member").await;
     beta.ship(&alpha, chat, &both).await;
+    alpha.site.claim(chat.id()).await;
     alpha.send(&about_bob, kick, b"").await;
     beta.send(&by_bob, message, b"concurrent").await;
     beta.ship(&alpha, chat, &both).await;

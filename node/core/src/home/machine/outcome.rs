@@ -106,7 +106,7 @@ impl Home {
         effects: &mut Vec<Effect>,
     ) {
         let Some(batch) = self.batches.remove(&request) else {
-            return;
+            return self.claim_done(request);
         };
         if let Some(database) = self.databases.get_mut(&batch.database) {
             database.in_flight = database.in_flight.saturating_sub(1);
@@ -156,6 +156,7 @@ impl Home {
                 let Some(hosted) = self.hosted.get_mut(&conversation) else {
                     return;
                 };
+                self.claims.committed(conversation);
                 hosted.failures = 0;
                 hosted.last_used = now;
                 if let Stage::Active { version, .. } = &mut hosted.stage {
@@ -175,7 +176,10 @@ impl Home {
                 self.ended_or_ready(now, conversation);
                 self.hold_members(after.saturating_sub(before), conversation, effects);
             }
-            ConversationOutcome::Conflict { known } => self.conflict(now, conversation, known, effects),
+            ConversationOutcome::Conflict { known } => {
+                self.claims.conflicted(now, conversation);
+                self.conflict(now, conversation, known, effects);
+            }
             ConversationOutcome::Fenced(refusal) => {
                 let wait_until = now.plus_ms(self.config.fence_retry_ms);
                 if let Some(hosted) = self.hosted.get_mut(&conversation) {

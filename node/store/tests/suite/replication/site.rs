@@ -84,6 +84,22 @@ impl Site {
         }
     }
 
+    /// Claims a conversation, and checks that only its version changes.
+    pub(crate) async fn claim(&self, conversation: ConversationId) {
+        let state = async || {
+            let states = self
+                .database
+                .open_conversations(&[(conversation, self.epoch)])
+                .await;
+            states.unwrap().remove(0).unwrap()
+        };
+        let mut expected = state().await;
+        expected.version = expected.version.next();
+        let claim = ConversationBatch::claim(conversation, self.epoch);
+        self.database.append(&[claim], now_ns()).await.unwrap();
+        assert_eq!(state().await, expected);
+    }
+
     pub(crate) async fn submit(&self, submissions: Vec<Submission>) -> Vec<Verdict> {
         let batch = self.batch(submissions).await;
         match self.database.append(&[batch], now_ns()).await.unwrap().remove(0) {
