@@ -18,14 +18,15 @@ const INSIDE: &str = "TIM_TEST_IN_SPLIT_NETWORK";
 const NODE_0_NAMESPACE: &str = "--net=/run/netns/node0";
 const NODE_0_CLIENT_HOST: &str = "198.51.100.2";
 
+/// With ARP, or with the bridge's hardware address, `peers-port` would receive node 0's packets even outside the bridge.
 const SETUP: &str = r#"
 export PATH="$PATH:/usr/sbin:/sbin"
 mount -t tmpfs tmpfs /run
 ip -batch - <<END
 netns add node0
 link set lo up
-link add tim-bridge up type bridge
-link add peers-port up master tim-bridge type veth peer name peers netns node0
+link add tim-bridge address 02:00:00:00:00:01 up type bridge
+link add peers-port up arp off master tim-bridge type veth peer name peers netns node0
 link add clients-port up type veth peer name clients netns node0
 address add 192.0.2.1/24 dev tim-bridge
 address add 198.51.100.1/24 dev clients-port
