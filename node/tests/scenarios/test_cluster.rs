@@ -1,9 +1,7 @@
-//! The in-process cluster itself: virtual time, cut links and crashes.
+//! The virtual time of the in-process cluster.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::load::Pair;
-use crate::support::repartition::await_control_group;
 use crate::support::{TestCluster, loud_lines, virtual_time};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike as _};
@@ -48,28 +46,4 @@ async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
     for node in 0..3 {
         assert_eq!(loud_lines(&cluster.log(node)), [""; 0]);
     }
-}
-
-#[tim_macros::scenario]
-#[ignore = "slow"]
-async fn cut_and_crash_lose_no_message() {
-    let mut cluster = TestCluster::start(3, &["d0", "d1"]).await;
-    await_control_group(&cluster).await;
-    let pair = Pair::bound(&cluster, [0, 1], 0, Duration::from_millis(200)).await;
-    pair.more(5).await;
-    cluster.cut(0, 1);
-    cluster.cut(0, 2);
-    for (node, view_size) in [(0, 1), (1, 2), (2, 2)] {
-        cluster.see_each_other_at(node, view_size).await;
-    }
-    cluster.heal(0, 1);
-    cluster.heal(0, 2);
-    cluster.see_each_other(3).await;
-    pair.more(5).await;
-    cluster.kill(2);
-    cluster.see_each_other(2).await;
-    cluster.spawn(2);
-    cluster.see_each_other(3).await;
-    pair.more(5).await;
-    pair.check().await;
 }

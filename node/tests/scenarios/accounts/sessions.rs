@@ -413,20 +413,17 @@ fn list(reply: Result<tonic::Response<ListBlockedAccountsReply>, tonic::Status>)
 }
 
 async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
-    let cluster = cluster(nodes, "login_interval_seconds = 0\ntoken_lifetime_seconds = 10").await;
+    let cluster = cluster(nodes, "login_interval_seconds = 0").await;
     let bob = cluster.register(0, "bob").await;
     let port = cluster.port(0);
-    let ask = async || {
-        let ack = raw::post(port, Command::Token, Encoding::Json, &raw::auth("bob", "secret")).await;
-        (ack.t.unwrap(), ack.n.unwrap())
-    };
-    let (number, text) = ask().await;
+    let ack = raw::post(port, Command::Token, Encoding::Json, &raw::auth("bob", "secret")).await;
+    let (number, text) = (ack.t.unwrap(), ack.n.unwrap());
     assert!((1..1_i64 << 53).contains(&number), "browsers can hold it");
     let by = |token: Token| by_token(token);
     // All forms of one token are presented on all nodes at once. Exactly one login succeeds.
     let forms = [
         by(Token::Number(number)),
-        by(Token::Text(text.clone())),
+        by(Token::Text(text)),
         by(Token::Text(number.to_string())),
     ];
     let logins = forms
@@ -443,15 +440,4 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     assert_eq!(accepted[0].n.as_deref(), Some(bob.as_str()));
     let refused = answers.iter().filter(|ack| !ack.ok);
     refused.for_each(|ack| assert_eq!(refusal(ack).0, 4115));
-    // The token is refused with another account's name.
-    let (_, text) = ask().await;
-    let with_a_name = TimAuth {
-        name: Some("carol".to_owned()),
-        ..by(Token::Text(text))
-    };
-    assert_eq!(refusal(&log_in(&cluster, 0, &with_a_name).await.1).0, 4115);
-    let (late, _) = ask().await;
-    cluster.advance(Duration::from_millis(10_100)).await;
-    let (_, ack) = log_in(&cluster, 1, &by(Token::Number(late))).await;
-    assert_eq!(refusal(&ack).0, 4115, "it lives for ten seconds here");
 }

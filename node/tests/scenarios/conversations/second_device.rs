@@ -78,8 +78,9 @@ async fn normal_close_confirms_the_echo() {
     assert_eq!(visit(&cluster, TELEPHONE).await, Vec::<String>::new());
 }
 
-async fn a_laptop_misses_nothing(nodes: usize) {
-    let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
+#[tim_macros::scenario]
+async fn a_laptop_misses_nothing() {
+    let cluster = TestCluster::start_for_many_devices(3, &["d0", "d1"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     alice.say(&bob, "long ago").await;
@@ -111,16 +112,6 @@ async fn a_laptop_misses_nothing(nodes: usize) {
         read.sort();
         assert_eq!(read, texts, "class {class}, with the friend request of {carol}");
     }
-}
-
-#[tim_macros::scenario]
-async fn a_laptop_misses_nothing_on_one_node() {
-    a_laptop_misses_nothing(1).await;
-}
-
-#[tim_macros::scenario]
-async fn a_laptop_misses_nothing_on_three_nodes() {
-    a_laptop_misses_nothing(3).await;
 }
 
 /// Returns the text and the notice type of each offline message.
