@@ -160,11 +160,11 @@ async fn messages_that_arrive_after_a_cut_are_unread_on_both_hosts() {
 }
 
 /// Kills real processes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
+#[tim_macros::scenario]
+#[ignore = "slow"]
 async fn owed_events_follow_a_split_and_outlast_their_gateway() {
     let mut net = Federation::default();
-    let mut cluster = TestCluster::prepare(2, &["d0", "d3"]).steady();
+    let mut cluster = TestCluster::prepare(2, &["d0", "d3"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     net.adopt(cluster);
     net.add(1);

@@ -195,8 +195,7 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     assert_eq!(changes(), before);
 }
 
-#[tokio::test]
-#[ignore = "starts processes"]
+#[tim_macros::scenario]
 async fn a_crashed_node_is_ejected_before_the_suspicion_timeout() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     // Twice as long as this test waits.
