@@ -161,6 +161,11 @@ impl Pair {
     }
 }
 
+/// [`Pair::more`] for all pairs at once.
+pub async fn more_of_each(pairs: &[Pair], count: usize) {
+    futures::future::join_all(pairs.iter().map(|pair| pair.more(count))).await;
+}
+
 /// Returns the first delivery of each text and `mid`, and asserts that the `mid`s rise. A message may be delivered
 /// again, with the same `mid`, until its confirmation is durable.
 pub(super) fn in_order(received: Vec<(String, i64)>) -> Vec<(String, i64)> {

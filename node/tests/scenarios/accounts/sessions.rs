@@ -343,7 +343,7 @@ async fn block_applies_on_every_node_until_it_expires(nodes: usize) {
     let mut wait = Wait::start();
     while !log_in(&cluster, 1, &of_class("carol", 1)).await.1.ok {
         assert!(wait.continues(), "a block ends by itself");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let listed = list(control.list_blocked_accounts(ListBlockedAccountsRequest {}).await);
     assert_eq!(listed, []);

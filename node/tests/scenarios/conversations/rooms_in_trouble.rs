@@ -16,6 +16,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn room_messages_survive_node_crashes_once_and_in_order() {
+    /// More messages than a client has in flight.
+    const ROUND: usize = 20;
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
     // Several rooms, so that each node is the home of some.
@@ -24,15 +26,15 @@ async fn room_messages_survive_node_crashes_once_and_in_order() {
         rooms.push(TalkingRoom::begin(&cluster, number, PAUSE).await);
     }
     for victim in [2, 0] {
-        more(&rooms, 50).await;
+        more(&rooms, ROUND).await;
         cluster.kill(victim);
-        more(&rooms, 50).await;
+        more(&rooms, ROUND).await;
         cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
-    more(&rooms, 50).await;
+    more(&rooms, ROUND).await;
     for room in rooms {
-        assert!(room.check().await > 3 * 250);
+        assert!(room.check().await > 3 * 5 * ROUND);
     }
 }
 

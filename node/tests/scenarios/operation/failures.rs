@@ -2,7 +2,7 @@
 //! its cause.
 
 use crate::support;
-use crate::support::load::Pair;
+use crate::support::load::{Pair, more_of_each};
 use crate::support::raw::{self, Raw};
 use crate::support::{TestCluster, authority, http, replace_file};
 use std::net::TcpListener;
@@ -179,7 +179,7 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..3 {
-        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(3)).await);
+        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
     }
     let changes = || [0, 1, 2].map(|node| cluster.log(node).matches("members changed").count());
     let before = changes();
@@ -188,8 +188,9 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     // The length of the stall is the input.
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.resume(1);
+    // Six seconds, in which any suspicion runs out.
+    more_of_each(&pairs, 120).await;
     for pair in pairs {
-        pair.more(200).await;
         pair.check().await;
     }
     assert_eq!(changes(), before);
@@ -227,19 +228,17 @@ async fn brief_link_outage_leaves_no_message_undelivered() {
     let mut pairs = Vec::new();
     for number in 0..4 {
         let nodes = [number % 2, (number + 1) % 2];
-        pairs.push(Pair::bound(&cluster, nodes, number, Duration::from_millis(3)).await);
+        pairs.push(Pair::bound(&cluster, nodes, number, Duration::from_millis(40)).await);
     }
     for stopped in [0, 1] {
-        for pair in &pairs {
-            pair.more(20).await;
-        }
+        more_of_each(&pairs, 20).await;
         cluster.pause(stopped);
         cluster.see_each_other_at(1 - stopped, 1).await;
         cluster.resume(stopped);
         cluster.see_each_other(2).await;
     }
+    more_of_each(&pairs, 20).await;
     for pair in pairs {
-        pair.more(20).await;
         assert!(pair.check().await >= 60);
     }
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
-use crate::support::load::Pair;
+use crate::support::load::{Pair, more_of_each};
 use crate::support::split_network::SplitNetwork;
 use crate::support::talking_room::TalkingRoom;
 use serde_json::Value;
@@ -12,8 +12,7 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(40);
 
 async fn all_continue(pairs: &[Pair], room: &TalkingRoom) {
-    let pairs = futures::future::join_all(pairs.iter().map(|pair| pair.more(20)));
-    tokio::join!(pairs, room.more(20));
+    tokio::join!(more_of_each(pairs, 20), room.more(20));
 }
 
 /// Logs Alice and Bob in on these nodes, and delivers a message.

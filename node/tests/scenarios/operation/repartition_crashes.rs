@@ -6,7 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
-use crate::support::load::Pair;
+use crate::support::load::{Pair, more_of_each};
 use crate::support::repartition::{await_control_group, find, start};
 use crate::support::{TestCluster, Wait, operator, replace_file};
 use std::collections::BTreeSet;
@@ -185,7 +185,7 @@ impl Scenario {
     }
 
     async fn chat(&self) {
-        futures::future::join_all(self.pairs.iter().map(|pair| pair.more(3))).await;
+        more_of_each(&self.pairs, 3).await;
     }
 
     async fn begin(&self, request: Start) {

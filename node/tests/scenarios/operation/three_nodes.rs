@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::load::Pair;
-use crate::support::repartition::split_request;
+use crate::support::load::{Pair, more_of_each};
+use crate::support::repartition::{await_control_group, split_request};
 use crate::support::{TestCluster, Wait, http, operator};
 use std::time::Duration;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
@@ -73,9 +73,7 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
     for victim in [0, 1, 2] {
         pairs[0].more(50).await;
         cluster.kill(victim);
-        for pair in &pairs {
-            pair.more(50).await;
-        }
+        more_of_each(&pairs, 50).await;
         cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
@@ -107,9 +105,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cluster.see_each_other(2).await;
-    for pair in &pairs {
-        pair.more(50).await;
-    }
+    more_of_each(&pairs, 50).await;
     let status = control.status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.state(), NodeState::Left);
     assert_eq!(status.causes[0].code, "TIM-N112");
@@ -121,14 +117,10 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
         .unwrap();
     cluster.see_each_other(3).await;
     cluster.ready(1).await;
-    for pair in &pairs {
-        pair.more(50).await;
-    }
+    more_of_each(&pairs, 50).await;
     // A node that gets SIGTERM drains by itself.
     cluster.terminate(2).await;
-    for pair in &pairs {
-        pair.more(50).await;
-    }
+    more_of_each(&pairs, 50).await;
     cluster.run(2).await;
     for pair in pairs {
         pair.check().await;
@@ -139,7 +131,7 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
 #[ignore = "slow"]
 async fn operator_does_not_cancel_a_pre_stop_drain() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
-    let pair = Pair::begin(&cluster, 0, PAUSE).await;
+    let pair = Pair::begin(&cluster, 0, Duration::from_millis(100)).await;
     let mut control = operator::connect(&cluster, 1).await;
     loop {
         let asked = "/drain?id=before-the-stop&limit_seconds=60";
@@ -267,10 +259,12 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     // All slots start in d0, and d1 is empty.
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.run_all().await;
+    await_control_group(&cluster).await;
     let mut pairs = Vec::new();
     for number in 0..4 {
         pairs.push(Pair::begin(&cluster, number, PAUSE).await);
     }
+    more_of_each(&pairs, 50).await;
     let leader = leader(&cluster).await;
     let other = (leader + 1) % 3;
     let mut control = operator::connect(&cluster, other).await;
@@ -298,9 +292,7 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
             })
             .await;
     }
-    for pair in &pairs {
-        pair.more(50).await;
-    }
+    more_of_each(&pairs, 50).await;
     for pair in pairs {
         pair.check().await;
     }

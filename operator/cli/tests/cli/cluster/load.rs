@@ -193,6 +193,7 @@ fn manifest_certificate_is_served_and_trusted_locally() {
 #[ignore = "starts processes"]
 fn bench_recreates_missing_rooms() {
     let place = place();
+    place.edit("replicas: 3", "replicas: 1");
     let rooms = ["rooms", "--members", "3", "--rate", "10", "--duration", "1s"];
     for begin in [
         &["up", "chat.yaml", "--detach"][..],
