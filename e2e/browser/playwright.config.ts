@@ -15,7 +15,8 @@ function findChromium(): string {
 
 export default defineConfig({
   fullyParallel: true,
-  workers: 2,
+  // The third uses the CPU while another waits for a timer or a restart.
+  workers: 3,
   retries: 0,
   forbidOnly: Boolean(process.env.CI),
   reporter: "list",
@@ -27,9 +28,19 @@ export default defineConfig({
     viewport: { width: 800, height: 600 },
     // Test clusters have their own certificate authority.
     ignoreHTTPSErrors: true,
+    // The same for all tests: other launch options or worker fixtures restart the worker and its browser.
     launchOptions: {
       executablePath: findChromium(),
-      args: ["--disable-gpu", "--host-resolver-rules=MAP chat.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+      args: [
+        "--disable-gpu",
+        "--host-resolver-rules=MAP chat.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+        // Otherwise each profile starts two renderer processes for one page.
+        "--renderer-process-limit=1",
+        "--disable-site-isolation-trials",
+        "--use-fake-device-for-media-stream=fps=10",
+        "--use-fake-ui-for-media-stream",
+        "--allow-loopback-in-peer-connection",
+      ],
     },
   },
 });

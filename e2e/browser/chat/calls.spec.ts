@@ -1,37 +1,14 @@
-// Calls between two browsers with fake devices. No STUN or TURN server outside this machine is involved.
+// Calls between browser profiles with fake devices. No STUN or TURN server outside this machine is involved.
 
 import { writeFileSync } from "node:fs";
-import type { Browser } from "@playwright/test";
 import { startCoturn } from "../support/coturn.ts";
-import { test as base, expect, type Open } from "../support/fixtures.ts";
-import { Tab } from "../support/tab.ts";
+import { expect, type Open, test } from "../support/fixtures.ts";
+import type { Tab } from "../support/tab.ts";
 import { addressOf, choose, LOGIN, logIn, openDetails, pick, press, register, requestFriend } from "./steps.ts";
 
-const FAKE_DEVICES = [
-  "--use-fake-device-for-media-stream=fps=10",
-  "--use-fake-ui-for-media-stream",
-  "--allow-loopback-in-peer-connection",
-];
-
-const test = base.extend<{ openIn: (browser: 0 | 1) => ReturnType<Open> }, { browsers: Browser[] }>({
-  browsers: [
-    async ({ playwright, launchOptions }, use) => {
-      const options = { ...launchOptions, args: [...(launchOptions.args ?? []), ...FAKE_DEVICES] };
-      const browsers = await Promise.all([0, 1].map(() => playwright.chromium.launch(options)));
-      await use(browsers);
-      await Promise.all(browsers.map((browser) => browser.close()));
-    },
-    { scope: "worker" },
-  ],
-  openIn: async ({ browsers, open, cluster }, use) => {
-    await use(async (index) => {
-      // With these permissions, Chromium announces no names through multicast DNS.
-      const context = await browsers[index].newContext({ permissions: ["microphone", "camera"] });
-      await context.addInitScript(recordConnections);
-      return open(LOGIN, { sameProfileAs: new Tab(await context.newPage(), cluster.url) });
-    });
-  },
-});
+/** With these permissions, Chromium announces no names through multicast DNS. */
+const openDevice = (open: Open) =>
+  open(LOGIN, { permissions: ["microphone", "camera"], initScript: recordConnections });
 
 type Recorded = { connections: RTCPeerConnection[]; tracks: MediaStreamTrack[] };
 
@@ -88,8 +65,8 @@ async function decodes(...tabs: Tab[]): Promise<void> {
   }
 }
 
-async function friends(openIn: (browser: 0 | 1) => Promise<Tab>): Promise<Tab[]> {
-  const [alice, bob] = await Promise.all([openIn(0), openIn(1)]);
+async function friends(open: Open): Promise<Tab[]> {
+  const [alice, bob] = await Promise.all([openDevice(open), openDevice(open)]);
   await Promise.all([register(alice, "alice"), register(bob, "bob")]);
   await requestFriend(alice, await addressOf(bob));
   await bob.click("#requests button", "Accept");
@@ -121,8 +98,8 @@ async function review(tab: Tab, name: string): Promise<void> {
 test.describe("without a TURN server", () => {
   test.use({ clusterOptions: { config: "[sessions]\nper_account_max = 4\n" } });
 
-  test("a direct call rings on all devices, decodes media and survives its node", async ({ openIn, cluster }) => {
-    const [[alice, bob], tablet] = await Promise.all([friends(openIn), openIn(1)]);
+  test("a direct call rings on all devices, decodes media and survives its node", async ({ open, cluster }) => {
+    const [[alice, bob], tablet] = await Promise.all([friends(open), openDevice(open)]);
     await logIn(tablet, "bob");
     const frames = await recordSignals(alice);
     expect(bob.requests.filter((url) => url.endsWith("/calls.js"))).toEqual([]);
@@ -173,8 +150,8 @@ const relayed = test.extend<{ coturn: Awaited<ReturnType<typeof startCoturn>> }>
   clusterOptions: ({ coturn }, use) => use({ config: coturn.config }),
 });
 
-relayed("an encrypted call is relayed by coturn, and a wrong secret is named", async ({ openIn, coturn }) => {
-  const [alice, bob] = await friends(openIn);
+relayed("an encrypted call is relayed by coturn, and a wrong secret is named", async ({ open, coturn }) => {
+  const [alice, bob] = await friends(open);
   const setUp = async (tab: Tab) => {
     await press(tab, "Account and settings");
     await pick(tab, "Set up encryption");
@@ -222,8 +199,8 @@ test.describe("with push", () => {
     prototype.getNotifications = async (filter) => [{ close: () => void shown.delete(filter?.tag) } as Notification];
   }
 
-  test("a closed page is notified for as long as the call rings", async ({ openIn, cluster }) => {
-    const [alice, bob] = await friends(openIn);
+  test("a closed page is notified for as long as the call rings", async ({ open, cluster }) => {
+    const [alice, bob] = await friends(open);
     const context = bob.page.context();
     const devTools = await context.newCDPSession(bob.page);
     let registrationId = "";

@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import type { Client } from "../../../node/clients/typescript/src/index.ts";
-import { test as base, memoryStore, record } from "../sdk/steps.ts";
+import { memoryStore, record, test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 import {
@@ -19,12 +19,6 @@ import {
   startNew,
 } from "./steps.ts";
 
-const test = base.extend({
-  launchOptions: async ({ launchOptions }, use) => {
-    const microphone = ["--use-fake-device-for-media-stream", "--use-fake-ui-for-media-stream"];
-    await use({ ...launchOptions, args: [...(launchOptions.args ?? []), ...microphone] });
-  },
-});
 test.use({ clusterOptions: { attachments: true } });
 
 async function befriend(client: Client, name: string, tab: Tab): Promise<void> {

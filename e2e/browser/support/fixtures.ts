@@ -7,13 +7,13 @@ export { expect } from "@playwright/test";
 /** Opens a path below `base` (default: the client port) in a new browser profile, or in that of another tab. */
 export type Open = (
   path: string,
-  options?: BrowserContextOptions & { base?: string; sameProfileAs?: Tab },
+  options?: BrowserContextOptions & { base?: string; sameProfileAs?: Tab; initScript?: () => void },
 ) => Promise<Tab>;
 
 interface Fixtures {
   /** Set with `test.use`. */
   clusterOptions: ClusterOptions;
-  /** A new cluster for each test. */
+  /** A new cluster for each test. One node starts in about 0.1 s, so sharing it would save little. */
   cluster: Cluster;
   /** Every opened tab is verified at the end of the test. */
   open: Open;
@@ -29,8 +29,9 @@ export const test = base.extend<Fixtures>({
   },
   open: async ({ browser, cluster }, use) => {
     const tabs: Tab[] = [];
-    await use(async (path, { base = cluster.url, sameProfileAs, ...options } = {}) => {
+    await use(async (path, { base = cluster.url, sameProfileAs, initScript, ...options } = {}) => {
       const context = sameProfileAs?.page.context() ?? (await browser.newContext(options));
+      if (initScript) await context.addInitScript(initScript);
       const tab = new Tab(await context.newPage(), base);
       tabs.push(tab);
       await tab.record();
