@@ -19,7 +19,7 @@ test("a branded page opens on the login form, stays readable, and is a web app",
   await tab.at("h1 img").evaluate((logo: HTMLImageElement) => logo.decode());
   const logo = await page.request.get(`${cluster.url}chat/logo`);
   expect(logo.headers()["content-security-policy"]).toMatch(/^default-src 'none';.* sandbox$/);
-  await page.screenshot({ path: test.info().outputPath("login.png") });
+  await tab.saveScreenshot("login");
 
   const devTools = await page.context().newCDPSession(page);
   const { errors, manifest } = await devTools.send("Page.getAppManifest");
@@ -38,7 +38,7 @@ test("a branded page opens on the login form, stays readable, and is a web app",
     await tab.emulate({ colorScheme });
     await expect(tab.at(".mine .bubble")).toHaveCSS("background-color", hues[colorScheme]);
     expect(await tab.accessibilityViolations()).toEqual([]);
-    await page.screenshot({ path: test.info().outputPath(`${colorScheme}.png`) });
+    await tab.saveScreenshot(colorScheme);
   }
 
   await page.context().setOffline(true);

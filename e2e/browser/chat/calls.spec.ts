@@ -90,11 +90,6 @@ async function recordSignals(tab: Tab): Promise<string[]> {
 
 const hasRecord = (tab: Tab, text: string | RegExp) => expect(tab.at(".messages .text").last()).toHaveText(text);
 
-async function review(tab: Tab, name: string): Promise<void> {
-  expect(await tab.accessibilityViolations()).toEqual([]);
-  await tab.page.screenshot({ path: test.info().outputPath(`${name}.png`) });
-}
-
 test.describe("without a TURN server", () => {
   test.use({ clusterOptions: { config: "[sessions]\nper_account_max = 4\n" } });
 
@@ -112,7 +107,7 @@ test.describe("without a TURN server", () => {
 
     await call(alice, "Video call");
     for (const tab of [bob, tablet]) await tab.shows("#incoming-call", "Video call");
-    await review(bob, "ringing");
+    await bob.review("ringing");
     expect([await usage(alice), await usage(bob)]).toEqual([[0, "audio", "video"], [0]]);
     await pick(bob, "Answer");
     await expect(tablet.at("#incoming-call")).toHaveCount(0);
@@ -120,7 +115,7 @@ test.describe("without a TURN server", () => {
     expect((await received(alice)).path).toMatch(/^(host|prflx)$/);
     await expect(bob.at("#call .remote")).toHaveJSProperty("readyState", 4);
     await expect(bob.at("#call audio")).toHaveJSProperty("paused", false);
-    await review(bob, "video");
+    await bob.review("video");
     expect(frames.filter((frame) => frame.includes('\\"media\\"')).length).toBeGreaterThan(1);
     expect(frames.filter((frame) => /candidate:|a=ice/.test(frame))).toEqual([]);
 

@@ -27,12 +27,6 @@ import {
 const config = "[sessions]\nlogin_interval_seconds = 0\nper_account_max = 4\n";
 const loadsModule = (tab: Tab) => tab.requests.some((url) => url.endsWith(".wasm"));
 
-/** Checks the view's accessibility, and saves a screenshot. */
-async function review(tab: Tab, name: string): Promise<void> {
-  expect(await tab.accessibilityViolations()).toEqual([]);
-  await tab.page.screenshot({ path: test.info().outputPath(`${name}.png`) });
-}
-
 /** Confirms the open dialog with a new recovery key, and returns the key. */
 async function saveRecoveryKey(tab: Tab, button = "Set up"): Promise<string> {
   const key = await tab.text(".recovery");
@@ -101,7 +95,7 @@ test.describe("on three nodes", () => {
       bob.type("/verify");
       await bob.shows(`your fingerprint: ${await alice.text(".their-fingerprint")}`);
       await bob.shows(`alice's fingerprint: ${fingerprint}`);
-      await review(alice, "fingerprints");
+      await alice.review("fingerprints");
       await pick(alice, "They match");
       await press(alice, "Close details");
       await alice.shows("#lock-state", "Verified");
@@ -109,7 +103,7 @@ test.describe("on three nodes", () => {
 
       await press(alice, "Account and settings");
       const path = await download(alice, () => pick(alice, "Export my data"));
-      await review(alice, "settings");
+      await alice.review("settings");
       const records = (await readFile(path, "utf8")).split(/(?<=\n)/).map((line) => JSON.parse(line));
       expect(records).toMatchObject([
         { type: "header", name: "alice" },
@@ -140,7 +134,7 @@ test.describe("between two browsers", () => {
     await openDetails(alice);
     await press(alice, "Encrypt this chat");
     await alice.shows(".recovery", /\w{8}-/);
-    await review(alice, "recovery-key");
+    await alice.review("recovery-key");
     const saved = await readFile(await download(alice, () => pick(alice, "Download")), "utf8");
     const key = await saveRecoveryKey(alice);
     expect(saved).toBe(`${key}\n`);
@@ -166,7 +160,7 @@ test.describe("between two browsers", () => {
     expect(await readFile(await download(bob, () => bob.click(".download", "list.html")), "utf8")).toBe("milk");
     await press(bob, "Play hum.wav");
     await expect(bob.at("audio")).toHaveJSProperty("duration", 1);
-    await review(bob, "conversation");
+    await bob.review("conversation");
     await actOn(bob, "secret", "Forward", "Notes to self");
     await bob.shows("dialog", "That chat is not encrypted");
     await pick(bob, "Cancel");
@@ -190,7 +184,7 @@ test.describe("between two browsers", () => {
     await choose(phone, "bob");
     await phone.shows(".unreadable .text", "Enter the recovery key");
     await phone.hides(".composer");
-    await review(phone, "new-device");
+    await phone.review("new-device");
     await press(phone, "Enter recovery key");
     await submit(phone, key.slice(1));
     await phone.shows("dialog .error", "The recovery key is incomplete or mistyped");
@@ -212,12 +206,12 @@ test.describe("between two browsers", () => {
     await say(alice, "with new keys");
     await bob.shows(".unreadable .text", "identity has changed");
     await bob.shows(".restriction", "The fingerprint of alice has changed.");
-    await review(bob, "changed-identity");
+    await bob.review("changed-identity");
     await press(bob, "Review");
     await pick(bob, "Accept the change");
     await receives(bob, "with new keys");
     await expect(message(bob, "from the phone").locator(".meta")).toContainText("old key");
-    await review(bob, "accepted-identity");
+    await bob.review("accepted-identity");
   });
 
   test("an invitation link verifies its sender, a room is encrypted, and an account is deleted", async ({ open }) => {
@@ -263,7 +257,7 @@ test.describe("between two browsers", () => {
     await pick(bob, "Delete account…");
     await bob.enter("dialog [type=password]", "secret");
     await bob.shows("dialog .error", "The password is wrong.");
-    await review(bob, "delete-account");
+    await bob.review("delete-account");
     await bob.enter("dialog [type=password]", " new ");
     await bob.shows("#toast", "Your account was deleted.");
     await alice.shows("#peer-state", "1 member");

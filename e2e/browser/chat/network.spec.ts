@@ -53,7 +53,7 @@ test("users with one name on two clusters chat by address, and one moves", async
   await say(alice, "after a reload");
   await receives(other, "after a reload");
   expect(await alice.accessibilityViolations()).toEqual([]);
-  await alice.page.screenshot({ path: test.info().outputPath("network.png") });
+  await alice.saveScreenshot("network");
 
   const moved = await open(LOGIN, { base: cluster.peerUrl ?? "" });
   await register(moved, "newcomer");

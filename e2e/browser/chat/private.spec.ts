@@ -205,14 +205,10 @@ test.describe("on two clusters", () => {
     const bob = await open(LOGIN, { base: abroad, viewport: { width: 390, height: 720 } });
     alice.expectedUrls.push(abroad.replace("http", "ws"));
     bob.expectedUrls.push(home.replace("http", "ws"));
-    const review = async (tab: Tab, name: string) => {
-      expect(await tab.accessibilityViolations()).toEqual([]);
-      await tab.page.screenshot({ path: test.info().outputPath(`${name}.png`) });
-    };
     await Promise.all([register(alice, "alice"), register(bob, "bob")]);
     const { invitation } = await inviteFirst(alice, "Bob");
     await startAccepting(bob);
-    await review(bob, "accept");
+    await bob.review("accept");
     await submit(bob, invitation, "Alice");
     await bob.shows("dialog p", `This contact uses ${new URL(home).host}.`);
     expect(bob.requests.join()).not.toContain(new URL(home).host);
@@ -221,15 +217,15 @@ test.describe("on two clusters", () => {
     await receives(alice, "from the other cluster");
     await say(alice, "and back");
     await receives(bob, "and back");
-    await review(bob, "chat");
+    await bob.review("chat");
     await press(bob, "Back to chats");
     await expect(bob.at(".badge")).toHaveCount(0);
     await say(alice, "unread");
     await bob.shows(".badge", "1 unread");
-    await review(bob, "list");
+    await bob.review("list");
     await openDetails(alice);
     await alice.shows("#details-id", await addressOf(bob));
-    await review(alice, "details");
+    await alice.review("details");
 
     await bob.page.addInitScript(() => Object.defineProperty(navigator, "languages", { value: ["zh-CN"] }));
     await bob.page.reload();
@@ -239,6 +235,6 @@ test.describe("on two clusters", () => {
     await bob.shows("dialog h2", "邀请私密联系人");
     await submit(bob, "李雷");
     await bob.shows("dialog h2", "私密邀请");
-    await review(bob, "invitation");
+    await bob.review("invitation");
   });
 });

@@ -1,4 +1,4 @@
-// Checks the main screens with axe-core, on a phone and a desktop and in both languages. Screenshots go to test-results.
+// Checks the main screens with axe-core, on a phone and a desktop and in both languages.
 
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
@@ -19,10 +19,8 @@ const LANGUAGES = [
 
 async function check(tab: Tab, screen: string): Promise<void> {
   for (const size of SIZES) {
-    const name = `${screen}-${size.width}`;
     await tab.page.setViewportSize(size);
-    await tab.page.screenshot({ path: test.info().outputPath(`${name}.png`) });
-    expect(await tab.accessibilityViolations(), name).toEqual([]);
+    await tab.review(`${screen}-${size.width}`);
   }
 }
 

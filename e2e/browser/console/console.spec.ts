@@ -20,17 +20,14 @@ async function signIn(tab: Tab, cluster: Cluster): Promise<void> {
 const cells = (tab: Tab, table: string, name: string) => tab.at(`${table} tr:has(th:has-text("${name}")) td`);
 const fact = (tab: Tab, term: string) => tab.at(`dt:text-is("${term}") ~ dd`);
 
-/** Checks the page on a desktop and a phone, in both themes, and saves screenshots in test-results. */
+/** Checks the page on a desktop and a phone, in both themes. */
 async function checkAppearance(tab: Tab, name: string): Promise<void> {
   for (const colorScheme of ["light", "dark"] as const) {
     await tab.emulate({ colorScheme });
     for (const width of [390, 1280]) {
       await tab.page.setViewportSize({ width, height: 600 });
       expect(await tab.page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
-      await tab.page.screenshot({
-        path: test.info().outputPath(`${name}-${colorScheme}-${width}.png`),
-        fullPage: true,
-      });
+      await tab.saveScreenshot(`${name}-${colorScheme}-${width}`, { fullPage: true });
     }
     expect(await tab.accessibilityViolations()).toEqual([]);
   }

@@ -1,8 +1,9 @@
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { expect, type Locator, type Page } from "@playwright/test";
+import { expect, type Locator, type Page, test } from "@playwright/test";
 import type axe from "axe-core";
 
-const axeSource: string = createRequire(import.meta.url)("axe-core").source;
+const axeSource = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /** A page in its own browser profile, with a record of its requests and problems. */
 export class Tab {
@@ -89,6 +90,18 @@ export class Tab {
   /** Emulates these media features, and the browser's defaults for the others. */
   async emulate(media: Parameters<Page["emulateMedia"]>[0]): Promise<void> {
     await this.page.emulateMedia({ colorScheme: null, forcedColors: null, reducedMotion: null, ...media });
+  }
+
+  /** Saves a picture in test-results if TIM_TEST_SCREENSHOTS is set. No test reads it. */
+  async saveScreenshot(name: string, { fullPage = false } = {}): Promise<void> {
+    if (!process.env.TIM_TEST_SCREENSHOTS) return;
+    await this.page.screenshot({ path: test.info().outputPath(`${name}.png`), fullPage });
+  }
+
+  /** Checks the view's accessibility, and saves its screenshot. */
+  async review(name: string): Promise<void> {
+    await this.saveScreenshot(name);
+    expect(await this.accessibilityViolations(), name).toEqual([]);
   }
 
   /** Returns the axe rules that the page violates, each with the offending elements. */
