@@ -155,7 +155,9 @@ test("a message costs a bounded number of nodes and scanned characters, and a re
 });
 
 test("an expanded message has all of its text, in short blocks and at a linear cost", () => {
-  const unmarked = (text: string) => text.replace(/http:\/\/|[*_~`\n◌ >\\[\]()|-]/g, "");
+  // Regular expressions stay slow once `measure` has replaced `exec`.
+  const markers = ["http://", ..."*_~`\n◌ >\\[]()|-"];
+  const unmarked = (text: string) => markers.reduce((rest, marker) => rest.replaceAll(marker, ""), text);
   for (const text of patterns(45, 60_000)) {
     let shown!: ReturnType<typeof view>;
     const { nodes, scanned } = measure(() => {

@@ -31,11 +31,14 @@ function englishStrings(): string[] {
 
 test("every string has a Chinese translation with the same placeholders, and none is left over", () => {
   expect(Object.keys(chinese).sort()).toEqual(englishStrings());
-  const placeholders = (text: string) => text.match(/\{\d\}/g)?.sort();
-  for (const [english, translation] of Object.entries<string>(chinese)) {
-    expect(placeholders(translation), english).toEqual(placeholders(english));
-    expect(translation, english).toMatch(/[\p{sc=Han}。]/u);
-  }
+  const placeholders = (text: string) =>
+    text
+      .match(/\{\d\}/g)
+      ?.sort()
+      .join();
+  const pairs = Object.entries<string>(chinese);
+  expect(pairs.filter(([english, translation]) => placeholders(translation) !== placeholders(english))).toEqual([]);
+  expect(pairs.filter(([, translation]) => !/[\p{sc=Han}。]/u.test(translation))).toEqual([]);
   // A capitalised word that is followed by another, or stands alone, is text for users or one of these names.
   const names = /^(Enter|Escape|Tab|Files|Notification|Python|Go|Rust)$/;
   const untranslated = scripts.replace(TRANSLATED, "").match(/(?<=["`])[A-Z][a-z]+(?=["`…]|[ .:])[^"`\n]*/g) ?? [];
