@@ -1,8 +1,10 @@
-//! Libraries turn off the test harnesses that they do not need, because even an empty one takes time to build or run.
+//! The manifests cause no needless build: no empty test harness, and no crate with two feature sets.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::error_codes::files;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use tim_e2e::generate::repository_root;
 
 /// The languages of code blocks that rustdoc does not run.
@@ -58,5 +60,33 @@ fn libraries_without_a_harness_have_no_unit_tests() {
     assert!(
         hidden.is_empty(),
         "remove `test = false` from the crates of {hidden:?}"
+    );
+}
+
+/// Returns each crate of a build, with its features.
+fn crates_of(selection: &str) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--frozen", "--prefix=none", "--format={p} {f}"])
+        .args(selection.split(' '))
+        .current_dir(repository_root())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let tree = String::from_utf8(output.stdout).unwrap();
+    tree.lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+#[test]
+fn cargo_test_reuses_every_crate_of_cargo_tim() {
+    let run = crates_of("--package=tim-cli --features=build-node,test-features --edges=no-dev");
+    let tests = crates_of("--workspace");
+    let twice = Vec::from_iter(run.difference(&tests));
+    assert!(
+        twice.is_empty(),
+        "the tests enable other features of {twice:#?}: update `test-features` in operator/cli/Cargo.toml"
     );
 }
