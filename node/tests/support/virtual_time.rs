@@ -19,9 +19,7 @@ use tokio::sync::watch;
 
 /// The resolution of timers.
 const STEP: Duration = Duration::from_millis(10);
-/// The step doubles up to this while it wakes no thread but the runtimes', and each only once.
-const STEP_MAX: Duration = Duration::from_millis(40);
-/// Real time between two looks at the threads.
+/// Real time between two looks at the threads, which limits virtual time to 20 times real time.
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// While threads stay busy, the interval grows to this, because looking takes CPU time from them.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(5);
@@ -172,7 +170,6 @@ impl tim_environment::clock::Clock for WallClock {
 
 fn drive() {
     let (mut threads, mut cpu_at_step) = (Threads::default(), 0);
-    let (mut step, mut switches_at_step) = (STEP, 0);
     let mut busy_since = Instant::now();
     loop {
         std::thread::sleep((busy_since.elapsed() / 4).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX));
@@ -198,11 +195,8 @@ fn drive() {
                 let _ = waiter.send(());
             }
         } else if may_step && (is_idle || cpu - cpu_at_step >= CPU_MICROS_PER_STEP) {
-            let runtimes = i64::try_from(CLOCK.followers.lock().len()).unwrap();
-            let was_quiet = is_idle && switches - switches_at_step <= runtimes;
-            step = if was_quiet { STEP_MAX.min(2 * step) } else { STEP };
-            (cpu_at_step, switches_at_step) = (cpu, switches);
-            CLOCK.elapsed.send_replace(now + step);
+            cpu_at_step = cpu;
+            CLOCK.elapsed.send_replace(now + STEP);
         }
     }
 }
