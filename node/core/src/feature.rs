@@ -53,6 +53,12 @@ pub enum Feature {
     FederatedStorage,
     /// Rotation of the cluster key, and a directory on any node.
     ClusterKeyRotation,
+    /// Every node writes the change journal, so caches and the repair of lost deliveries can rely on it.
+    Journal,
+    /// A room's entries and events go to nodes, which find their own sessions.
+    NodeFanOut,
+    /// A node can hold a fraction of a database's homes.
+    WeightedHomes,
 }
 
 impl Feature {
@@ -80,6 +86,7 @@ impl Feature {
             | Self::ResumableUploads
             | Self::FederatedStorage
             | Self::ClusterKeyRotation => FeatureLevel(3),
+            Self::Journal | Self::NodeFanOut | Self::WeightedHomes => FeatureLevel(4),
         }
     }
 }

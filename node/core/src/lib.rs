@@ -50,6 +50,7 @@ pub mod homes;
 pub mod id;
 pub mod inbox;
 pub mod invitation_code;
+pub mod journal;
 pub mod mailbox;
 pub mod map;
 pub mod mutation;

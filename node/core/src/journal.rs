@@ -1,0 +1,72 @@
+//! The change journal: what each commit has changed, stored in the commit's own transaction.
+//!
+//! Every node follows the journal of every database. That keeps its caches exact and reveals lost deliveries, whatever happens
+//! to the other nodes.
+
+use smallvec::SmallVec;
+
+use crate::id::{ConversationId, Seq, Slot};
+
+/// The rows that a [`Mark`] stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Kind {
+    /// Anything that a conversation's [`Summary`](crate::inbox::Summary) covers.
+    Activity,
+    /// The relations of a direct conversation, a room or its members, or which conversations an account has.
+    Membership,
+    /// New entries that no [`Head`] reports.
+    Entries,
+    /// An account's row, which holds its ban and its credentials.
+    Account,
+    /// A mailbox or its entries.
+    Mailbox,
+}
+
+/// The conversations, accounts or mailboxes that a [`Mark`] applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Target {
+    /// The ID with this [hash](crate::placement::hash).
+    Key(u64),
+    /// Every ID in the slot.
+    Slot(Slot),
+}
+
+/// A change to some rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Mark {
+    pub kind: Kind,
+    pub target: Target,
+}
+
+/// The accounts whose sessions should receive an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Recipients {
+    /// All members of the room.
+    Members,
+    /// The accounts with these [hashes](crate::placement::hash).
+    Accounts(SmallVec<[u64; 2]>),
+}
+
+/// The newest entry of a commit for some recipients. It implies [`Kind::Activity`] for its conversation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Head {
+    pub conversation: ConversationId,
+    pub seq: Seq,
+    pub recipients: Recipients,
+}
+
+/// What one or more commits have changed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Record {
+    pub marks: Vec<Mark>,
+    pub heads: Vec<Head>,
+}
+
+/// The result of reading a journal to its end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Update {
+    /// Every commit that had completed when the read began, and that no earlier update has reported.
+    Changed(Record),
+    /// Anything in the database may have changed. Later updates are complete again.
+    Reset,
+}
