@@ -8,7 +8,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
-use tim_core::feature::Feature;
+use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::session;
 use tim_node_runtime::clock::JumpDetector;
 use tim_node_runtime::engine::Input;
@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 
 /// How often the clock, the certificate and the control group are checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the feature level is checked while it keeps homes from being grouped.
+/// How often the feature level is checked while a higher one would change the view.
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
@@ -38,25 +38,30 @@ pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
     loop {
         let present = members.borrow_and_update().clone();
-        let groups_homes = node.databases.store().features().enables(Feature::GroupedHomes);
-        view_of(&node, &present, groups_homes);
+        let level = node.databases.store().features().level();
+        view_of(&node, &present, level);
         tokio::select! {
             changed = members.changed() => if changed.is_err() {
                 return;
             },
-            () = tokio::time::sleep(LEVEL_INTERVAL), if !groups_homes => {}
+            () = tokio::time::sleep(LEVEL_INTERVAL), if !level.enables(Feature::WeightedHomes) => {}
         }
     }
 }
 
-fn view_of(node: &Layers, members: &Members, groups_homes: bool) {
+fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
     let known = members.clone();
     node.peers.keep_only(|name| known.get(name).is_some());
     node.streams.keep_only(|name| known.get(name).is_some());
     let before = node.view.load_full();
     let connections = node.config.storage.connections_per_node(members.nodes().len());
     node.databases.limit_connections(connections);
-    let view = Arc::new(members.view().clone().with_grouped_homes(groups_homes));
+    let view = members
+        .view()
+        .clone()
+        .with_grouped_homes(level.enables(Feature::GroupedHomes))
+        .with_weighted_homes(level.enables(Feature::WeightedHomes));
+    let view = Arc::new(view);
     if before == view {
         return;
     }

@@ -3,6 +3,8 @@
 //! A database's *writers* are the nodes that hold its homes. Each database server gets a share of the nodes equal to
 //! its share of the slots, so its transactions stay large when nodes and databases are added together.
 
+mod weights;
+
 use std::cmp::Reverse;
 
 use crate::id::{ConversationId, DatabaseName, NodeName, Slot};
@@ -22,6 +24,8 @@ pub struct Homes {
 struct Writers {
     database: DatabaseName,
     nodes: Vec<NodeInfo>,
+    /// The share of each node. Empty if they are equal.
+    weights: Vec<u64>,
     /// The number of writers still to be assigned.
     vacancies: usize,
 }
@@ -39,12 +43,33 @@ impl Homes {
                 .collect(),
             databases: names.iter().map(|name| Writers::new(name, map, view)).collect(),
         };
-        homes.fill_vacancies(view.nodes());
+        if view.weighs_homes() {
+            homes.assign_weights(map, view.nodes());
+        } else {
+            homes.fill_vacancies(view.nodes());
+        }
         homes
     }
 
-    /// Assigns writers by rendezvous hashing with bounded loads: no node gets another database while an eligible node
-    /// has fewer.
+    fn assign_weights(&mut self, map: &PartitionMap, nodes: &[NodeInfo]) {
+        let mut servers = Vec::from_iter(&mut self.databases);
+        servers.retain(|writers| writers.vacancies > 0);
+        let sizes: Vec<_> = servers
+            .iter()
+            .map(|writers| (&writers.database, slots_of(&writers.database, map)))
+            .collect();
+        let assigned = weights::assign(&sizes, nodes);
+        for (writers, shares) in servers.into_iter().zip(assigned) {
+            let shares = nodes.iter().cloned().zip(shares);
+            (writers.nodes, writers.weights) = shares.filter(|(_, weight)| *weight > 0).unzip();
+            if writers.weights.windows(2).all(|pair| pair[0] == pair[1]) {
+                writers.weights.clear();
+            }
+        }
+    }
+
+    /// Assigns the writers of feature level 3, by rendezvous hashing with bounded loads: no node gets another database while an
+    /// eligible node has fewer.
     fn fill_vacancies(&mut self, nodes: &[NodeInfo]) {
         let mut candidates = Vec::new();
         for (database, writers) in self.databases.iter().enumerate() {
@@ -75,8 +100,13 @@ impl Homes {
             .ranges
             .partition_point(|(from, _)| *from <= slot)
             .checked_sub(1)?;
-        let writers = &self.databases[self.ranges[range].1].nodes;
-        placement::highest(&conversation.0, writers.iter()).map(|node| &node.name)
+        let writers = &self.databases[self.ranges[range].1];
+        let home = if writers.weights.is_empty() {
+            placement::highest(&conversation.0, writers.nodes.iter())
+        } else {
+            weights::choose(&conversation.0, &writers.nodes, &writers.weights)
+        };
+        home.map(|node| &node.name)
     }
 
     /// Returns the number of nodes that commit messages to a database.
@@ -100,12 +130,9 @@ impl Writers {
                 Vec::from_iter(placement::best(database.as_bytes(), view).cloned()),
                 0,
             )
-        } else if view.groups_homes() {
-            let slots = map
-                .ranges_of(database)
-                .map(|range| map.end_of(range.from).0 - range.from.0);
+        } else if view.groups_homes() || view.weighs_homes() {
             // Rounds up, but not for the odd slot of an even division.
-            let share = u64::from(slots.sum::<u32>() - 1) * view.nodes().len() as u64;
+            let share = (slots_of(database, map) - 1) * view.nodes().len() as u64;
             (Vec::new(), share.div_ceil(SLOT_COUNT.into()).max(1) as usize)
         } else {
             (view.nodes().to_vec(), 0)
@@ -113,9 +140,16 @@ impl Writers {
         Self {
             database: database.clone(),
             nodes,
+            weights: Vec::new(),
             vacancies,
         }
     }
+}
+
+fn slots_of(database: &DatabaseName, map: &PartitionMap) -> u64 {
+    map.ranges_of(database)
+        .map(|range| u64::from(map.end_of(range.from).0 - range.from.0))
+        .sum()
 }
 
 #[cfg(test)]

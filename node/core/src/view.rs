@@ -35,6 +35,9 @@ pub struct View {
     /// Whether all nodes place homes by [`crate::feature::Feature::GroupedHomes`].
     #[serde(skip)]
     groups_homes: bool,
+    /// Whether all nodes place homes by [`crate::feature::Feature::WeightedHomes`].
+    #[serde(skip)]
+    weighs_homes: bool,
     /// The owners of every presence shard, as indexes into `nodes`. Computed on first use.
     #[serde(skip)]
     owners: OnceLock<Vec<[Option<u16>; SHARD_REPLICAS]>>,
@@ -42,7 +45,10 @@ pub struct View {
 
 impl PartialEq for View {
     fn eq(&self, other: &Self) -> bool {
-        self.nodes == other.nodes && self.leaving == other.leaving && self.groups_homes == other.groups_homes
+        self.nodes == other.nodes
+            && self.leaving == other.leaving
+            && self.groups_homes == other.groups_homes
+            && self.weighs_homes == other.weighs_homes
     }
 }
 
@@ -64,6 +70,7 @@ impl View {
             leaving: Vec::new(),
             hash,
             groups_homes: false,
+            weighs_homes: false,
             owners: OnceLock::new(),
         }
     }
@@ -87,6 +94,18 @@ impl View {
     #[must_use]
     pub fn groups_homes(&self) -> bool {
         self.groups_homes
+    }
+
+    /// Sets whether a node can hold a fraction of a database's homes; see [`crate::homes`].
+    #[must_use]
+    pub fn with_weighted_homes(self, weighs_homes: bool) -> Self {
+        Self { weighs_homes, ..self }
+    }
+
+    /// See [`Self::with_weighted_homes`].
+    #[must_use]
+    pub fn weighs_homes(&self) -> bool {
+        self.weighs_homes
     }
 
     /// Returns the serving nodes, sorted by name.
