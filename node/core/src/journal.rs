@@ -3,12 +3,18 @@
 //! Every node follows the journal of every database. That keeps its caches exact and reveals lost deliveries, whatever happens
 //! to the other nodes.
 
+mod reader;
+mod record;
+
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::id::{ConversationId, Seq, Slot};
 
+pub use reader::{PAGE_ROWS, Query, RETENTION_MS, Reader, Row, START_ROWS};
+
 /// The rows that a [`Mark`] stands for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
     /// Anything that a conversation's [`Summary`](crate::inbox::Summary) covers.
     Activity,
@@ -23,7 +29,7 @@ pub enum Kind {
 }
 
 /// The conversations, accounts or mailboxes that a [`Mark`] applies to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Target {
     /// The ID with this [hash](crate::placement::hash).
     Key(u64),
@@ -32,14 +38,14 @@ pub enum Target {
 }
 
 /// A change to some rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Mark {
     pub kind: Kind,
     pub target: Target,
 }
 
 /// The accounts whose sessions should receive an entry.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Recipients {
     /// All members of the room.
     Members,
@@ -48,7 +54,7 @@ pub enum Recipients {
 }
 
 /// The newest entry of a commit for some recipients. It implies [`Kind::Activity`] for its conversation.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub conversation: ConversationId,
     pub seq: Seq,

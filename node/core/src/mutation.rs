@@ -9,6 +9,9 @@ pub struct Mutations {
     /// Lookups go to the follower replica, and its offline result is trusted.
     #[cfg(debug_assertions)]
     pub ask_other_replica: bool,
+    /// A journal's reader never asks for the IDs that it has skipped.
+    #[cfg(debug_assertions)]
+    pub ignore_holes: bool,
     /// The home caches offline results for a while.
     #[cfg(debug_assertions)]
     pub cache_nobody: bool,
@@ -68,6 +71,7 @@ macro_rules! switches {
 switches!(
     retry_in_home,
     ask_other_replica,
+    ignore_holes,
     cache_nobody,
     trust_locations,
     ignore_cursor,

@@ -19,6 +19,7 @@ mod http_call;
 mod import_records;
 mod import_table;
 mod invitation_link;
+mod journal_record;
 mod json_structs;
 mod json_web_token;
 mod login_token;
@@ -60,6 +61,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("import_records", import_records::check),
     ("import_table", import_table::check),
     ("invitation_link", invitation_link::check),
+    ("journal_record", journal_record::check),
     ("json_structs", json_structs::check),
     ("json_web_token", json_web_token::check),
     ("login_token", login_token::check),

@@ -1,0 +1,177 @@
+//! Builds and encodes records.
+
+use super::{Head, Kind, Mark, Recipients, Record, Target};
+use crate::conversation::{ConversationBatch, Operation, RoomMove, Verdict};
+use crate::id::{AccountId, ConversationId, Seq};
+use crate::placement::{self, SLOT_COUNT};
+
+/// The most marks, heads and recipients in one row, which then has less than 32 KiB.
+const ROW_ITEMS_MAX: usize = 1_024;
+
+impl Head {
+    fn items(&self) -> usize {
+        match &self.recipients {
+            Recipients::Members => 1,
+            Recipients::Accounts(accounts) => 1 + accounts.len(),
+        }
+    }
+}
+
+impl Record {
+    /// Adds a mark for one ID.
+    pub fn add_mark(&mut self, kind: Kind, id: &[u8]) {
+        let target = Target::Key(placement::hash(id));
+        self.marks.push(Mark { kind, target });
+    }
+
+    /// Adds a head for some accounts, if there are any.
+    pub fn add_head<'a>(
+        &mut self,
+        conversation: ConversationId,
+        seq: Seq,
+        accounts: impl IntoIterator<Item = &'a AccountId>,
+    ) {
+        let hashes = accounts
+            .into_iter()
+            .map(|account| placement::hash(account.as_bytes()));
+        let mut hashes: smallvec::SmallVec<[u64; 2]> = hashes.collect();
+        hashes.sort_unstable();
+        hashes.dedup();
+        self.heads
+            .extend(hashes.chunks(ROW_ITEMS_MAX - 1).map(|hashes| Head {
+                conversation,
+                seq,
+                recipients: Recipients::Accounts(hashes.into()),
+            }));
+    }
+
+    /// Adds the heads of a stored batch: for the recipients that its home pushes to, and for each account that joins or leaves.
+    /// A batch without recipients gets a mark instead.
+    pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
+        let (conversation, heads_before) = (batch.conversation, self.heads.len());
+        let direct = batch
+            .submissions
+            .first()
+            .filter(|first| !matches!(first.operation, Operation::Room(_)));
+        let mut newest_for_all = None;
+        for verdict in verdicts {
+            let Verdict::Store { entry, moves, .. } = verdict else {
+                continue;
+            };
+            let is_quiet = direct.is_none() && entry.kind.is_quiet_in_room();
+            if !is_quiet {
+                newest_for_all = newest_for_all.max(Some(entry.seq));
+            }
+            if moves.is_some() {
+                self.add_mark(Kind::Membership, &conversation.0);
+            }
+            let moved = moves
+                .iter()
+                .map(|(RoomMove::Joined(account) | RoomMove::Left(account))| account);
+            let audience = entry.audience.iter().filter(|_| is_quiet);
+            self.add_head(conversation, entry.seq, audience.chain(moved));
+        }
+        match (newest_for_all, direct) {
+            (Some(seq), Some(first)) => self.add_head(conversation, seq, &first.recipients()),
+            (Some(seq), None) => self.heads.push(Head {
+                conversation,
+                seq,
+                recipients: Recipients::Members,
+            }),
+            (None, _) if self.heads.len() == heads_before => self.add_mark(Kind::Activity, &conversation.0),
+            (None, _) => {}
+        }
+    }
+
+    pub fn append(&mut self, mut other: Self) {
+        self.marks.append(&mut other.marks);
+        self.heads.append(&mut other.heads);
+    }
+
+    pub(super) fn items(&self) -> usize {
+        self.marks.len() + self.heads.iter().map(Head::items).sum::<usize>()
+    }
+
+    /// Encodes it as rows of limited size: usually one, and none if it is empty.
+    #[must_use]
+    pub fn encode(&self) -> Vec<Vec<u8>> {
+        let (mut marks, mut heads, mut rows) = (&self.marks[..], &self.heads[..], Vec::new());
+        while !marks.is_empty() || !heads.is_empty() {
+            let n_marks = marks.len().min(ROW_ITEMS_MAX);
+            let mut items = n_marks;
+            let fitting = heads.iter().take_while(|head| {
+                let is_first = items == 0;
+                items += head.items();
+                is_first || items <= ROW_ITEMS_MAX
+            });
+            let n_heads = fitting.count();
+            // These types always serialise, and an empty row would reset its readers.
+            rows.push(postcard::to_stdvec(&(&marks[..n_marks], &heads[..n_heads])).unwrap_or_default());
+            (marks, heads) = (&marks[n_marks..], &heads[n_heads..]);
+        }
+        rows
+    }
+
+    /// Decodes one row. A later feature level may append fields.
+    #[must_use]
+    pub fn decode(row: &[u8]) -> Option<Self> {
+        let (marks, heads) = postcard::from_bytes(row).ok()?;
+        let record = Self { marks, heads };
+        let is_valid = |mark: &Mark| !matches!(mark.target, Target::Slot(slot) if slot.0 >= SLOT_COUNT);
+        (record.items() <= ROW_ITEMS_MAX && record.marks.iter().all(is_valid)).then_some(record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::Slot;
+
+    #[test]
+    fn format_of_level_4_is_stable() {
+        let kinds = [
+            Kind::Activity,
+            Kind::Membership,
+            Kind::Entries,
+            Kind::Account,
+            Kind::Mailbox,
+        ];
+        let target = Target::Key(9);
+        let head = |recipients| Head {
+            conversation: ConversationId([7; 16]),
+            seq: Seq(3),
+            recipients,
+        };
+        let mut record = Record {
+            marks: kinds.map(|kind| Mark { kind, target }).into(),
+            heads: vec![
+                head(Recipients::Members),
+                head(Recipients::Accounts([5, 6].into())),
+            ],
+        };
+        record.marks[4].target = Target::Slot(Slot(8));
+        let marks = [5, 0, 0, 9, 1, 0, 9, 2, 0, 9, 3, 0, 9, 4, 1, 8];
+        let row = [&marks[..], &[2], &[7; 16], &[3, 0], &[7; 16], &[3, 1, 2, 5, 6]].concat();
+        assert_eq!(Record::decode(&row).as_ref(), Some(&record));
+        assert_eq!(record.encode(), [row]);
+        record.marks[4].target = Target::Slot(Slot(SLOT_COUNT));
+        assert_eq!(Record::decode(&record.encode()[0]), None);
+    }
+
+    #[test]
+    fn large_record_is_split_without_loss() {
+        let accounts = Vec::from_iter((0..2_500).map(|number| AccountId::new(format!("a{number}")).unwrap()));
+        let (mut record, mut decoded) = (Record::default(), Record::default());
+        assert!(record.encode().is_empty());
+        record.add_head(ConversationId([1; 16]), Seq(1), &accounts);
+        for account in &accounts {
+            record.add_mark(Kind::Account, account.as_bytes());
+            record.add_head(ConversationId([2; 16]), Seq(u64::MAX), [account]);
+        }
+        for row in record.encode() {
+            assert!(row.len() < 32 << 10);
+            decoded.append(Record::decode(&row).unwrap());
+        }
+        assert_eq!(decoded, record);
+    }
+}
