@@ -19,6 +19,7 @@ mod feature_level;
 mod federation;
 mod founder;
 mod gauges;
+mod journal_trim;
 mod layers;
 mod migrations;
 mod node_control;

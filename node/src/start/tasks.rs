@@ -5,7 +5,7 @@ use crate::feature_level::{self, LevelCoordinator};
 use crate::layers::Layers;
 use crate::peer_services::{self, Services};
 use crate::repartition::{self, Driver};
-use crate::{capacity, gauges, migrations, node_control, rewind, storage_key, watchers};
+use crate::{capacity, gauges, journal_trim, migrations, node_control, rewind, storage_key, watchers};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
@@ -91,6 +91,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         let (gate, admission) = (MemoryGate::new(&node.config), Arc::clone(&node.edge.admission));
         supervisor.run("memory", capacity::watch_memory(cgroups, gate, admission));
     }
+    supervisor.run("journal trimming", journal_trim::run(Arc::clone(node)));
     supervisor.run("tokens", watchers::sweep(Arc::clone(node)));
     run_service_tasks(node, running.presence_inputs, supervisor);
     supervisor.run("migrations", migrations::run(Arc::clone(&node.runtime)));

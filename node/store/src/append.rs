@@ -209,7 +209,6 @@ impl Database {
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
         let mut transaction = self.begin(Access::Write).await?;
-        transaction.written.reports_relations = true;
         let rewind_epoch = transaction.rewind_epoch();
         let outcomes = transaction.append_cached(prepared, now).await?;
         if outcomes.changed {

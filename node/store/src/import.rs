@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tim_core::conversation::import::{Change, Decision, Numbered, Rules, Runs, Verdict, decide};
 use tim_core::conversation::{ConversationState, Entry};
 use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey, Mid, Slot};
+use tim_core::journal::{Kind, Record};
 use tim_core::placement;
 use tracing::Instrument;
 
@@ -20,6 +21,7 @@ use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::member_state::MemberStateId;
 use crate::schema::{CONVERSATION, LANE, MEMBER_STATE, MESSAGE, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::sql::marks::CONVERSATION_KINDS;
 use crate::statement::{Cell, KeyRows, Row};
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
@@ -191,6 +193,11 @@ impl Transaction {
             let decision = decide(found, &one.import.changes, options.rules);
             if options.writes {
                 writes.add(&self.database, (one, options), (&before, &versions), &decision)?;
+                report(
+                    self.written.report(CONVERSATION_KINDS),
+                    one.import.conversation,
+                    &decision,
+                );
             }
             results[index] = Ok(decision.verdicts);
         }
@@ -271,6 +278,30 @@ impl Writes {
             }
         }
         Ok(())
+    }
+}
+
+/// Only accounts with unread messages, and a room's new and former members, get a head.
+fn report(record: &mut Record, conversation: ConversationId, decision: &Decision) {
+    if decision.state.is_some() || !decision.readers.is_empty() {
+        record.add_mark(Kind::Activity, &conversation.0);
+    }
+    for (account, state) in &decision.readers {
+        let unread = state.unread_import;
+        record.add_head(
+            conversation,
+            unread.until,
+            (unread.after < unread.until).then_some(account),
+        );
+    }
+    if let Some(state) = &decision.state {
+        record.add_mark(Kind::Membership, &conversation.0);
+        let accounts = decision.members.iter().map(|member| &member.account);
+        record.add_head(
+            conversation,
+            state.head,
+            accounts.filter(|account| **account != AccountId::system()),
+        );
     }
 }
 

@@ -40,6 +40,7 @@ impl Database {
                 let after = before.settled(&server, &known);
                 if after.mark.epoch() != before.mark.epoch() {
                     Box::pin(transaction.abort_repartitions()).await?;
+                    transaction.continue_journal().await?;
                 }
                 transaction.write_timeline(&after).await?;
                 Ok((before.rewind, after))

@@ -94,7 +94,7 @@ impl Database {
             .iter()
             .map(|entry| self.list_row(entry))
             .collect::<Result<Vec<Row>, StoreError>>()?;
-        let owners = entries.iter().map(|entry| use_of(&entry.account, entry.epoch));
+        let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
         self.list(&owners.collect::<Vec<_>>(), &rows, &[]).await
     }
 
@@ -104,19 +104,23 @@ impl Database {
             .iter()
             .map(|entry| self.class_row(&entry.account, entry.class))
             .collect::<Result<Vec<Row>, StoreError>>()?;
-        let owners = entries.iter().map(|entry| use_of(&entry.account, entry.epoch));
+        let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
         self.list(&owners.collect::<Vec<_>>(), &rows, entries).await
     }
 
     /// `classes` holds the entries behind `rows` if those are device classes, which are replicated with their accounts.
     async fn list(
         &self,
-        uses: &[(Slot, Epoch)],
+        owners: &[(&AccountId, Epoch)],
         rows: &[Row],
         classes: &[ClassEntry],
     ) -> Result<Vec<Admitted<Listing>>, StoreError> {
+        let uses = &Vec::from_iter(owners.iter().map(|(account, epoch)| use_of(account, *epoch)));
         self.transact(Access::Write, async |transaction| {
             let admitted = transaction.admit(uses, Access::Write).await?;
+            transaction
+                .written
+                .narrow(owners.iter().map(|(account, _)| account.as_bytes()));
             let deleted = transaction.deleted_among(rows, &admitted).await?;
             let answers: Vec<Admitted<Listing>> = admitted
                 .into_iter()

@@ -27,6 +27,9 @@ impl Database {
         let (uses, rows) = (&uses, &rows);
         self.transact(Access::Write, async |transaction| {
             let admitted = transaction.admit(uses, Access::Write).await?;
+            transaction
+                .written
+                .narrow(accounts.iter().map(|(account, _)| account.id.as_bytes()));
             if transaction.rewind_epoch() > 0 {
                 transaction.check_repaired().await?;
             }

@@ -2,6 +2,7 @@
 
 use tim_core::conversation::{ConversationState, Entry, EntryKind, RoomMember, Verdict};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
+use tim_core::journal::{Kind, Record};
 
 use super::Prepared;
 use super::annotations::AnnotationWrites;
@@ -15,6 +16,7 @@ use crate::outbox::Stored;
 use crate::push::NoticeWrites;
 use crate::read;
 use crate::schema::{CONVERSATION, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::sql::marks::CONVERSATION_KINDS;
 use crate::sql::state_cache::Cached;
 use crate::statement::{Cell, OnConflict, Row};
 use crate::store::Database;
@@ -31,7 +33,7 @@ pub(super) struct Writes {
     members: Vec<Row>,
     key_epochs: Vec<Row>,
     events: Vec<Row>,
-    has_new_relations: bool,
+    journal: Record,
     pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
     pub(super) signed: SignedWrites,
@@ -56,8 +58,10 @@ impl Writes {
     ) -> Result<(), StoreError> {
         let slot = Cell::Number(i64::from(one.slot.0));
         let version = Cell::Number(state.version.0 as i64);
-        self.has_new_relations |=
-            state.relations != before.map(|before| before.relations).unwrap_or_default();
+        self.journal.add_entries(one.batch, verdicts);
+        if state.relations != before.map(|before| before.relations).unwrap_or_default() {
+            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
+        }
         let rows = match before {
             None => &mut self.first,
             Some(_) => &mut self.again,
@@ -79,6 +83,7 @@ impl Writes {
             let version = state.version.0 as i64;
             self.rooms
                 .push(database.room_row(one.slot, &one.conversation, room, version)?);
+            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
         }
         for (place, (verdict, message)) in verdicts.iter().zip(&one.messages).enumerate() {
             let Verdict::Store { entry, .. } = verdict else {
@@ -127,6 +132,7 @@ impl Writes {
         for member in members {
             let row = database.member_row(one.slot, &one.conversation, member, version)?;
             self.members.push(row);
+            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
         }
         Ok(())
     }
@@ -251,9 +257,7 @@ impl Transaction {
     }
 
     pub(super) async fn write_appended(&mut self, writes: Writes) -> Result<(), StoreError> {
-        if writes.has_new_relations {
-            self.written.membership();
-        }
+        self.written.report(CONVERSATION_KINDS).append(writes.journal);
         // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate. The
         // transaction is then retried.
         if !writes.first.is_empty() {

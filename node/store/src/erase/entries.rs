@@ -108,7 +108,7 @@ impl Transaction {
                 .await?;
         }
         if !changed.is_empty() {
-            self.upsert(&MESSAGE, changed).await?;
+            self.replace_entries(changed).await?;
         }
         self.erase_reactions(conversation, &orphans, state.version)
             .await?;
@@ -143,9 +143,15 @@ impl Transaction {
             for row in self.rows(summary("SELECT", MESSAGE.name), &text, values).await? {
                 erased.extend(self.erased_row(conversation, &row, version, |entry| Some(entry.erased()))?);
             }
-            self.upsert(&MESSAGE, erased).await?;
+            self.replace_entries(erased).await?;
         }
         Ok(())
+    }
+
+    /// The entries are not new, so no session has to look for them.
+    async fn replace_entries(&mut self, rows: Vec<Row>) -> Result<(), StoreError> {
+        self.written.report(&[tim_core::journal::Kind::Entries]);
+        self.upsert(&MESSAGE, rows).await
     }
 
     async fn scrub_events(

@@ -1,6 +1,6 @@
 //! Deletes rows, unless a repartition is copying their range.
 
-use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use crate::erase::DeletedId;
@@ -49,9 +49,15 @@ impl Database {
                 );
                 let mut values = transaction.conversation_key(conversation);
                 values.push(key.to_vec().into());
-                transaction
+                let deleted = transaction
                     .run(summary("DELETE", table.name), &text, values)
                     .await?;
+                if deleted > 0 && table.code == ROOM_MEMBER.code {
+                    transaction
+                        .written
+                        .report(&[])
+                        .add_head(*conversation, Seq(0), [account]);
+                }
             }
             Ok(Removal::Done)
         })

@@ -208,6 +208,9 @@ impl Transaction {
         self.change_key_epoch(id, &state, account.as_bytes()).await?;
         let changed = self.database.room_row(slot, &conversation, &left, version)?;
         self.upsert(&ROOM, vec![changed]).await?;
+        self.written
+            .report(&[])
+            .add_head(*id, state.head, was_member.then_some(account));
         let nothing = row.map(|_| RoomMember::stranger(account.clone()));
         let heir = members
             .iter()

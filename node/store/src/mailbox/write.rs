@@ -89,6 +89,7 @@ impl Transaction {
             uses.push((at.0, *epoch));
         }
         let admitted = self.admit(&uses, Access::Write).await?;
+        self.written.narrow(changes.iter().map(|((id, _), _)| &id.0[..]));
         let keys = locations.iter().zip(&admitted).filter(|(_, one)| one.is_ok());
         let keys = keys.map(|(at, _)| at.key()).collect();
         let mut rows = self.lock_in_order(&MAILBOX, keys).await?;

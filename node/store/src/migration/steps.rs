@@ -35,6 +35,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0008_federation"),
     step!("m0009_mailboxes_and_quotas"),
     step!("m0010_timeline"),
+    step!("m0011_journal"),
 ];
 
 impl Step {

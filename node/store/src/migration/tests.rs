@@ -13,14 +13,15 @@ use crate::store::{Database, Store, StoreConfig};
 use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
-/// Tables that are defined only by the steps, and have no description in `schema.rs`.
-const OWN: [&str; 9] = [
+/// Tables that are defined only by the steps.
+const OWN: [&str; 10] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
     "tim_copy",
     "tim_data_center",
     "tim_fence",
+    "tim_journal",
     "tim_migration",
     "tim_storage_key",
     "tim_timeline",

@@ -85,6 +85,7 @@ impl Move<'_> {
             transaction.write_fence(&rest).await?;
         }
         transaction.set_retained(moved.epoch).await?;
+        transaction.written.resets_readers = true;
         transaction.write_fence(&moved).await
     }
 

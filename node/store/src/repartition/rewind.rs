@@ -66,6 +66,7 @@ impl Database {
                 }],
             };
             for fence in &fences {
+                transaction.written.resets_readers = true;
                 transaction.write_fence(fence).await?;
             }
             Ok(true)

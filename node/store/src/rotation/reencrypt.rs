@@ -52,6 +52,7 @@ impl Database {
             if transaction.is_being_repartitioned().await? {
                 return Ok(Some(RotationStep::Paused));
             }
+            transaction.written.report_nothing();
             // In a deadlock with chat, the batch gives up first.
             transaction.limit_raise().await?;
             let (active, position) = transaction.lock_scan_position().await?;

@@ -68,6 +68,7 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         let slot = placement::slot(id);
         let admitted = self.admit(&[(slot, epoch)], access).await?;
+        self.written.narrow([id].into_iter());
         match admitted.into_iter().next() {
             Some(Err(refused)) => Err(StoreError::FenceRefused {
                 database: self.database.name().clone(),

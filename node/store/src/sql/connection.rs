@@ -78,14 +78,6 @@ impl Connections {
         }
     }
 
-    /// Returns how many connections have broken, timed out or led to a standby.
-    pub(crate) fn lost(&self) -> u64 {
-        match self {
-            Self::Sqlite(_) => 0,
-            Self::Server(pool) => pool.lost(),
-        }
-    }
-
     /// Returns how many reads can run at once.
     pub(crate) fn readers_max(&self) -> u32 {
         match self {

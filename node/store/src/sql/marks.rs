@@ -1,159 +1,115 @@
-//! Records in the node's [`ChangeLog`] what each commit has changed.
+//! Derives a transaction's record for the [journal](tim_core::journal).
 //!
 //! No operation has to remember this. A transaction changes served rows only in slots whose fence it has taken, and every statement
-//! names its table. Its marks are all those slots, with the kinds of change that the written tables stand for.
+//! names its table. By default, its marks are all those slots, with the kinds of change that the written tables stand for.
+//! Frequent operations are more exact.
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU8, Ordering};
 
-use tim_core::change_log::{ChangeLog, Mark, Page, Position};
 use tim_core::id::Slot;
-use tim_core::time::Moment;
-use tokio::time::Instant;
+use tim_core::journal::{Kind, Mark, Record, Target};
+use tim_core::placement;
 
-use crate::error::{Changed, StoreError};
-use crate::schema::{ACCOUNT_CONVERSATION, CONVERSATION, MEMBER_STATE, ROOM, ROOM_MEMBER, TRIMMED};
-use crate::store::{Database, Store};
+use crate::fence::Fence;
+use crate::schema::{
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, CONVERSATION, MAILBOX, MAILBOX_ENTRY, MEMBER_STATE,
+    MESSAGE, ROOM, ROOM_MEMBER, TRIMMED,
+};
 use crate::transaction::Summary;
 
-/// The length of the log. A node that falls further behind discards its caches.
-const MARKS_MAX: usize = 1 << 16;
+const KINDS: [Kind; 5] = [
+    Kind::Activity,
+    Kind::Membership,
+    Kind::Entries,
+    Kind::Account,
+    Kind::Mailbox,
+];
 
-const ACTIVITY: u8 = 1;
-const MEMBERSHIP: u8 = 2;
+/// The kinds of change to a conversation.
+pub(crate) const CONVERSATION_KINDS: &[Kind] = &[Kind::Activity, Kind::Membership, Kind::Entries];
 
-/// The log of one store.
-#[derive(Debug)]
-pub(crate) struct SharedLog {
-    log: Mutex<ChangeLog>,
-    created: Instant,
-    /// The rewind epoch plus the connections that all pools had lost, at the last read.
-    lost_connections: AtomicU64,
-}
-
-impl Default for SharedLog {
-    fn default() -> Self {
-        Self {
-            log: Mutex::new(ChangeLog::new(rand::random(), MARKS_MAX)),
-            created: Instant::now(),
-            lost_connections: AtomicU64::new(0),
+fn kinds_of(Summary { operation, table }: Summary) -> &'static [Kind] {
+    match table {
+        _ if operation == "SELECT" => &[],
+        _ if [MEMBER_STATE.name, TRIMMED.name].contains(&table) => &[Kind::Activity],
+        _ if [CONVERSATION.name, ROOM.name, ROOM_MEMBER.name].contains(&table) => {
+            &[Kind::Activity, Kind::Membership]
         }
+        _ if table == ACCOUNT_CONVERSATION.name => &[Kind::Membership],
+        _ if table == MESSAGE.name && operation == "INSERT" => &[Kind::Entries],
+        _ if [ACCOUNT.name, ACCOUNT_BLOCK.name].contains(&table) => &[Kind::Account],
+        _ if [MAILBOX.name, MAILBOX_ENTRY.name].contains(&table) => &[Kind::Mailbox],
+        _ => &[],
     }
 }
 
-impl SharedLog {
-    fn lock(&self) -> MutexGuard<'_, ChangeLog> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn now(&self) -> Moment {
-        Moment(self.created.elapsed().as_millis() as u64)
-    }
-}
-
-impl Store {
-    /// Returns what this store's commits have changed since `from`.
-    #[must_use]
-    pub fn read_changes(&self, from: Position) -> Page {
-        let changes = &self.shared.changes;
-        let (mut lost, mut is_stalled) = (self.rewind_epoch(), false);
-        for database in self
-            .databases
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-        {
-            lost += database.inner.connections.lost();
-            is_stalled |= database.inner.connections.stalled_commit().is_some();
-        }
-        let mut log = changes.lock();
-        // A retry can hide a failover, which may have lost commits.
-        if changes.lost_connections.swap(lost, Ordering::Relaxed) != lost {
-            log.restart();
-        }
-        // It can wait for a synchronous standby for any length of time.
-        if is_stalled {
-            log.doubt_all(changes.now());
-        }
-        log.read(changes.now(), from)
-    }
+fn bits(kinds: &[Kind]) -> u8 {
+    kinds.iter().fold(0, |bits, kind| bits | (1 << *kind as u8))
 }
 
 /// What a transaction has written so far.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
-    pub(crate) slots: Vec<Slot>,
+    /// The slots that it has taken, each with the hash of its ID if that is known.
+    taken: Vec<(Slot, Option<u64>)>,
     kinds: AtomicU8,
-    /// Set by a transaction that calls [`Self::membership`] if it changes the relations in a conversation's row.
-    pub(crate) reports_relations: bool,
+    /// The kinds that `record` covers completely.
+    reported: u8,
+    record: Record,
+    /// Set if the database stops serving a range. A node with the old map would otherwise keep trusting its caches.
+    pub(crate) resets_readers: bool,
 }
 
 impl Written {
+    pub(crate) fn take(&mut self, slots: &[Slot]) {
+        self.taken.extend(slots.iter().map(|slot| (*slot, None)));
+    }
+
+    pub(crate) fn has_slots(&self) -> bool {
+        !self.taken.is_empty()
+    }
+
+    /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then marked.
+    pub(crate) fn narrow<'a>(&mut self, ids: impl DoubleEndedIterator<Item = &'a [u8]>) {
+        for ((slot, hash), id) in self.taken.iter_mut().rev().zip(ids.rev()) {
+            if *slot == placement::slot(id) {
+                *hash = Some(placement::hash(id));
+            }
+        }
+    }
+
+    /// Records a statement that may have changed rows.
     pub(crate) fn statement(&self, summary: Summary) {
-        let kinds = match summary.table {
-            _ if summary.operation == "SELECT" => return,
-            table if table == MEMBER_STATE.name || table == TRIMMED.name => ACTIVITY,
-            table if table == CONVERSATION.name && self.reports_relations => ACTIVITY,
-            table if [CONVERSATION.name, ROOM.name, ROOM_MEMBER.name].contains(&table) => {
-                ACTIVITY | MEMBERSHIP
-            }
-            table if table == ACCOUNT_CONVERSATION.name => MEMBERSHIP,
-            _ => return,
-        };
-        self.kinds.fetch_or(kinds, Ordering::Relaxed);
+        self.kinds.fetch_or(bits(kinds_of(summary)), Ordering::Relaxed);
     }
 
-    pub(crate) fn membership(&self) {
-        self.kinds.fetch_or(MEMBERSHIP, Ordering::Relaxed);
+    /// Stops deriving marks of some kinds. The caller adds all the transaction's changes of those kinds to the result.
+    pub(crate) fn report(&mut self, kinds: &[Kind]) -> &mut Record {
+        self.reported |= bits(kinds);
+        &mut self.record
     }
 
-    /// Call it before the commit is sent.
-    pub(crate) fn committing(mut self, database: &Database) -> Committing<'_> {
-        let (kinds, mut marks) = (self.kinds.into_inner(), Vec::new());
-        if kinds != 0 {
-            self.slots.sort_unstable();
-            self.slots.dedup();
-        }
-        if kinds & ACTIVITY != 0 {
-            marks.extend(self.slots.iter().copied().map(Mark::activity));
-        }
-        if kinds & MEMBERSHIP != 0 {
-            marks.extend(self.slots.iter().copied().map(Mark::membership));
-        }
-        let log = &database.inner.shared.changes;
-        let commit = (!marks.is_empty()).then(|| log.lock().begin(marks));
-        Committing { log, commit }
+    /// Derives no marks, for a transaction whose writes no read can notice.
+    pub(crate) fn report_nothing(&mut self) {
+        self.report(&KINDS);
     }
-}
 
-/// A commit in flight. Dropping it records its marks as in doubt.
-pub(crate) struct Committing<'a> {
-    log: &'a SharedLog,
-    /// `None` if it has no marks.
-    commit: Option<u64>,
-}
-
-impl Committing<'_> {
-    pub(crate) fn end(mut self, result: &Result<(), StoreError>) {
-        let is_known = !result
-            .as_ref()
-            .is_err_and(|error| error.changed() == Changed::Perhaps);
-        if let Some(commit) = self.commit.take_if(|_| is_known) {
-            let mut log = self.log.lock();
-            let marks = log.end(commit);
-            if result.is_ok() {
-                log.append(&marks);
+    /// Skips the ranges that `fences` do not serve, which a repartition is filling or emptying.
+    pub(crate) fn into_record(self, fences: &[Fence]) -> Record {
+        let (derived, mut record) = (self.kinds.into_inner() & !self.reported, self.record);
+        for kind in KINDS.into_iter().filter(|kind| derived & bits(&[*kind]) != 0) {
+            for (slot, hash) in &self.taken {
+                if fences
+                    .iter()
+                    .any(|fence| fence.covers(*slot) && fence.is_serving())
+                {
+                    let target = hash.map_or(Target::Slot(*slot), Target::Key);
+                    record.marks.push(Mark { kind, target });
+                }
             }
         }
-    }
-}
-
-impl Drop for Committing<'_> {
-    fn drop(&mut self) {
-        if let Some(commit) = self.commit {
-            let mut log = self.log.lock();
-            let marks = log.end(commit);
-            log.append_in_doubt(self.log.now(), &marks);
-        }
+        record.marks.sort_unstable();
+        record.marks.dedup();
+        record
     }
 }

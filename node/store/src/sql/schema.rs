@@ -741,6 +741,21 @@ pub(crate) static CHANGE: Table = Table {
     unique: &[],
 };
 
+/// The [change journal](tim_core::journal). Unlike the others, its rows have no slot or version, and never leave their database.
+pub(crate) static JOURNAL: Table = Table {
+    name: "tim_journal",
+    code: 8,
+    columns: &[
+        column("id", Kind::Big),
+        column("tag", Kind::Big),
+        column("step", Kind::Big),
+        column("sealed", Kind::Sealed),
+    ],
+    key_columns: 1,
+    layout: Layout::AsWritten,
+    unique: &[],
+};
+
 /// Every table that moves with its slots, in the order in which a repartition copies them.
 pub(crate) static MOVING: [&Table; 30] = [
     &ACCOUNT,

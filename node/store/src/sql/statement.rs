@@ -148,13 +148,9 @@ impl KeyRows {
 
     /// Appends bytes to the row.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> &mut Self {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
         self.separate();
         self.text.push('"');
-        for byte in bytes {
-            self.text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-            self.text.push(char::from(DIGITS[usize::from(byte & 0xf)]));
-        }
+        push_hex(&mut self.text, bytes);
         self.text.push('"');
         self
     }
@@ -184,6 +180,14 @@ impl KeyRows {
             self.text.push(',');
         }
         self.in_row = true;
+    }
+}
+
+pub(crate) fn push_hex(text: &mut String, bytes: &[u8]) {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    for byte in bytes {
+        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
+        text.push(char::from(DIGITS[usize::from(byte & 0xf)]));
     }
 }
 

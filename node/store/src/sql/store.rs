@@ -21,7 +21,6 @@ use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
-use crate::sql::marks::SharedLog;
 use crate::sql::query_share::QueryShare;
 use crate::sql::state_cache::StateCache;
 use crate::sql::timeline::{Seen, Timelines};
@@ -57,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
     state_cache: StateCache,
-    pub(crate) changes: SharedLog,
+    pub(crate) created: tokio::time::Instant,
     pub(crate) timelines: Timelines,
     pub(crate) cached_batches: AtomicU64,
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
@@ -160,7 +159,7 @@ impl Store {
             ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
             state_cache: StateCache::default(),
-            changes: SharedLog::default(),
+            created: tokio::time::Instant::now(),
             timelines: Timelines::default(),
             cached_batches: AtomicU64::default(),
             topology: RwLock::default(),

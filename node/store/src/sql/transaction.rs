@@ -5,6 +5,7 @@
 //! prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
+mod journal;
 mod sqlite;
 mod unlocked;
 
@@ -18,6 +19,7 @@ use tokio::sync::Mutex;
 use tracing::Instrument;
 
 pub(crate) use backoff::Backoff;
+pub(crate) use journal::with_journal_place;
 use sqlite::SqliteTransaction;
 
 use crate::connection::{Connections, Isolation, Lease, Response, within};
@@ -112,10 +114,13 @@ impl Transaction {
     }
 
     async fn traced(&self, summary: Summary, statement: Statement) -> Result<Response, StoreError> {
-        self.written.statement(summary);
         let span = self.database.statement_span(summary);
         let response = self.execute(statement).instrument(span).await;
-        response.map_err(|error| self.database.driver_error(error))
+        let response = response.map_err(|error| self.database.driver_error(error))?;
+        if response.touched > 0 || !response.rows.is_empty() {
+            self.written.statement(summary);
+        }
+        Ok(response)
     }
 
     /// Records a statement's plan if recording is on.
@@ -309,7 +314,7 @@ impl Transaction {
         }
     }
 
-    /// Writes the change records and commits.
+    /// Writes the change records and the journal, and commits.
     ///
     /// # Errors
     /// [`StoreError::CommitInDoubt`] if the response was lost. After any other error, nothing was changed.
@@ -336,25 +341,22 @@ impl Transaction {
             changes.dedup_by(|later, first| later[..3] == first[..3]);
             self.upsert_unrecorded(&CHANGE, changes).await?;
         }
-        let Self {
-            inner,
-            database,
-            written,
-            ..
-        } = self;
-        if !written.slots.is_empty() {
-            database.inner.timeline.has_writes.store(true, Ordering::Relaxed);
+        if self.written.has_slots() {
+            self.database
+                .inner
+                .timeline
+                .has_writes
+                .store(true, Ordering::Relaxed);
         }
-        let marks = written.committing(&database);
+        let journal = self.write_journal().await?;
+        let Self { inner, database, .. } = self;
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
         let committed = match inner {
-            Inner::Server(lease) => lease.into_inner().commit().instrument(span).await,
+            Inner::Server(lease) => lease.into_inner().commit_after(&journal).instrument(span).await,
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        let committed = committed.map_err(|error| database.commit_error(error));
-        marks.end(&committed);
-        committed
+        committed.map_err(|error| database.commit_error(error))
     }
 
     /// Rolls back. Nothing is changed, even if that fails.

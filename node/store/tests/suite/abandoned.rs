@@ -1,16 +1,14 @@
 //! Statements and commits that keep running on the server after the node has given up on them.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tim_store::{Changed, Foreign, Limits};
 
 use crate::database::{Kind, PgBouncer, Server, is_mysql};
-use crate::marks::BeforeCommit;
-use crate::support::{
-    Engine, Fresh, Pair, Raw, limited_node, on_every_server, until, with_friends, within_limit,
-};
+use crate::journal::{changes, follow};
+use crate::support::{Engine, Fresh, Pair, Raw, limited, on_every_server, until, with_friends, within_limit};
 
 on_every_server!(blocked_queries_of_a_user_database_stay_within_the_limit);
 
@@ -59,17 +57,15 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
         pair.befriend(&setup).await;
     }
     setup.close().await;
-    let (store, database) = limited_node(
+    let database = limited(
         &direct.replace(&format!(":{}/", server.port()), &format!(":{port}/")),
         THREE,
     );
-    let doubts = Cell::new(0);
+    let (doubts, mut reader) = (RefCell::new(Vec::new()), follow(&database).await);
     let send = async |pair: &Pair, version: u64| {
-        let before = BeforeCommit::of(&store);
         let result = pair.send(&database, version).await;
         if matches!(&result, Err(error) if error.changed() == Changed::Perhaps) {
-            before.assert_in_doubt(&store, pair.id);
-            doubts.set(doubts.get() + 1);
+            doubts.borrow_mut().push(pair.id);
         }
         result
     };
@@ -93,7 +89,7 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     for result in join_all(others.iter().map(|pair| send(pair, 2))).await {
         result.unwrap_err();
     }
-    assert!(doubts.get() > 0);
+    assert!(!doubts.borrow().is_empty());
     until("the probe names the wait", || async {
         let report = database
             .probe()
@@ -112,6 +108,7 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     // The third connection serves reads, and no wait was cancelled.
     until("a read succeeds", || async { database.fences().await.is_ok() }).await;
     assert_eq!(server.sql(replication.waiting).unwrap(), "2");
+    let mut record = changes(&database, &mut reader).await;
 
     run(replication.release);
     until("the probe passes", || async { database.probe().await.is_ok() }).await;
@@ -119,6 +116,10 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
         last.send(&database, 2).await.is_ok()
     })
     .await;
+    record.append(changes(&database, &mut reader).await);
+    for conversation in doubts.take() {
+        assert!(record.heads.iter().any(|head| head.conversation == conversation));
+    }
 }
 
 #[tokio::test]

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use tim_core::conversation::import::{Change, Role, Rules, Unread, Verdict};
 use tim_core::conversation::{ConversationOutcome, Entry, EntryKind, RoomCreation, RoomProfile, Standing};
 use tim_core::id::{ConversationId, DeviceClass, Epoch, MessageKey, Mid, RoomId, Seq, Version};
+use tim_core::journal::Kind;
 use tim_core::placement;
 use tim_store::import::{ConversationImport, ImportOptions};
 use tim_store::{Database, EntriesAfter, PositionQuery};
 
+use crate::journal;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, state_of};
 
 on_every_engine!(import_appends_once_and_ends_tenures);
@@ -110,6 +112,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
     assert!(database.import(&stale, options(true)).await.unwrap()[0].is_err());
     assert_eq!(state_of(&database, &pair).await.version, Version(2));
 
+    let mut reader = journal::follow(&database).await;
     let (one, other) = tokio::join!(
         Box::pin(import(&database, &imports, true)),
         Box::pin(import(&other_node, &imports, true))
@@ -117,6 +120,17 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
     let mut both = [one, other];
     both.sort_by_key(|verdicts| verdicts[0] != Verdict::Created);
     assert_eq!(both, [[Verdict::Created; 44], [Verdict::Unchanged; 44]]);
+    let mut record = journal::changes(&database, &mut reader).await;
+    record.heads.sort_by_key(|head| head.seq);
+    assert_eq!(
+        record.heads,
+        [
+            journal::head(room, 1, &["alice", "bob"]),
+            journal::head(pair.id, 42, &["bob"])
+        ]
+    );
+    let kinds = Vec::from_iter(record.marks.iter().map(|mark| mark.kind));
+    assert_eq!(kinds, [[Kind::Activity; 2], [Kind::Membership; 2]].concat());
 
     let late = append_one(&database, pair.batch(2, vec![pair.message(b"late")])).await;
     assert!(matches!(late, ConversationOutcome::Conflict { .. }), "{late:?}");

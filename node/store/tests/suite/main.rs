@@ -36,6 +36,7 @@ mod host;
 mod hosting_task;
 mod import;
 mod inbox;
+mod journal;
 mod level;
 mod mailbox;
 mod marks;

@@ -1,22 +1,22 @@
-//! The change log: every commit that changes a cached row records that row's mark.
+//! The change journal: every commit that changes a cached row records that row's mark.
 
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use tim_core::change_log::{Mark, Position};
 use tim_core::conversation::{
     MemberState, Operation, RoomBody, RoomConfiguration, RoomMute, RoomOperation, SentMessages, Submission,
 };
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Seq};
+use tim_core::journal::{Head, Kind, Mark, Recipients, Record, Target, member_key};
 use tim_core::placement;
 use tim_store::{
     CursorAdvance, DeletedId, Deletion, Keep, ListEntry, Listed, ListedConversation, Removal, Retention,
-    Store,
 };
 
+use crate::journal::{changes, follow};
 use crate::member_state::{change, id, pin};
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
@@ -139,16 +139,21 @@ impl World<'_> {
         self.room.submission(sender, target, operation, body)
     }
 
-    /// Returns all that nodes cache, each value with the mark that invalidates it.
-    async fn observe(&self) -> Vec<(Mark, String)> {
+    /// Returns all that nodes cache, each value with the marks that invalidate it.
+    async fn observe(&self) -> Vec<(Vec<Mark>, String)> {
         let (database, ids) = (&self.site.database, [self.pair.id, self.room.conversation]);
         let (keys, mut values) = (ids.map(|id| (database.inbox_key(id), EPOCH)), Vec::new());
         for account in [&self.pair.one, &self.pair.other] {
             let list = database.inbox_list(EPOCH, account, None).await.unwrap();
-            values.push((Mark::membership_of(account.as_bytes()), format!("{list:?}")));
+            values.push((
+                covering(Kind::Membership, account.as_bytes()),
+                format!("{list:?}"),
+            ));
             let summaries = database.inbox_summaries(account, &keys).await.unwrap();
-            for ((key, _), summary) in keys.iter().zip(summaries) {
-                values.push((Mark::activity(key.slot), format!("{:?}", summary.unwrap())));
+            for (id, summary) in ids.iter().zip(summaries) {
+                let mut marks = covering(Kind::Activity, &id.0);
+                marks.push(member_mark(*id, account));
+                values.push((marks, format!("{:?}", summary.unwrap())));
             }
         }
         let wanted = ids.map(|id| (id, EPOCH));
@@ -156,7 +161,7 @@ impl World<'_> {
         for (id, state) in ids.iter().zip(states) {
             let (state, members) = (state.unwrap(), database.room_members(id, EPOCH).await.unwrap());
             let membership = (state.relations, state.room, members);
-            values.push((Mark::membership_of(&id.0), format!("{membership:?}")));
+            values.push((covering(Kind::Membership, &id.0), format!("{membership:?}")));
         }
         values
     }
@@ -260,14 +265,39 @@ impl World<'_> {
 
     /// Returns the only marks that a frequent step may record. `None` allows any.
     fn allowed_marks(&self, step: Step) -> Option<Vec<Mark>> {
-        let which = match step {
-            Step::Confirm(..) => return Some(Vec::new()),
-            Step::Direct(_, Operation::Message | Operation::Application) => DIRECT,
-            Step::InRoom(_, RoomOperation::Message | RoomOperation::Application) => ROOM,
-            Step::Pin(_, which) | Step::MergePin(_, which) => which,
+        let activity = |which| mark(Kind::Activity, &self.conversation(which).0);
+        Some(match step {
+            Step::Confirm(..) => Vec::new(),
+            Step::Direct(_, Operation::Message | Operation::Application) => vec![activity(DIRECT)],
+            Step::InRoom(_, RoomOperation::Message | RoomOperation::Application) => vec![activity(ROOM)],
+            Step::Together(_) => vec![
+                activity(DIRECT),
+                activity(ROOM),
+                mark(Kind::Membership, &self.pair.id.0),
+            ],
+            Step::List(who, _) => vec![mark(Kind::Membership, self.account(who).as_bytes())],
+            Step::Pin(who, which) | Step::MergePin(who, which) => {
+                vec![
+                    activity(which),
+                    member_mark(self.conversation(which), self.account(who)),
+                ]
+            }
             _ => return None,
-        };
-        Some(vec![Mark::activity(placement::slot(&self.conversation(which).0))])
+        })
+    }
+
+    /// Returns the hashes of the room's members.
+    async fn members(&self) -> BTreeSet<u64> {
+        let rows = self
+            .site
+            .database
+            .room_members(&self.room.conversation, EPOCH)
+            .await
+            .unwrap();
+        let members = rows.iter().filter(|row| row.standing.is_member());
+        members
+            .map(|row| placement::hash(row.account.as_bytes()))
+            .collect()
     }
 }
 
@@ -277,6 +307,7 @@ async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) 
     let site = Site::of(&fresh.raw_node().0, "d0", EPOCH, 1);
     site.database.prepare().await.unwrap();
     site.database.create_fences(&whole("d0")).await.unwrap();
+    let mut reader = follow(&site.database).await;
     for seed in 0..3 {
         let world = World {
             site: &site,
@@ -289,14 +320,19 @@ async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) 
         }
         let mut before = Box::pin(world.observe()).await;
         for step in SETUP.into_iter().chain(steps) {
-            let from = end_of_log(&site.store);
+            let members = world.members().await;
             Box::pin(world.run(step)).await;
             let after = Box::pin(world.observe()).await;
-            let marks = site.store.read_changes(from).marks.unwrap();
+            let record = changes(&site.database, &mut reader).await;
+            let marks = marks_of(&record);
             let context = format!("seed {seed}, {step:?}, {marks:?}");
-            for ((mark, old), (_, new)) in before.iter().zip(&after) {
-                let is_covered = old == new || marks.contains(mark);
-                assert!(is_covered, "{context}: no {mark:?} for {old} -> {new}");
+            for ((wanted, old), (_, new)) in before.iter().zip(&after) {
+                let is_covered = old == new || wanted.iter().any(|mark| marks.contains(mark));
+                assert!(is_covered, "{context}: none of {wanted:?} for {old} -> {new}");
+            }
+            for moved in &members ^ &world.members().await {
+                let names = |head: &Head| matches!(&head.recipients, Recipients::Accounts(all) if all.contains(&moved));
+                assert!(record.heads.iter().any(names), "{context}: a member has no head");
             }
             if let Some(allowed) = world.allowed_marks(step) {
                 assert!(marks.iter().all(|mark| allowed.contains(mark)), "{context}");
@@ -308,25 +344,33 @@ async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) 
     }
 }
 
-fn end_of_log(store: &Store) -> Position {
-    store.read_changes(Position::default()).next
+fn mark(kind: Kind, id: &[u8]) -> Mark {
+    let target = Target::Key(placement::hash(id));
+    Mark { kind, target }
 }
 
-/// The state of a change log before a commit.
-pub(crate) struct BeforeCommit(Position, Instant);
+/// Returns the marks of a record, with those that its heads imply.
+fn marks_of(record: &Record) -> Vec<Mark> {
+    let implied = record
+        .heads
+        .iter()
+        .map(|head| mark(Kind::Activity, &head.conversation.0));
+    implied.chain(record.marks.iter().copied()).collect()
+}
 
-impl BeforeCommit {
-    pub(crate) fn of(store: &Store) -> Self {
-        Self(end_of_log(store), Instant::now())
-    }
+/// Returns the marks that apply to an ID.
+fn covering(kind: Kind, id: &[u8]) -> Vec<Mark> {
+    let target = Target::Slot(placement::slot(id));
+    vec![mark(kind, id), Mark { kind, target }]
+}
 
-    /// Checks that a message's commit is marked, and that later pages repeat the mark for the 30 s in which it may complete.
-    pub(crate) fn assert_in_doubt(&self, store: &Store, conversation: ConversationId) {
-        let mark = Mark::activity(placement::slot(&conversation.0));
-        let first = store.read_changes(self.0);
-        let second = store.read_changes(first.next);
-        let may_have_expired = self.1.elapsed() >= Duration::from_secs(29);
-        assert!(first.marks.is_none_or(|marks| marks.contains(&mark)));
-        assert!(second.marks.is_none_or(|marks| marks.contains(&mark)) || may_have_expired);
+fn member_mark(conversation: ConversationId, account: &AccountId) -> Mark {
+    let key = member_key(
+        placement::hash(&conversation.0),
+        placement::hash(account.as_bytes()),
+    );
+    Mark {
+        kind: Kind::Activity,
+        target: Target::Key(key),
     }
 }

@@ -22,6 +22,7 @@ use tim_core::repartition::{Done, Step, StepError};
 use tim_store::{FenceState, Store, StoreError, step_result};
 
 use crate::database::PgBouncer;
+use crate::journal;
 use crate::support::{EPOCH, Engine, database_name, until, within_limit};
 
 use fixture::*;
@@ -65,9 +66,16 @@ async fn a_quiet_range_moves(source: Engine, target: Engine) {
     let store = split.node().await;
     let pairs = pairs(40);
     fill(&store, &pairs).await;
+    let old = store.database(&database_name("d0")).unwrap();
+    let mut reader = journal::follow(&old).await;
+    let rows: u64 = split.source.sql(journal::ROWS).await.parse().unwrap();
     split.copied(&store).await;
     assert!(split.is_equal(&store).await);
     split.finish(&store).await;
+    // Only the cutover writes to a journal.
+    journal::assert_resets(&old, &mut reader).await;
+    assert_eq!(split.source.sql(journal::ROWS).await, (rows + 1).to_string());
+    assert_eq!(split.target.sql(journal::ROWS).await, "0");
     check_filled(&store, &pairs).await;
     // No row of the range is left in the source, and its fence points to the target.
     for table in MOVED_TABLES.into_iter().chain(["change"]) {

@@ -130,24 +130,29 @@ impl Lease {
         Ok(&mut self.connection()?.driver)
     }
 
-    pub(crate) async fn commit(mut self) -> Result<(), DriverError> {
+    pub(crate) async fn commit(self) -> Result<(), DriverError> {
+        self.commit_after("").await
+    }
+
+    /// Runs plain statements, each ending in a semicolon, and commits in the same round trip unless one fails.
+    pub(crate) async fn commit_after(mut self, statements: &str) -> Result<(), DriverError> {
         if self.pool.connector().purpose == Purpose::Partition {
             self.pool.admit_commit().await?;
             self.remains.commit_sent = Some(Instant::now());
         }
-        self.end("COMMIT").await
+        self.end(statements, "COMMIT").await
     }
 
     pub(crate) async fn rollback(mut self) -> Result<(), DriverError> {
-        self.end("ROLLBACK").await
+        self.end("", "ROLLBACK").await
     }
 
-    async fn end(&mut self, verb: &'static str) -> Result<(), DriverError> {
+    async fn end(&mut self, statements: &str, verb: &'static str) -> Result<(), DriverError> {
         let limit = self.pool.connector().limits.response();
         let sent = *self.pending.insert(Instant::now());
         let has_named_lock = self.remains.has_named_lock;
         let connection = self.connection()?;
-        let mut text = connection.end_text(verb);
+        let mut text = statements.to_owned() + &connection.end_text(verb);
         if has_named_lock {
             text += "; DO RELEASE_ALL_LOCKS()";
         }
@@ -188,17 +193,13 @@ impl Lease {
         self.pending = None;
         let Some(result) = outcome else {
             self.connection = None;
-            self.pool.count_lost();
             self.pool.evict_idle(sent);
             return Err(DriverError::timeout());
         };
         let result = result.map_err(DriverError::from);
         match result.as_ref().map_err(|error| error.fault) {
             Err(Fault::ReadOnly) => self.leave_server(),
-            Err(Fault::Connection | Fault::Tls) => {
-                self.connection = None;
-                self.pool.count_lost();
-            }
+            Err(Fault::Connection | Fault::Tls) => self.connection = None,
             _ => {}
         }
         result
@@ -218,7 +219,6 @@ impl Lease {
             close_later(connection);
         }
         self.remains.session = None;
-        self.pool.count_lost();
         self.pool.retire();
     }
 

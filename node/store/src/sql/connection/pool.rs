@@ -56,7 +56,6 @@ struct State {
     /// With the time of their release. The newest is used first, so that surplus connections expire.
     idle: Vec<(Connection, Instant)>,
     leased: u32,
-    lost: u64,
     /// Leases whose `COMMIT` has been admitted.
     committing: u32,
     abandoned: Abandoned,
@@ -138,14 +137,6 @@ impl Pool {
         let mut state = self.state();
         state.limit = most.min(self.connector().limits.connections).max(1);
         state.close_surplus();
-    }
-
-    pub(super) fn lost(&self) -> u64 {
-        self.state().lost
-    }
-
-    pub(super) fn count_lost(&self) {
-        self.state().lost += 1;
     }
 
     pub(super) fn size_max(&self) -> u32 {

@@ -92,7 +92,7 @@ impl Transaction {
         if self.is_unlocked {
             return self.assume_fences(slots);
         }
-        self.written.slots.extend(slots);
+        self.written.take(slots);
         for _ in 0..=MAX_LAYOUT_READS {
             let layout = self.database.layout();
             let missing = self.missing(slots, &layout);

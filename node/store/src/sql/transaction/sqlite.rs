@@ -43,6 +43,8 @@ enum Stage {
     Open,
     /// SQLite has confirmed the end of the transaction.
     Over,
+    /// There is no transaction. Each statement reads its own snapshot.
+    Unlocked,
 }
 
 impl SqliteTransaction {
@@ -61,6 +63,14 @@ impl SqliteTransaction {
                 stage: Stage::Ahead,
             }),
         })
+    }
+
+    /// Omits `BEGIN`, so that no end is needed either. Call it before the first statement.
+    pub(super) fn unlocked(mut self) -> Self {
+        let held = self.held.get_mut();
+        held.waiting.clear();
+        held.stage = Stage::Unlocked;
+        self
     }
 
     /// Runs the deferred statements and then `statement`.
@@ -124,7 +134,9 @@ impl Held {
             // Outside a transaction, the statement would commit by itself.
             return Err(DbErr::Custom("the transaction is over".to_owned()));
         }
-        self.stage = Stage::Open;
+        if self.stage == Stage::Ahead {
+            self.stage = Stage::Open;
+        }
         let mut text = String::new();
         let mut values = Vec::new();
         for (place, one) in self.waiting.drain(..).chain([statement]).enumerate() {

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use tim_core::id::Slot;
 use tokio::sync::Mutex;
 
-use super::{Inner, SendBody, Transaction, Work};
+use super::{Inner, SendBody, SqliteTransaction, Transaction, Work};
 use crate::connection::Connections;
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -25,11 +25,28 @@ impl Database {
         B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
         B: for<'t> SendBody<'t, T> + Copy + Send + Sync + 'a,
     {
-        Box::pin(self.read_work(Box::new(body)))
+        Box::pin(self.read_work(Box::new(body), false))
     }
 
-    async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>) -> Result<T, StoreError> {
-        if let Some(mut transaction) = self.begin_unlocked() {
+    /// [`Self::read`] for a single statement without fences, which needs no transaction on SQLite either.
+    pub(crate) fn read_once<'a, T: Send + 'a, B>(&'a self, body: B) -> BoxFuture<'a, Result<T, StoreError>>
+    where
+        B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
+        B: for<'t> SendBody<'t, T> + Copy + Send + Sync + 'a,
+    {
+        Box::pin(self.read_work(Box::new(body), true))
+    }
+
+    async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>, is_single: bool) -> Result<T, StoreError> {
+        let unlocked = match &self.inner.connections {
+            Connections::Sqlite(pools) if is_single => {
+                let begun = Box::pin(SqliteTransaction::begin(pools.of(Access::Read), Access::Read)).await;
+                let inner = Inner::Sqlite(begun.map_err(|error| self.error(error))?.unlocked());
+                Some(self.transaction(inner, self.mark(), Access::Read))
+            }
+            _ => self.begin_unlocked(),
+        };
+        if let Some(mut transaction) = unlocked {
             let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
             let unknown_before = unknown_keys();
             let result = match work.run(&mut transaction).await {

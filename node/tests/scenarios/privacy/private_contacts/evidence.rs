@@ -155,10 +155,13 @@ pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
 /// Fails for a binary cell that is longer than a key and does not decrypt. A column is its name and whether it is `NOT NULL`.
 fn decrypt_row(table: &str, columns: &[Vec<Cell>], row: &[Cell]) -> Record {
     let cells = || columns.iter().zip(row);
-    let keys: Vec<u8> = cells()
+    let mut keys: Vec<u8> = cells()
         .filter(|(column, cell)| column[1].text() == "1" && cell.is_binary && cell.bytes.len() == KEY_BYTES)
         .flat_map(|(_, cell)| cell.bytes.clone())
         .collect();
+    if table == "tim_journal" {
+        keys.extend(row[1].text().parse::<u128>().unwrap().to_be_bytes());
+    }
     let open = |(column, cell): (&Vec<Cell>, &Cell)| {
         if !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
             return cell.bytes.clone();

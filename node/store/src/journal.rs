@@ -1,0 +1,142 @@
+//! Reads the [change journal](tim_core::journal). Every transaction writes it when it commits.
+
+mod trim;
+
+use std::fmt::Write as _;
+
+use sea_orm::{DbErr, QueryResult, Value};
+use tim_core::journal::{PAGE_ROWS, Query, Reader, Record, Row, START_ROWS, Update};
+use tim_core::time::Moment;
+
+use crate::Priority;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::read;
+use crate::schema::JOURNAL;
+use crate::sql::timeline::mark_column;
+use crate::statement::{KeyColumn, KeyRows, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary, with_journal_place};
+
+pub use trim::JournalTrimmer;
+
+impl Database {
+    /// Reads the journal to its end, usually with one statement. The first read returns [`Update::Reset`].
+    ///
+    /// After an error, or if the future is dropped, the next read with the same reader misses nothing.
+    pub async fn read_journal(&self, reader: &mut Reader) -> Result<Update, StoreError> {
+        let now = || Moment(self.inner.shared.created.elapsed().as_millis() as u64);
+        // The reader starts over after a limited number of pages.
+        loop {
+            let query = &reader.query(now());
+            let page = self.read_once(async |transaction| transaction.journal_page(query).await);
+            let (rewind_epoch, rows) = Priority::Commit.scope(page).await?;
+            if let Some(update) = reader.accept(now(), query, rewind_epoch, rows) {
+                return Ok(update);
+            }
+        }
+    }
+
+    fn journal_row(&self, row: &QueryResult) -> Result<Row, DbErr> {
+        let tag = row.try_get_by_index::<i64>(1)?.cast_unsigned();
+        let sealed: Option<Vec<u8>> = row.try_get_by_index(3)?;
+        let plain =
+            sealed.and_then(|sealed| with_journal_place(tag, |place| self.open_sealed(place, sealed)).ok());
+        Ok(Row {
+            id: read::number(row, 0)?,
+            tag,
+            step: read::number(row, 2)?,
+            record: plain.and_then(|plain| Record::decode(&plain)),
+        })
+    }
+}
+
+impl Transaction {
+    /// Returns the rewind epoch and the rows.
+    async fn journal_page(&self, query: &Query) -> Result<(u64, Vec<Row>), StoreError> {
+        let (text, values) = page_statement(self.engine(), query);
+        let (error, mut rows) = (|error| self.database.error(error), Vec::new());
+        for row in self.rows(summary("SELECT", JOURNAL.name), &text, values).await? {
+            match read::number(&row, 0).map_err(error)? {
+                0 => self.check_mark(&row, 1)?,
+                _ => rows.push(self.database.journal_row(&row).map_err(error)?),
+            }
+        }
+        Ok((self.rewind_epoch(), rows))
+    }
+
+    /// Makes new IDs follow the stored ones. PostgreSQL's logical replication copies a table without its sequence.
+    pub(crate) async fn continue_journal(&self) -> Result<(), StoreError> {
+        if self.engine() == Engine::Postgres {
+            let text = "SELECT setval(name, id) FROM pg_get_serial_sequence('tim_journal', 'id') AS name, \
+                (SELECT max(id) AS id FROM tim_journal) AS newest \
+                WHERE CASE WHEN has_sequence_privilege(name, 'UPDATE') THEN id > nextval(name) END";
+            self.run_plain(summary("SELECT", JOURNAL.name), text).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the statement for a query. An extra row with the ID 0 has the timeline's mark as its tag.
+fn page_statement(engine: Engine, query: &Query) -> (String, Vec<Value>) {
+    let mut values: Vec<Value> = query
+        .from
+        .map_or_else(Vec::new, |from| vec![from.cast_signed().into(); 2]);
+    // PostgreSQL would plan each execution again if it could see the value.
+    let from = if engine == Engine::Postgres {
+        "(SELECT ?)"
+    } else {
+        "?"
+    };
+    let page = match query.from {
+        Some(_) => format!(
+            "SELECT id, tag, step, CASE WHEN id > ? THEN sealed END FROM tim_journal WHERE id >= {from} ORDER BY id LIMIT {PAGE_ROWS}"
+        ),
+        None => format!(
+            "SELECT id, tag, step, NULL FROM tim_journal WHERE id > 0 ORDER BY id DESC LIMIT {START_ROWS}"
+        ),
+    };
+    let mut text = match engine {
+        Engine::Sqlite => format!("SELECT * FROM ({page}) AS page"),
+        Engine::Postgres | Engine::MySql => format!("({page})"),
+    };
+    if !query.holes.is_empty() {
+        let source = holes_source(engine, query, &mut values);
+        let _ = write!(
+            text,
+            " UNION ALL SELECT e.id, e.tag, e.step, e.sealed FROM {source}"
+        );
+    }
+    let _ = write!(text, " UNION ALL SELECT 0, {}, 0, NULL", mark_column(engine));
+    (text, values)
+}
+
+/// Returns the FROM item `e` with the rows in the holes, and appends its parameters.
+fn holes_source(engine: Engine, query: &Query, values: &mut Vec<Value>) -> String {
+    let holes = query
+        .holes
+        .iter()
+        .map(|hole| [hole.start.cast_signed(), hole.end.cast_signed()]);
+    if engine == Engine::MySql {
+        // It searches an index only for constant ranges. Repeating some keeps the number of texts low.
+        let count = holes.len().next_power_of_two();
+        values.extend(holes.cycle().take(count).flatten().map(Value::from));
+        let ranges = vec!["e.id >= ? AND e.id < ?"; count].join(" OR ");
+        return format!("tim_journal e FORCE INDEX (PRIMARY) WHERE {ranges}");
+    }
+    let mut keys = KeyRows::new();
+    for [low, high] in holes {
+        keys.row().number(low).number(high);
+    }
+    values.push(keys.finish());
+    let keys = key_rows(engine, &[KeyColumn::Number("low"), KeyColumn::Number("high")]);
+    match engine {
+        // `OFFSET` keeps it an index search per hole, whatever the statistics.
+        Engine::Postgres => {
+            format!(
+                "{keys}, LATERAL (SELECT * FROM tim_journal WHERE id >= k.low AND id < k.high OFFSET 0) AS e"
+            )
+        }
+        _ => format!("{keys} CROSS JOIN tim_journal e ON e.id >= k.low AND e.id < k.high"),
+    }
+}

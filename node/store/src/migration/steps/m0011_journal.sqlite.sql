@@ -1,0 +1,6 @@
+CREATE TABLE IF NOT EXISTS tim_journal (
+    id INTEGER PRIMARY KEY,
+    tag BIGINT NOT NULL,
+    step BIGINT NOT NULL,
+    sealed BLOB NOT NULL
+);

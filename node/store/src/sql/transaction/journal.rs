@@ -1,0 +1,70 @@
+//! Adds a transaction's record to the journal, in the round trip of its `COMMIT`.
+//!
+//! It does so at every feature level, because a node learns of a new level later than its peers may.
+
+use std::fmt::Write as _;
+
+use super::{Transaction, summary};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::schema::JOURNAL;
+use crate::seal::Place;
+use crate::statement::push_hex;
+
+const INSERT: &str = "INSERT INTO tim_journal (tag, step, sealed) VALUES";
+
+/// Calls `work` with the cell of the row that has a tag. Each row thus has its own key.
+pub(crate) fn with_journal_place<T>(tag: u64, work: impl FnOnce(Place<'_>) -> T) -> T {
+    work(Place {
+        table: &JOURNAL,
+        column: "sealed",
+        keys: &[&u128::from(tag).to_be_bytes()],
+    })
+}
+
+impl Transaction {
+    /// Returns the statements that a server must get in front of `COMMIT`. Their values are literals, because the drivers send
+    /// a prepared statement only by itself. On SQLite, they are deferred instead.
+    pub(super) async fn write_journal(&mut self) -> Result<String, StoreError> {
+        let mut text = String::new();
+        for (tag, sealed) in self.journal_rows()? {
+            let before = match self.engine() {
+                Engine::Postgres => r"1, E'\\x",
+                Engine::MySql => "@@auto_increment_increment, X'",
+                Engine::Sqlite => {
+                    let values = vec![tag.cast_signed().into(), sealed.into()];
+                    self.run_later(
+                        summary("INSERT", JOURNAL.name),
+                        &format!("{INSERT} (?, 1, ?)"),
+                        values,
+                    )
+                    .await?;
+                    continue;
+                }
+            };
+            self.database.count_statement();
+            let _ = write!(text, "{INSERT} ({tag}, {before}");
+            push_hex(&mut text, &sealed);
+            text += "'); ";
+        }
+        Ok(text)
+    }
+
+    /// Returns the tag and the encrypted value of each row.
+    fn journal_rows(&mut self) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
+        let written = std::mem::take(&mut self.written);
+        let new_tag = || rand::random::<u64>() >> 1;
+        if written.resets_readers {
+            return Ok(vec![(new_tag(), Vec::new())]);
+        }
+        let mut rows = Vec::new();
+        for plain in written.into_record(&self.fences).encode() {
+            let tag = new_tag();
+            rows.push((
+                tag,
+                with_journal_place(tag, |place| self.database.seal(place, &plain))?,
+            ));
+        }
+        Ok(rows)
+    }
+}
