@@ -99,7 +99,7 @@ impl FeatureLevel {
     /// The level of a new database, and of a node that reports none.
     pub const BASE: Self = Self(1);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(3);
+    pub const SUPPORTED: Self = Self(4);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]

@@ -67,7 +67,7 @@ async fn senders_pay_for_what_is_stored_and_files_stop_at_the_ceiling() {
     let cluster = &it.cluster;
     cluster.see_each_other(2).await;
     for node in 0..2 {
-        cluster.until_text(node, "/status", "\"active\":3").await;
+        cluster.until_text(node, "/status", "\"active\":4").await;
     }
     let mut alice = cluster.person(0, "alice").await;
     let mut bob = cluster.person(1, "bob").await;

@@ -4,9 +4,9 @@
 
 mod released_apps;
 mod released_peers;
+mod traffic;
 
 use crate::support::database::{Kind, Server};
-use crate::support::load::Pair;
 use crate::support::older_node::OlderNode;
 use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
@@ -16,6 +16,7 @@ use tim_core::feature::{Feature, FeatureLevel};
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
+use traffic::Traffic;
 
 const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
 
@@ -39,7 +40,7 @@ impl Release {
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
     level: 3,
-    knows_schema: true,
+    knows_schema: false,
 };
 
 const RELEASE_0_3: Release = Release {
@@ -225,22 +226,18 @@ async fn entries_from_a_newer_version_do_not_stall_a_conversation() {
     assert!(skipped.unwrap().parse::<u64>().unwrap() >= 3);
 }
 
-async fn keep_chatting(pairs: &[Pair]) {
-    futures::future::join_all(pairs.iter().map(|pair| pair.more(30))).await;
-}
-
-async fn roll(cluster: &mut TestCluster, pairs: &[Pair], nodes: &[usize], build: Build) {
+async fn roll(cluster: &mut TestCluster, traffic: &mut Traffic, nodes: &[usize], build: Build) {
     for index in nodes {
         replace(cluster, *index, build).await;
-        keep_chatting(pairs).await;
+        traffic.more().await;
     }
 }
 
 /// Chats for longer than it takes to raise the feature level, and checks that the given nodes are still at the level.
-async fn level_stays(cluster: &TestCluster, pairs: &[Pair], nodes: &[usize], level: u8) {
+async fn level_stays(cluster: &TestCluster, traffic: &mut Traffic, nodes: &[usize], level: u8) {
     let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
     while Instant::now() < end {
-        keep_chatting(pairs).await;
+        traffic.more().await;
     }
     for index in nodes {
         assert_eq!(cluster.status(*index).await["featureLevel"]["active"], level);
@@ -272,28 +269,29 @@ async fn rolling_upgrade_under_load(release: Release) {
     start(&mut cluster, &[Build::Released(release); 3]).await;
     repartition::await_control_group(&cluster).await;
     assert_eq!(cluster.status(0).await["featureLevel"]["active"], release.level);
-    let mut pairs = Vec::new();
-    for number in 0..6 {
-        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
-    }
-    keep_chatting(&pairs).await;
+    let mut traffic = Box::pin(Traffic::begin(&cluster)).await;
+    traffic.more().await;
 
     // A held upgrade can be rolled back.
-    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Holding(release.level)).await;
-    level_stays(&cluster, &pairs, &[0, 1, 2], release.level).await;
-    roll(&mut cluster, &pairs, &[0, 1, 2], Build::Released(release)).await;
+    roll(
+        &mut cluster,
+        &mut traffic,
+        &[0, 1, 2],
+        Build::Holding(release.level),
+    )
+    .await;
+    level_stays(&cluster, &mut traffic, &[0, 1, 2], release.level).await;
+    roll(&mut cluster, &mut traffic, &[0, 1, 2], Build::Released(release)).await;
 
-    roll(&mut cluster, &pairs, &[0, 1], Build::Current).await;
+    roll(&mut cluster, &mut traffic, &[0, 1], Build::Current).await;
     if release.level == NEWEST {
-        mixed_cluster_splits(&mut cluster, &pairs, release).await;
+        mixed_cluster_splits(&mut cluster, &mut traffic, release).await;
     } else {
-        level_rises_after_the_last_released_node(&mut cluster, &pairs, release).await;
-        released_node_is_refused(&mut cluster, &pairs, release).await;
+        level_rises_after_the_last_released_node(&mut cluster, &mut traffic, release).await;
+        released_node_is_refused(&mut cluster, &mut traffic, release).await;
     }
-    roll(&mut cluster, &pairs, &[2], Build::Current).await;
-    for (number, pair) in pairs.into_iter().enumerate() {
-        pair.check_stored(&cluster, number).await;
-    }
+    roll(&mut cluster, &mut traffic, &[2], Build::Current).await;
+    Box::pin(traffic.check(&cluster)).await;
 }
 
 /// Returns the error code, if the split is refused.
@@ -308,19 +306,19 @@ async fn start_split(cluster: &TestCluster, index: usize) -> Option<String> {
 }
 
 /// Restarts the released node if it leads, which hands its leadership over.
-async fn elect_current_node(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
+async fn elect_current_node(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
     if cluster.status(2).await["control"]["isLeader"] == true {
-        roll(cluster, pairs, &[2], Build::Released(release)).await;
+        roll(cluster, traffic, &[2], Build::Released(release)).await;
     }
 }
 
 /// Versions with the same feature level store the same data, so they can repartition together. Only a node that knows
 /// the schema accepts the request, or coordinates it.
-async fn mixed_cluster_splits(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
+async fn mixed_cluster_splits(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
     repartition::await_control_group(cluster).await;
     if !release.knows_schema {
         assert_eq!(start_split(cluster, 2).await.as_deref(), Some("TIM-R111"));
-        elect_current_node(cluster, pairs, release).await;
+        elect_current_node(cluster, traffic, release).await;
         repartition::await_control_group(cluster).await;
     }
     assert_eq!(start_split(cluster, 0).await, None);
@@ -329,39 +327,44 @@ async fn mixed_cluster_splits(cluster: &mut TestCluster, pairs: &[Pair], release
         split.phase() == RepartitionPhase::Succeeded
     })
     .await;
-    keep_chatting(pairs).await;
+    traffic.more().await;
 }
 
 /// One released node keeps the level down, whether it runs or not.
 async fn level_rises_after_the_last_released_node(
     cluster: &mut TestCluster,
-    pairs: &[Pair],
+    traffic: &mut Traffic,
     release: Release,
 ) {
     // Only a current leader could raise the level.
-    elect_current_node(cluster, pairs, release).await;
+    elect_current_node(cluster, traffic, release).await;
     until_logged(cluster, "chat-2 runs an older version").await;
     assert_eq!(start_split(cluster, 0).await.as_deref(), Some("TIM-R112"));
-    level_stays(cluster, pairs, &[0, 1], release.level).await;
+    level_stays(cluster, traffic, &[0, 1], release.level).await;
     cluster.kill(2);
-    level_stays(cluster, pairs, &[0, 1], release.level).await;
+    level_stays(cluster, traffic, &[0, 1], release.level).await;
 
     spawn(cluster, 2, Build::Current);
+    let deadline = Instant::now() + crate::support::PATIENCE;
+    while cluster.status(0).await["featureLevel"]["active"] != NEWEST && Instant::now() < deadline {
+        traffic.more().await;
+    }
+    traffic.more().await;
     for index in 0..3 {
         until_level(cluster, index, NEWEST).await;
     }
-    keep_chatting(pairs).await;
+    traffic.more().await;
 }
 
 /// The released node has the partition map in its Raft state, so only its peers can keep it out of the view.
-async fn released_node_is_refused(cluster: &mut TestCluster, pairs: &[Pair], release: Release) {
+async fn released_node_is_refused(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
     cluster.terminate(2).await;
     cluster.see_each_other(2).await;
     spawn(cluster, 2, Build::Released(release));
     let refused = |code, body: &str| code == 503 && body.contains("TIM-S106");
     cluster.until(2, "/readyz", "refused", refused).await;
     until_logged(cluster, "TIM-N105: ignoring a node").await;
-    keep_chatting(pairs).await;
+    traffic.more().await;
     for index in 0..2 {
         let status = cluster.status(index).await;
         assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");

@@ -64,7 +64,7 @@ async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRequest, i32>
 }
 
 async fn account(cluster: &TestCluster) -> Raw {
-    account_at_level(cluster, 3).await
+    account_at_level(cluster, 4).await
 }
 
 async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {
@@ -335,7 +335,7 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
 #[tim_macros::scenario]
 async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
     for (config, level, cause) in [
-        ("[mailboxes]\nenabled = false\n", 3, "mailboxes.enabled"),
+        ("[mailboxes]\nenabled = false\n", 4, "mailboxes.enabled"),
         ("[upgrade]\nhold_feature_level = 2\n", 2, "feature level 3"),
     ] {
         let cluster = TestCluster::start_with(1, &["d0"], config).await;

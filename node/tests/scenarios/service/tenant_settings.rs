@@ -172,7 +172,7 @@ async fn start_with_endpoints(
         endpoint(hook),
     );
     cluster.run_all().await;
-    cluster.until_text(0, "/status", "\"active\":3").await;
+    cluster.until_text(0, "/status", "\"active\":4").await;
     cluster
 }
 

@@ -144,8 +144,8 @@ impl Subject {
         cluster.ready(node).await;
         cluster.see_each_other(cluster.nodes.len()).await;
         cluster
-            .until(node, "/status", "feature level 3", |_, body| {
-                body.contains("\"active\":3")
+            .until(node, "/status", "feature level 4", |_, body| {
+                body.contains("\"active\":4")
             })
             .await;
     }
