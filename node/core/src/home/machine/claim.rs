@@ -16,6 +16,8 @@ use crate::time::Moment;
 const CLAIM_AFTER_MS: u64 = 1_000;
 /// The most conversations whose conflicts are tracked.
 const CONTESTED_MAX: usize = 16_384;
+/// A full table evicts conversations without a conflict for this long, such as those whose home has moved. In milliseconds.
+const STALE_MS: u64 = 10_000;
 /// The most claims in flight. Other conversations claim when their lanes reopen.
 const CLAIMS_MAX: usize = 4;
 
@@ -24,6 +26,8 @@ pub(super) struct Claims {
     /// The conversations whose last transaction was a conflict.
     contested: BTreeMap<ConversationId, Conflicts>,
     running: BTreeMap<RequestId, ConversationId>,
+    /// Limits the scans of a full table.
+    next_eviction: Option<Moment>,
 }
 
 #[derive(Debug)]
@@ -34,15 +38,24 @@ struct Conflicts {
 
 impl Claims {
     pub(super) fn conflicted(&mut self, now: Moment, conversation: ConversationId) {
-        if self.contested.len() >= CONTESTED_MAX {
-            // This also drops the conversations whose home has moved.
-            self.contested.clear();
+        if !self.contested.contains_key(&conversation) && !self.make_room(now) {
+            // Its next conflict is tracked, once others have claimed or committed.
+            return;
         }
         let conflicts = Conflicts {
             first: now,
             last: now,
         };
         self.contested.entry(conversation).or_insert(conflicts).last = now;
+    }
+
+    fn make_room(&mut self, now: Moment) -> bool {
+        if self.contested.len() >= CONTESTED_MAX && self.next_eviction.is_none_or(|next| next <= now) {
+            self.next_eviction = Some(now.plus_ms(CLAIM_AFTER_MS));
+            self.contested
+                .retain(|_, conflicts| now.since_ms(conflicts.last) < STALE_MS);
+        }
+        self.contested.len() < CONTESTED_MAX
     }
 
     pub(super) fn committed(&mut self, conversation: ConversationId) {
@@ -91,5 +104,24 @@ impl Home {
             Stage::Loading { request, .. } => Some(request),
             Stage::Active { .. } | Stage::Ending => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn table_at_its_limit_keeps_ongoing_conflicts_and_evicts_stale_ones() {
+        let id = |number: usize| ConversationId((number as u128).to_be_bytes());
+        let mut claims = Claims::default();
+        for number in 0..=CONTESTED_MAX {
+            claims.conflicted(Moment(0), id(number));
+        }
+        assert_eq!(claims.contested.len(), CONTESTED_MAX);
+        claims.conflicted(Moment(CLAIM_AFTER_MS), id(0));
+        claims.conflicted(Moment(STALE_MS), id(CONTESTED_MAX));
+        assert!(claims.is_due(id(0)));
+        assert_eq!(claims.contested.len(), 2);
     }
 }
