@@ -8,6 +8,10 @@ use tim_config::NodeConfig;
 /// The most that an unauthenticated connection holds besides its login frame.
 const UNAUTHENTICATED_BYTES: u64 = 40 << 10;
 const UNAUTHENTICATED_MIN: usize = 16;
+/// A generous estimate of a session's memory.
+const SESSION_BYTES: u64 = 64 << 10;
+/// Readings without growth before the cap may rise: 10 s.
+const STEADY_READINGS: u32 = 100;
 
 /// A cgroup's memory, without the cache that the kernel can reclaim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +35,7 @@ pub struct MemoryGate {
     hash_bytes: u64,
     unauthenticated_bytes: u64,
     cap: Option<MemoryCap>,
+    steady_readings: u32,
 }
 
 impl MemoryGate {
@@ -41,6 +46,7 @@ impl MemoryGate {
                 .saturating_mul(1_024),
             unauthenticated_bytes: UNAUTHENTICATED_BYTES + u64::from(config.limits.login_frame_bytes_max),
             cap: None,
+            steady_readings: 0,
         }
     }
 
@@ -50,7 +56,7 @@ impl MemoryGate {
         self.cap
     }
 
-    fn next(&self, usage: MemoryUsage, connections: usize) -> Option<MemoryCap> {
+    fn next(&mut self, usage: MemoryUsage, connections: usize) -> Option<MemoryCap> {
         let (used, limit) = (usage.used_bytes, usage.limit_bytes);
         let headroom = (limit / 10).saturating_add(self.hash_bytes).min(limit / 4);
         let threshold = limit - headroom;
@@ -59,10 +65,20 @@ impl MemoryGate {
             None if used < threshold => return None,
             None => below_current,
             Some(_) if used < threshold - limit / 20 => return None,
-            Some(cap) if used < cap.usage.used_bytes + limit / 50 => return Some(cap),
+            Some(mut cap) if used < cap.usage.used_bytes + limit / 50 => {
+                self.steady_readings = (self.steady_readings + 1) % STEADY_READINGS;
+                // If sessions cannot explain the usage, their number at the threshold says nothing about what fits.
+                let has_few_sessions = connections as u64 * SESSION_BYTES < used / 2;
+                let room = (limit - headroom / 2).saturating_sub(used) / SESSION_BYTES;
+                if self.steady_readings == 0 && has_few_sessions && room > 0 {
+                    cap.connections = cap.connections.max(connections + room as usize);
+                }
+                return Some(cap);
+            }
             // Usage keeps growing, so fewer of the sessions that leave are replaced.
             Some(cap) => cap.connections.min(below_current),
         };
+        self.steady_readings = 0;
         Some(MemoryCap {
             connections,
             unauthenticated: ((headroom / 4 / self.unauthenticated_bytes) as usize).max(UNAUTHENTICATED_MIN),
@@ -74,6 +90,28 @@ impl MemoryGate {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cap_rises_while_usage_is_steady_and_not_due_to_sessions() {
+        for (used_mib, mut connections, expected, why) in [
+            (900, 0, [648, 1_296], "new sessions reuse freed memory"),
+            (900, 20_000, [18_000, 18_000], "sessions fill the node"),
+            (950, 10, [9, 9], "half of the headroom is gone"),
+        ] {
+            let mut gate = MemoryGate::new(&NodeConfig::default());
+            let usage = Some(MemoryUsage {
+                used_bytes: used_mib << 20,
+                limit_bytes: 1_000 << 20,
+            });
+            for cap in expected {
+                for _ in 0..STEADY_READINGS {
+                    gate.observe(usage, connections);
+                }
+                connections = gate.observe(usage, connections).unwrap().connections;
+                assert_eq!(connections, cap, "{why}");
+            }
+        }
+    }
 
     #[test]
     fn cap_follows_usage_with_hysteresis() {
