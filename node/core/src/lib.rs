@@ -58,6 +58,7 @@ pub mod placement;
 pub mod presence;
 pub mod push;
 pub mod rate;
+pub mod rebalance;
 pub mod repartition;
 pub mod rewind;
 pub mod session;
