@@ -78,6 +78,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
             })
         }),
     );
+    rebalance(node);
     repartition(node);
     rewind(node);
     formats(node);
@@ -88,6 +89,22 @@ pub(crate) fn register(node: &Arc<Layers>) {
     });
     fractional(node, &names::UNDELIVERED_AGE, |node| {
         node.metrics.unconfirmed.age_seconds(clock::now())
+    });
+}
+
+fn rebalance(node: &Layers) {
+    let closed = Arc::downgrade(&node.rebalancing.shedder.closed);
+    observe_u64_counter(&names::REBALANCE_SESSION_CLOSED, move || {
+        closed
+            .upgrade()
+            .map_or_else(Vec::new, |closed| plain(closed.load(Ordering::Relaxed)))
+    });
+    let weak = Arc::downgrade(&node.rebalancing);
+    observe_u64(&names::REBALANCE_BLOCKED, move || {
+        weak.upgrade().map_or_else(Vec::new, |rebalancing| {
+            let cause = rebalancing.progress().and_then(|progress| progress.cause);
+            plain(cause.is_some().into())
+        })
     });
 }
 

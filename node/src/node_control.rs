@@ -117,6 +117,7 @@ impl Control {
             rewind: status.rewind.map(Rewind::reply),
             missing_ranges_from: status.partitions.missing_from,
             capacity: status.capacity.into_iter().map(Into::into).collect(),
+            rebalance: status.rebalance.map(Into::into),
             zone: status.zone.clone(),
             node: status.node,
             cluster_id: status.cluster_id,
@@ -212,6 +213,16 @@ impl NodeControl for Control {
         Ok(Response::new(api::RemoveVoterReply {
             removed: removed.is_ok(),
             cause,
+        }))
+    }
+
+    async fn rebalance(
+        &self,
+        request: Request<api::RebalanceRequest>,
+    ) -> Result<Response<api::RebalanceReply>, Status> {
+        let refusal = self.0.rebalancing.forward(request.into_inner()).await.err();
+        Ok(Response::new(api::RebalanceReply {
+            cause: refusal.as_ref().map(cause),
         }))
     }
 

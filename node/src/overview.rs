@@ -7,19 +7,23 @@ use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_cluster::membership::MemberState;
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
     ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
-    PartitionOverview, RepartitionOverview,
+    PartitionOverview, RebalanceOverview, RepartitionOverview,
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
-use tim_proto::control::v1::DataCenterPeer;
+use tim_proto::control::v1::{DataCenterPeer, RebalanceRequest, RebalanceStatus};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
-use tim_proto::peer::v1::{NodeProblem, NodeSummaryReply, NodeSummaryRequest};
+use tim_proto::peer::v1::{
+    NodeProblem, NodeSummaryReply, NodeSummaryRequest, SessionLoadReply, SessionLoadRequest, ShedReply,
+    ShedRequest,
+};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Request, Response};
@@ -44,6 +48,36 @@ impl Overview for PeerService {
     ) -> Result<Response<NodeSummaryReply>, tonic::Status> {
         caller(&request)?;
         Ok(Response::new(own_summary(&self.0)))
+    }
+
+    async fn session_load(
+        &self,
+        request: Request<SessionLoadRequest>,
+    ) -> Result<Response<SessionLoadReply>, tonic::Status> {
+        caller(&request)?;
+        Ok(Response::new(self.0.rebalancing.shedder.load()))
+    }
+
+    async fn shed(&self, request: Request<ShedRequest>) -> Result<Response<ShedReply>, tonic::Status> {
+        caller(&request)?;
+        let n_closed = self
+            .0
+            .rebalancing
+            .shedder
+            .shed(request.into_inner().n_sessions)
+            .await;
+        Ok(Response::new(ShedReply { n_closed }))
+    }
+
+    async fn rebalance(
+        &self,
+        request: Request<RebalanceRequest>,
+    ) -> Result<Response<RebalanceStatus>, tonic::Status> {
+        caller(&request)?;
+        let status = self.0.rebalancing.handle(request.into_inner());
+        status
+            .map(Response::new)
+            .ok_or_else(|| tonic::Status::unavailable("another node coordinates rebalancing"))
     }
 }
 
@@ -85,6 +119,17 @@ impl std::fmt::Debug for Collector {
 }
 
 impl OverviewSource for Collector {
+    fn rebalance(&self, start: bool) -> BoxFuture<'_, Result<RebalanceOverview, Report>> {
+        Box::pin(async move {
+            let status = self.node.rebalancing.forward(RebalanceRequest { start }).await?;
+            Ok(RebalanceOverview {
+                state: status.state,
+                moved: status.n_moved,
+                cause: status.cause.map(|cause| Diagnosis::new(cause.code, cause.detail)),
+            })
+        })
+    }
+
     fn overview(&self) -> BoxFuture<'_, ClusterOverview> {
         Box::pin(async {
             let mut cache = self.cache.lock().await;

@@ -86,6 +86,8 @@ pub(crate) struct Status {
     pub(crate) security: security::Security,
     /// The drain in progress, if any.
     pub(crate) drain: Option<Drain>,
+    /// Null unless this node coordinates session rebalancing.
+    pub(crate) rebalance: Option<crate::rebalance::Progress>,
     /// The repartition under way, if there is one.
     pub(crate) repartition: Option<repartition::Status>,
     /// Null unless the cluster is one of several data centres.
@@ -329,6 +331,7 @@ impl Status {
             certificates: certificates(node),
             security: security::Security::of(&node.config),
             drain: drain_status(node),
+            rebalance: node.rebalancing.progress(),
             repartition: repartition::Status::running(&node.control, &node.repartition),
             data_center: node.data_centers.as_deref().map(data_centers::status),
             federation: node.service.network.as_ref().map(|network| network.status()),

@@ -2,11 +2,26 @@
 
 use futures::future::BoxFuture;
 use serde::Serialize;
+use tim_catalogue::Report;
 use utoipa::ToSchema;
 
 /// Collects the overview. The node implements it, because this crate cannot see the control group.
 pub trait OverviewSource: std::fmt::Debug + Send + Sync {
     fn overview(&self) -> BoxFuture<'_, ClusterOverview>;
+    /// Returns the progress of session rebalancing, after requesting a run if `start` is set.
+    fn rebalance(&self, start: bool) -> BoxFuture<'_, Result<RebalanceOverview, Report>>;
+}
+
+/// The progress of session rebalancing.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct RebalanceOverview {
+    /// `off`, `checking`, `moving`, `waiting`, `stalled` or `balanced`. Without `rebalance.enabled`, the last two are the
+    /// result of the last run.
+    pub state: String,
+    /// Sessions that the current or last run has closed.
+    pub moved: u64,
+    /// Why it waits or has stalled.
+    pub cause: Option<Diagnosis>,
 }
 
 /// The cluster as one node sees it.

@@ -75,6 +75,8 @@ pub(crate) struct Connection {
     probe: Probe,
     /// The handshake came from Tomcat's WebSocket client, which atim uses.
     pub(crate) is_tomcat: bool,
+    /// It has subscribed or pushed to a virtual room, whose frames are not stored.
+    uses_virtual_rooms: bool,
     /// The client's address.
     pub(crate) address: IpAddr,
     /// The connection permit, released on drop.
@@ -160,6 +162,7 @@ impl Connection {
             turned_away: None,
             probe: Probe::default(),
             is_tomcat: false,
+            uses_virtual_rooms: false,
             begun: None,
             arriving: None,
             asking: RequestShare::default(),

@@ -145,8 +145,10 @@ pub(super) async fn build(
     let webhooks = Arc::new(Webhooks::new(&runtime.config));
     let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
+    let edge = Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?);
     let node = Arc::new(Layers {
-        edge: Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?),
+        rebalancing: crate::rebalance::Rebalancing::new(&runtime, &edge.admission),
+        edge,
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),
         config_hash: basis.config_hash,

@@ -1,4 +1,4 @@
-//! The limits that keep clients out.
+//! The limits that keep clients out, and the obstacles to spreading them.
 
 use crate::layers::Layers;
 use serde::Serialize;
@@ -12,7 +12,8 @@ pub(crate) struct Notice {
 }
 
 pub(super) fn notices(node: &Layers) -> Vec<Notice> {
-    let reports = crate::capacity::reports(&node.descriptors, &node.edge.admission);
+    let mut reports = crate::capacity::reports(&node.descriptors, &node.edge.admission);
+    reports.extend(node.rebalancing.progress().and_then(|progress| progress.cause));
     let notices = reports.iter().map(|report| Notice {
         code: report.cause().code,
         detail: report.observed().to_owned(),

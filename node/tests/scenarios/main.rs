@@ -128,6 +128,7 @@ mod operation {
     mod network_partition;
     mod presence_store;
     mod proxies;
+    mod rebalance;
     mod repartition_crashes;
     mod repartitions;
     mod scale_out;

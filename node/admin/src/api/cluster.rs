@@ -1,8 +1,8 @@
-//! The cluster overview, which the web console displays.
+//! The cluster overview, which the web console displays, and session rebalancing.
 
 use super::OrProblem;
-use crate::access::{AdminState, Caller, Read};
-use crate::overview::ClusterOverview;
+use crate::access::{AdminState, Caller, Concerned, Operate, Read};
+use crate::overview::{ClusterOverview, OverviewSource, RebalanceOverview};
 use crate::problem::Problem;
 use axum::Json;
 use axum::extract::State;
@@ -19,13 +19,44 @@ pub(super) async fn overview(
     caller: Caller<Read>,
     State(state): State<AdminState>,
 ) -> Result<impl IntoResponse, Problem> {
-    let work = async {
-        let source = state.overview.get().ok_or_else(|| {
-            let observed = "the node is starting; see /readyz";
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, &STARTING, observed)
-        })?;
-        Ok(source.overview().await)
-    };
+    let work = async { Ok(source(&state)?.overview().await) };
     let overview = caller.read("get_cluster", work).await?;
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(overview)))
+}
+
+/// Returns the progress of session rebalancing.
+#[utoipa::path(get, path = "/api/v1/cluster/rebalance", tag = "cluster", operation_id = "getRebalance",
+    responses((status = 200, description = "The current or last run.", body = RebalanceOverview), OrProblem))]
+pub(super) async fn rebalance_progress(
+    caller: Caller<Read>,
+    State(state): State<AdminState>,
+) -> Result<Json<RebalanceOverview>, Problem> {
+    Ok(Json(caller.read("get_rebalance", forward(state, false)).await?))
+}
+
+/// Spreads the sessions over the nodes once.
+///
+/// Clients of the fullest nodes reconnect, until every node is within 15% of the mean. The request is safe to repeat. It
+/// expires after an hour, and can be lost when a node joins or leaves.
+#[utoipa::path(post, path = "/api/v1/cluster/rebalance", tag = "cluster", operation_id = "rebalance",
+    responses((status = 200, description = "The run has been requested.", body = RebalanceOverview), OrProblem))]
+pub(super) async fn rebalance(
+    caller: Caller<Operate>,
+    State(state): State<AdminState>,
+) -> Result<Json<RebalanceOverview>, Problem> {
+    let progress = caller.change("rebalance", Concerned::default(), forward(state, true));
+    Ok(Json(progress.await?))
+}
+
+async fn forward(state: AdminState, start: bool) -> Result<RebalanceOverview, Problem> {
+    let progress = source(&state)?.rebalance(start).await;
+    progress.map_err(|report| Problem::of(StatusCode::SERVICE_UNAVAILABLE, report))
+}
+
+fn source(state: &AdminState) -> Result<&dyn OverviewSource, Problem> {
+    let source = state.overview.get().ok_or_else(|| {
+        let observed = "the node is starting; see /readyz";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, &STARTING, observed)
+    })?;
+    Ok(source.as_ref())
 }

@@ -128,4 +128,6 @@ routes! {
     tenants::crossings:                 Read,    NoTenants, NoBots;
     tenants::infer:                     Admin,   NoTenants, NoBots;
     cluster::overview:                  Read,    NoTenants, NoBots;
+    cluster::rebalance_progress:        Read,    NoTenants, NoBots;
+    cluster::rebalance:                 Operate, NoTenants, NoBots;
 }

@@ -8,6 +8,7 @@ use futures::{FutureExt, SinkExt, StreamExt};
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
+use tim_core::rebalance::SESSION_AGE_MIN_MS;
 use tim_node_runtime::session::CloseReason;
 use tim_node_runtime::{clock, random};
 use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
@@ -38,13 +39,25 @@ impl Connection {
     pub(super) fn may_close(&mut self) -> bool {
         match self.out.closing() {
             None => false,
-            Some(CloseReason::Restart) if self.pending() > 0 => {
+            Some(CloseReason::Restart | CloseReason::Rebalance) if self.pending() > 0 => {
                 let limit = CLOSE_LIMIT.as_millis() as u64;
                 let by = *self.close_by.get_or_insert_with(|| clock::now().plus_ms(limit));
                 clock::now() >= by
             }
             Some(_) => true,
         }
+    }
+
+    /// Returns whether the client can reconnect without losing anything. Calls and HTTP transfers do not depend on the
+    /// connection.
+    pub(super) fn may_move(&self) -> bool {
+        let is_receiving = self.begun.is_some() || self.arriving.is_some();
+        let is_writing = self.writers.as_ref().is_some_and(|writers| writers.is_writing());
+        let is_busy = is_receiving || is_writing || self.is_deaf() || !self.background.is_empty();
+        // After one reconnect, atim reconnects without end.
+        let is_atim = self.live.as_ref().is_some_and(|live| live.is_atim);
+        let is_young = clock::now().since_ms(self.opened) < SESSION_AGE_MIN_MS;
+        !(is_busy || is_young || is_atim || self.uses_virtual_rooms)
     }
 
     fn pending(&self) -> usize {

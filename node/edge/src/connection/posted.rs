@@ -64,6 +64,14 @@ impl Connection {
                 // As in upstream tim. Clients treat it as the response to one of their own pings.
                 self.out.push(frames::ping());
             }
+            Input::MayMove(reply) if self.may_move() => {
+                let _ = reply.send(());
+            }
+            // A caller that has stopped waiting resumes the deliveries.
+            Input::Move(reply) if self.may_move() && !reply.is_closed() => {
+                self.out.close(CloseReason::Rebalance);
+                let _ = reply.send(());
+            }
             other => {
                 if let Some(live) = &mut self.live {
                     live.input(edge, &self.mailbox, other, &mut self.out);

@@ -52,7 +52,7 @@ pub(crate) struct Live {
     /// The client recently closed over a large frame, and no request has identified it yet.
     may_be_atim: bool,
     /// Its handshake or a frame's padding has identified atim.
-    is_atim: bool,
+    pub(crate) is_atim: bool,
     /// Whether its login has resumed an earlier session with a used token.
     pub(crate) is_resumed: bool,
     pub(crate) pending: PendingQueue,
@@ -215,7 +215,11 @@ impl Live {
             }
             Input::Close(reason) => out.close(reason),
             // The connection handles these.
-            Input::Outcome { .. } | Input::SendAs { .. } | Input::Probe { .. } => {}
+            Input::Outcome { .. }
+            | Input::SendAs { .. }
+            | Input::Probe { .. }
+            | Input::MayMove(_)
+            | Input::Move(_) => {}
         }
     }
 

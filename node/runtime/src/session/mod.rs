@@ -66,6 +66,10 @@ pub enum Input {
     Settle(oneshot::Sender<()>),
     /// Resume deliveries, because the drain was cancelled.
     Resume,
+    /// Reply if a reconnect would interrupt nothing.
+    MayMove(oneshot::Sender<()>),
+    /// Like [`Self::MayMove`], and then close the connection.
+    Move(oneshot::Sender<()>),
     /// End the session and instruct the client not to reconnect, because a newer login has replaced it or the account
     /// is blocked.
     LogOut,
@@ -94,6 +98,8 @@ pub enum CloseReason {
     TooSlow,
     /// The node is leaving the cluster.
     Restart,
+    /// The node has more than its share of the sessions.
+    Rebalance,
     /// The session was ended by a newer login or a block.
     LoggedOut,
     /// A frame exceeds the size limit.
@@ -115,7 +121,7 @@ impl CloseReason {
             Self::Unauthenticated => 1008,
             Self::Silent => 1001,
             Self::TooSlow | Self::Yields | Self::TryLater => 1013,
-            Self::Restart => 1012,
+            Self::Restart | Self::Rebalance => 1012,
             Self::LoggedOut => 1008,
             Self::TooLarge | Self::LoginTooLarge => 1009,
             Self::Malformed => 1002,
@@ -131,6 +137,7 @@ impl CloseReason {
                 "send queue exceeded limits.outbound_bytes_max or outbound_bytes_per_node_max: read faster"
             }
             Self::Restart => "this node is shutting down: reconnect immediately",
+            Self::Rebalance => "sessions are being rebalanced: reconnect immediately",
             Self::LoggedOut => {
                 "logged out by a newer login, a password change or an administrator: do not reconnect automatically"
             }

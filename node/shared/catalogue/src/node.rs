@@ -712,4 +712,24 @@ causes! {
         remedy: "add replicas, or raise the memory limit",
         severity: Retried,
     }
+
+    REBALANCE_WAITS = "TIM-N210" {
+        name: "rebalance_waits",
+        reason: "RebalanceWaits",
+        what: "Session rebalancing waits for a node.",
+        why: "The node is not ready, unreachable, nearly full, refusing logins, or older than 0.5.0.",
+        meaning: "No session is moved, because its client could be sent to that node.",
+        remedy: "let the update or scaling finish, or fix that node's error or limit",
+        severity: Retried,
+    }
+
+    REBALANCE_STALLED = "TIM-N211" {
+        name: "rebalance_stalled",
+        reason: "RebalanceStalled",
+        what: "Session rebalancing has stopped without evening out the nodes.",
+        why: "The load balancer or the clients' URLs lead back to the same nodes, or the sessions are streaming or busy.",
+        meaning: "Sessions stay uneven. Automatic rebalancing retries after 10 minutes, doubling up to 6 hours.",
+        remedy: "turn off session affinity and let clients reach every node, or wait for streams to end; then run tim rebalance",
+        severity: Retried,
+    }
 }

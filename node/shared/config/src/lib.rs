@@ -30,6 +30,7 @@ pub mod port_holder;
 mod presence;
 mod proxies;
 mod push;
+mod rebalance;
 #[cfg(feature = "schema")]
 pub mod reference;
 mod retention;
@@ -74,6 +75,7 @@ pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
 pub use presence::{Presence, Redis};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use push::{Apns, Fcm, Push, WebPush};
+pub use rebalance::Rebalance;
 pub use retention::Retention;
 pub use rooms::*;
 pub use search::Search;
@@ -148,6 +150,8 @@ pub struct NodeConfig {
     pub calls: Calls,
     /// Graceful shutdown.
     pub drain: Drain,
+    /// Session rebalancing.
+    pub rebalance: Rebalance,
     /// Rolling upgrades.
     pub upgrade: Upgrade,
     /// Rate limits and resource limits.
@@ -192,6 +196,7 @@ impl NodeConfig {
         self.tenants.validate(&self.accounts)?;
         self.calls.validate()?;
         self.drain.validate()?;
+        self.rebalance.validate()?;
         self.upgrade.validate()?;
         self.limits.validate()?;
         self.telemetry.validate()

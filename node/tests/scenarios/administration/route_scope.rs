@@ -27,6 +27,7 @@ async fn scope_applies_only_to_the_matched_path_and_its_declared_method() {
         ("POST", "/accounts/import", [200, 403, 403]),
         ("DELETE", "/accounts/import", [405, 405, 405]),
         ("GET", "/sessions", [200, 403, 403]),
+        ("POST", "/cluster/rebalance", [200, 403, 403]),
         ("GET", "/tenants/crossings", [200, 403, 403]),
     ] {
         let mut found = Vec::new();

@@ -30,6 +30,25 @@ pub(super) struct AdminStatus {
     rewind: Option<Rewind>,
     security: Option<Security>,
     capacity: Vec<Advice>,
+    rebalance: Option<Rebalance>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Rebalance {
+    state: String,
+    moved: u64,
+    cause: Option<Cause>,
+}
+
+impl Rebalance {
+    fn reply(self) -> control::RebalanceStatus {
+        control::RebalanceStatus {
+            state: self.state,
+            n_moved: self.moved,
+            cause: self.cause.map(Cause::told),
+        }
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -256,6 +275,7 @@ impl AdminStatus {
             federation: self.federation.map(Federation::reply),
             rewind: self.rewind.map(Rewind::reply),
             security: self.security.map(Security::reply),
+            rebalance: self.rebalance.map(Rebalance::reply),
             capacity: self.capacity.into_iter().map(Advice::reply).collect(),
             ..control::StatusReply::default()
         }
@@ -401,6 +421,7 @@ mod tests {
                 "appliedIndex": 7, "lastLogIndex": 9},
             "databases": [{"name": "d0", "sizeBytes": 4096, "commitP99Milliseconds": 3.5, "schema": 1, "standbysUnknown": true}],
             "security": {"exposedBy": null, "advice": [{"code": "TIM-N194", "detail": "open", "remedy": "close it"}]},
+            "rebalance": {"state": "moving", "moved": 7, "cause": null},
             "capacity": [{"code": "TIM-N113", "detail": "full", "remedy": "add replicas"}],
             "drain": {"sessionsRemaining": 7, "done": false},
             "dataCenter": {"name": "west", "peers": [
@@ -434,6 +455,7 @@ mod tests {
             (east.state(), east.owed, east.oldest_owed_seconds),
             (control::DataCenterState::Behind, 2, 14)
         );
+        assert_eq!(reply.rebalance.as_ref().map(|run| run.n_moved), Some(7));
         assert_eq!(reply.capacity[0].detail, "full");
         assert_eq!(reply.security.unwrap().advice[0].remedy, "close it");
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);

@@ -56,6 +56,7 @@ fn push(connection: &mut Connection, node: &str, field: &str, frame: Frame) {
     {
         return refuse(connection, node, error.into());
     }
+    connection.uses_virtual_rooms = true;
     let edge = &connection.edge;
     edge.runtime.metrics.frames_pushed.add(1, &[]);
     if !edge

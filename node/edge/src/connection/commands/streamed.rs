@@ -31,6 +31,11 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
+    /// Returns whether a stream is open or being stored.
+    pub(crate) fn is_writing(&self) -> bool {
+        !self.finishing.is_empty() || self.open.values().any(|writer| !writer.has_ended())
+    }
+
     /// Ready when a `finishMessage` can be answered, or a stream has ended.
     pub(crate) fn poll_finished(&mut self, context: &mut Context<'_>) -> Poll<Continuation> {
         match self.finishing.poll_next_unpin(context) {

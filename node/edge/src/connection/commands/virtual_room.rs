@@ -31,6 +31,7 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
         operation,
         names,
     } = checked;
+    connection.uses_virtual_rooms |= number == rtype::SUBSCRIBE;
     connection.call(
         |service, _| async move { service.runtime.streams.ask(session, room, operation).await },
         move |connection, outcome| match refusal(outcome) {

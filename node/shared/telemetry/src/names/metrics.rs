@@ -685,6 +685,16 @@ metrics! {
         description: "reads that skipped a stored entry because a newer version wrote it",
     }
 
+    REBALANCE_SESSION_CLOSED: Counter = "tim.rebalance.session.closed" {
+        unit: "{session}",
+        description: "sessions closed so that their clients reconnect to another node",
+    }
+
+    REBALANCE_BLOCKED: Gauge = "tim.rebalance.blocked" {
+        unit: "{run}",
+        description: "1 on the coordinating node while rebalancing waits for a node or has stalled",
+    }
+
     DRAIN_SESSION_REMAINING: Gauge = "tim.drain.session.remaining" {
         unit: "{session}",
         description: "sessions still open on a draining node",
