@@ -30,7 +30,7 @@ pub use network::{
     LabelMatch, Listener, ListenerName, NetworkPeer, NetworkPolicy, PEER_PORT, Service, ServiceType, Tls,
     TlsMode, TrafficPolicy,
 };
-pub use pod::{Disruption, Drain, DrainTimeout, Pod, Resources, Telemetry};
+pub use pod::{Disruption, Drain, DrainTimeout, Pod, Rebalance, Resources, Telemetry};
 pub use presence::{Presence, Redis, UrlSecret};
 pub use rollout::{
     Canary, CanaryStatus, MaintenanceWindow, MessageTotals, Rollout, RolloutStatus, WaitStatus, Weekday,
@@ -205,6 +205,10 @@ pub struct TimClusterSpec {
     /// Connection draining before a node stops.
     #[serde(default)]
     pub drain: Drain,
+
+    /// Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalance: Option<Rebalance>,
 
     /// The pace of rolling updates. By default, each node follows as soon as the previous one is ready.
     #[serde(default, skip_serializing_if = "Rollout::is_empty")]

@@ -53,6 +53,36 @@ pub const RECOVER_FORCE: &str = "force";
 pub const ANNOTATION_RECOVER_RESULT: &str = "timcluster.io/recover-result";
 /// Value of [`ANNOTATION_RECOVER_RESULT`] on success.
 pub const RECOVERED: &str = "recovered";
+/// Set to `true` by `tim rebalance`. The operator forwards it to a node once and removes it.
+pub const ANNOTATION_REBALANCE: &str = "timcluster.io/rebalance";
+/// Set by the operator: [`REBALANCE_STARTED`], or an error code, a space and the details.
+pub const ANNOTATION_REBALANCE_RESULT: &str = "timcluster.io/rebalance-result";
+/// Value of [`ANNOTATION_REBALANCE_RESULT`] on success.
+pub const REBALANCE_STARTED: &str = "started";
+
+/// A one-off request that the operator forwards from an annotation to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeRequest {
+    /// The annotation with the request.
+    pub annotation: &'static str,
+    /// The annotation with the result.
+    pub result: &'static str,
+    /// The result on success.
+    pub success: &'static str,
+}
+
+/// The request of `tim recover`.
+pub const RECOVER_REQUEST: NodeRequest = NodeRequest {
+    annotation: ANNOTATION_RECOVER,
+    result: ANNOTATION_RECOVER_RESULT,
+    success: RECOVERED,
+};
+/// The request of `tim rebalance`.
+pub const REBALANCE_REQUEST: NodeRequest = NodeRequest {
+    annotation: ANNOTATION_REBALANCE,
+    result: ANNOTATION_REBALANCE_RESULT,
+    success: REBALANCE_STARTED,
+};
 
 /// Finalizer of TimClusters and TimRepartitions.
 pub const FINALIZER: &str = "timcluster.io/finalizer";

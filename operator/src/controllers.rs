@@ -4,8 +4,8 @@ pub(crate) mod backoff;
 mod backup;
 mod cluster;
 mod queue;
-mod recovery;
 mod repartition;
+mod requests;
 mod status;
 
 use crate::context::Context;

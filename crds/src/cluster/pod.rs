@@ -92,6 +92,19 @@ impl Resources {
     }
 }
 
+/// Session rebalancing.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Rebalance {
+    /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the mean.
+    #[serde(default)]
+    pub enabled: bool,
+    /// Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults to 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 5, max = 100))]
+    pub percent_per_minute: Option<i64>,
+}
+
 /// Connection draining before a node stops.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

@@ -130,6 +130,15 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
         merge(&mut table, placed("calls.turn_secret_file", file.into()));
         merge(&mut table, placed("calls.turn_urls", turn.urls.clone().into()));
     }
+    // Older nodes reject these keys, so defaults are omitted.
+    if let Some(rebalance) = &cluster.spec.rebalance {
+        if rebalance.enabled {
+            merge(&mut table, placed("rebalance.enabled", true.into()));
+        }
+        if let Some(percent) = rebalance.percent_per_minute {
+            merge(&mut table, placed("rebalance.percent_per_minute", percent.into()));
+        }
+    }
     if let Some(data_center) = &cluster.spec.data_center {
         merge(&mut table, data_center_sections(data_center, surroundings));
     }
@@ -564,6 +573,20 @@ mod tests {
             let error = rendered(spec).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
+        Ok(())
+    }
+
+    #[test]
+    fn rebalancing_is_rendered_only_if_it_is_set() -> anyhow::Result<()> {
+        for spec in [json!({}), json!({"rebalance": {"enabled": false}})] {
+            assert!(!render(&cluster(spec)?, &surroundings())?.contains("rebalance"));
+        }
+        let cluster = cluster(json!({"rebalance": {"enabled": true, "percentPerMinute": 10}}))?;
+        let config: NodeConfig = toml::from_str(&render(&cluster, &surroundings())?)?;
+        assert_eq!(
+            (config.rebalance.enabled, config.rebalance.percent_per_minute),
+            (true, 10)
+        );
         Ok(())
     }
 

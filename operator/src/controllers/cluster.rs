@@ -30,7 +30,7 @@ struct Progress {
 /// Runs one reconciliation.
 pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -> Result<Action, Failure> {
     let started = Instant::now();
-    super::recovery::forward(&context, &cluster).await?;
+    super::requests::forward(&context, &cluster).await?;
     let mut span = Span::root_always(&names::RECONCILE, Kind::Internal);
     span.set(attribute(
         &names::K8S_NAMESPACE_NAME,

@@ -1,0 +1,96 @@
+//! Forwards a request of `tim recover` or `tim rebalance` from the TimCluster's annotation to a node, and writes back the result.
+//!
+//! The node makes every decision. The request is removed whatever the result, so it cannot take effect in a later outage.
+
+use super::repartition::{Nodes, nodes};
+use crate::context::Context;
+use crate::failure::Failure;
+use kube::ResourceExt as _;
+use kube::api::{Api, Patch, PatchParams};
+use serde_json::json;
+use tim_catalogue::{Report, command_line, node};
+use tim_crds::TimCluster;
+use tim_crds::labels::{self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST};
+use tim_plan::observed::ReportedState;
+use tim_proto::control::v1::{RebalanceRequest, RecoverControlGroupRequest};
+
+/// Handles the cluster's requests, if it has any.
+pub(super) async fn forward(context: &Context, cluster: &TimCluster) -> Result<(), Failure> {
+    for kind in [RECOVER_REQUEST, REBALANCE_REQUEST] {
+        if cluster.annotations().contains_key(kind.annotation) {
+            Box::pin(forward_one(context, cluster, kind)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest) -> Result<(), Failure> {
+    let name = cluster.name_any();
+    let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    // The cached object may still show a request that was already handled.
+    let current = api
+        .get(&name)
+        .await
+        .map_err(Failure::api("read the cluster's request"))?;
+    let Some(value) = current.annotations().get(kind.annotation) else {
+        return Ok(());
+    };
+    let force = kind == RECOVER_REQUEST && value == labels::RECOVER_FORCE;
+    let result = if force || value == "true" {
+        let nodes = nodes(context, cluster).await?;
+        request(context, nodes.as_ref(), kind, force).await
+    } else {
+        let or_force = if kind == RECOVER_REQUEST {
+            " or \"force\""
+        } else {
+            ""
+        };
+        let detail = format!("{} must be \"true\"{or_force}", kind.annotation);
+        Report::new(&command_line::USAGE, detail).condition_message()
+    };
+    tracing::info!(cluster = name, result, "handled the request {}", kind.annotation);
+    let patch = json!({"metadata": {"annotations": {kind.annotation: null, kind.result: result}}});
+    context.api_writes.add(1, &[]);
+    let written = api
+        .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+        .await;
+    written
+        .map(drop)
+        .map_err(Failure::api("write the request's result"))
+}
+
+/// Returns the value for the result annotation.
+async fn request(context: &Context, nodes: Option<&Nodes>, kind: NodeRequest, force: bool) -> String {
+    let unreachable = |detail: String| Report::new(&node::NODE_UNREACHABLE, detail).condition_message();
+    let serving = nodes.and_then(|nodes| {
+        let mut answering = nodes.answering.iter().zip(&nodes.reports);
+        let (address, _) = answering.find(|(_, report)| report.state == ReportedState::Serving)?;
+        Some((&nodes.trust, address))
+    });
+    let Some((trust, address)) = serving else {
+        return unreachable("no node is serving".to_owned());
+    };
+    let outcome = if kind == RECOVER_REQUEST {
+        let request = RecoverControlGroupRequest { force };
+        let call = context.links.call(
+            trust,
+            address,
+            "recover the control group at",
+            |mut control| async move { control.recover_control_group(request).await },
+        );
+        call.await.map(|reply| reply.cause)
+    } else {
+        let call = context.links.call(
+            trust,
+            address,
+            "start rebalancing, which needs 0.5.0, at",
+            |mut control| async move { control.rebalance(RebalanceRequest { start: true }).await },
+        );
+        call.await.map(|reply| reply.cause)
+    };
+    match outcome {
+        Ok(None) => kind.success.to_owned(),
+        Ok(Some(cause)) => format!("{} {}", cause.code, cause.detail),
+        Err(failure) => unreachable(failure.to_string()),
+    }
+}
