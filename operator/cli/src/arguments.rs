@@ -30,9 +30,9 @@ pub use repartition::{
 pub use tenants::{InferArguments, TenantsAction, TenantsArguments};
 pub use verbs::{
     AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,
-    HelpArguments, LogsArguments, ManArguments, RecoverArguments, ReplaceArguments, ReportArguments,
-    RotateArguments, RotateType, ScaleArguments, SecretArguments, SecretType, StatusArguments, UpArguments,
-    UrlArguments, Verb, WaitFor,
+    HelpArguments, LogsArguments, ManArguments, RebalanceArguments, RecoverArguments, ReplaceArguments,
+    ReportArguments, RotateArguments, RotateType, ScaleArguments, SecretArguments, SecretType,
+    StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;
@@ -50,8 +50,8 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, split, move, merge, repartition, recover, backup, rotate, secret and logs also work on Kubernetes:
-kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only there.
+status, scale, rebalance, split, move, merge, repartition, recover, backup, rotate, secret and logs also work on
+Kubernetes: kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only there.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 
 /// Run and manage TimCluster, an instant-messaging server with online resharding.

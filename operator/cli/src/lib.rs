@@ -174,6 +174,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
+        Verb::Rebalance(once) => Box::pin(verbs::rebalance::run(terminal, global, plugin, &once)).await,
         Verb::Rotate(rotate) => Box::pin(verbs::rotate::run(terminal, global, plugin, &rotate)).await,
         Verb::Backup(backup) => Box::pin(verbs::backup::run(terminal, global, plugin, &backup)).await,
         Verb::Restore(restore) => Box::pin(verbs::backup::restore(terminal, global, &restore)).await,

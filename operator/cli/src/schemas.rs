@@ -9,6 +9,7 @@ use crate::verbs::bots::BotDocument;
 use crate::verbs::bulk_import::BulkImportDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
+use crate::verbs::rebalance::RebalanceDocument;
 use crate::verbs::repartition::RepartitionDocument;
 use crate::verbs::tenants::{CrossingsDocument, InferenceDocument};
 use crate::verbs::url::UrlDocument;
@@ -34,6 +35,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             schemars::schema_for!(InvitationsDocument),
         ),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
+        ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),
         (
             "repartition.schema.json",
             schemars::schema_for!(RepartitionDocument),

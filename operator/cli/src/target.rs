@@ -107,6 +107,8 @@ pub trait Target: Send + Sync {
     async fn patch_repartition(&self, name: &str, patch: &Value) -> Outcome<TimRepartition>;
     /// Deletes a finished TimRepartition.
     async fn delete_repartition(&self, name: &str) -> Outcome<()>;
+    /// Requests one run of session rebalancing. Returns the cause if it did not start.
+    async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>>;
     /// Asks a serving node to recover the control group. Returns the cause if it refused or failed.
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>>;
 }

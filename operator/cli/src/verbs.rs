@@ -13,6 +13,7 @@ pub mod help;
 pub mod invitations;
 pub mod logs;
 pub mod man;
+pub mod rebalance;
 pub mod recover;
 pub mod repartition;
 pub mod replace;

@@ -153,6 +153,22 @@ impl Controls {
         Ok(call.await?.cause)
     }
 
+    /// Requests one run of session rebalancing. Returns the cause if it did not start.
+    ///
+    /// # Errors
+    /// The node did not respond in time.
+    pub async fn rebalance(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        limit: Duration,
+    ) -> Result<Option<control::Cause>, ControlError> {
+        let call = self.call(node, address, limit, |mut client| async move {
+            client.rebalance(control::RebalanceRequest { start: true }).await
+        });
+        Ok(call.await?.cause)
+    }
+
     /// Starts a repartition, or returns its status if it has already started.
     ///
     /// # Errors

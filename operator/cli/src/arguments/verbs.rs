@@ -67,6 +67,13 @@ Examples
   tim scale chat --replicas 5          scale up without interrupting clients
   tim scale chat --replicas 2          scale down; nodes are drained before they stop")]
     Scale(ScaleArguments),
+    /// Spread the sessions over the nodes, by making some clients reconnect
+    #[command(before_help = "\
+Examples
+  tim rebalance chat --dry-run         show each node's sessions and its target
+  tim rebalance chat                   move sessions, and wait until they are even
+  kubectl tim rebalance chat -n chat   the same on Kubernetes")]
+    Rebalance(RebalanceArguments),
     /// Split a partition online, moving its upper slots to another database
     #[command(before_help = "\
 Examples
@@ -443,6 +450,17 @@ pub struct ScaleArguments {
     #[arg(long)]
     pub wait: bool,
     /// Show the changes without applying them
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// `tim rebalance`.
+#[derive(Debug, Clone, Args)]
+pub struct RebalanceArguments {
+    /// Cluster name
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: String,
+    /// Show the sessions per node without moving any
     #[arg(long)]
     pub dry_run: bool,
 }

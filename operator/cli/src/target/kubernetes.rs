@@ -32,7 +32,7 @@ use tim_proto::control::v1::Cause;
 
 /// Timeout of an API request without `--timeout`.
 const CALL_MAX: Duration = Duration::from_secs(10);
-/// How often the result of a recovery request is polled.
+/// How often the result of a forwarded request is polled.
 const RESULT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The clusters of one namespace.
@@ -151,12 +151,48 @@ impl KubernetesTarget {
         found.map_err(|error| self.failure(&format!("read Secret {name}"), &error))
     }
 
-    /// Sets or removes the recovery request, and removes the result of an earlier one.
-    async fn request_recovery(&self, cluster: &str, value: Option<&str>) -> Outcome<()> {
-        let annotations = serde_json::json!({
-            labels::ANNOTATION_RECOVER: value,
-            labels::ANNOTATION_RECOVER_RESULT: null,
-        });
+    /// Has the operator forward a request to a node. Returns the cause if that refused or failed.
+    async fn request(
+        &self,
+        cluster: &str,
+        kind: labels::NodeRequest,
+        value: &str,
+        limit: Duration,
+    ) -> Outcome<Option<Cause>> {
+        self.set_request(cluster, kind, Some(value)).await?;
+        let deadline = tokio::time::Instant::now() + limit;
+        while tokio::time::Instant::now() < deadline {
+            tokio::time::sleep(RESULT_INTERVAL).await;
+            let object = self.cluster(cluster).await?;
+            if let Some(result) = object.annotations().get(kind.result) {
+                let (code, detail) = result.split_once(' ').unwrap_or((result.as_str(), ""));
+                return Ok((code != kind.success).then(|| Cause {
+                    code: code.to_owned(),
+                    detail: detail.to_owned(),
+                }));
+            }
+        }
+        // Otherwise an operator that returns later would still act on it.
+        self.set_request(cluster, kind, None).await?;
+        let observed = format!(
+            "the operator did not handle the request within {} s",
+            limit.as_secs()
+        );
+        Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
+            .remedy(
+                "check that the operator is running and is not older than tim, then run the command again",
+            )
+            .exit(Exit::TimedOut))
+    }
+
+    /// Sets or removes a request, and removes the result of an earlier one.
+    async fn set_request(
+        &self,
+        cluster: &str,
+        kind: labels::NodeRequest,
+        value: Option<&str>,
+    ) -> Outcome<()> {
+        let annotations = serde_json::json!({kind.annotation: value, kind.result: null});
         self.annotate(cluster, annotations).await
     }
 
@@ -512,36 +548,18 @@ impl Target for KubernetesTarget {
         found.map_err(|error| self.failure("read the TimRepartition", &error))
     }
 
+    async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
+        self.request(cluster, labels::REBALANCE_REQUEST, "true", limit)
+            .await
+    }
+
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
         let value = if force {
             labels::RECOVER_FORCE
         } else {
             labels::RECOVER
         };
-        self.request_recovery(cluster, Some(value)).await?;
-        let deadline = tokio::time::Instant::now() + limit;
-        while tokio::time::Instant::now() < deadline {
-            tokio::time::sleep(RESULT_INTERVAL).await;
-            let object = self.cluster(cluster).await?;
-            if let Some(result) = object.annotations().get(labels::ANNOTATION_RECOVER_RESULT) {
-                let (code, detail) = result.split_once(' ').unwrap_or((result.as_str(), ""));
-                return Ok((code != labels::RECOVERED).then(|| Cause {
-                    code: code.to_owned(),
-                    detail: detail.to_owned(),
-                }));
-            }
-        }
-        // Otherwise an operator that returns later would still act on it.
-        self.request_recovery(cluster, None).await?;
-        let observed = format!(
-            "the operator did not handle the request within {} s",
-            limit.as_secs()
-        );
-        Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
-            .remedy(
-                "check that the operator is running and is not older than tim, then run tim recover again",
-            )
-            .exit(Exit::TimedOut))
+        self.request(cluster, labels::RECOVER_REQUEST, value, limit).await
     }
 }
 

@@ -335,6 +335,12 @@ impl Target for LocalTarget {
         })
     }
 
+    async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
+        let (controls, name, address) = self.serving_node(cluster).await?;
+        let reply = controls.rebalance(&name, address, limit).await;
+        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
+    }
+
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
         let (controls, name, address) = self.serving_node(cluster).await?;
         let reply = controls.recover(&name, address, force, limit).await;

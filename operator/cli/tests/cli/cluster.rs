@@ -214,6 +214,13 @@ fn up_creates_manifest_and_restart_starts_each_node_once() {
     );
     assert_eq!(pids(&place.await_healthy(3))[..2], pids(&again)[..]);
     assert_eq!(starts(), before + 3, "nobody was started twice");
+    let output = place.run(&["rebalance", "chat", "--output", "json"]);
+    assert!(output.status.success(), "{output:?}");
+    let spread: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(
+        spread["state"] == "balanced" && spread["nodes"][2]["name"] == "chat-2",
+        "{spread}"
+    );
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 

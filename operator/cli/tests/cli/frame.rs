@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 56] = [
+const CALLS: [&[&str]; 57] = [
     &[],
     &["--help"],
     &["--version"],
@@ -68,6 +68,7 @@ const CALLS: [&[&str]; 56] = [
     &["status", "--output", "name"],
     &["status", "nobody"],
     &["scale", "chat", "--replicas", "2", "--dry-run"],
+    &["rebalance", "chat", "--dry-run"],
     &["recover", "chat", "--dry-run"],
     &["rotate", "--help"],
     &["split", "chat", "--at", "100"],
