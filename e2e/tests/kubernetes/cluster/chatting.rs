@@ -1,6 +1,6 @@
 //! No message is lost, duplicated or reordered while the cluster is disturbed.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::Pod;
@@ -9,6 +9,7 @@ use tim_crds::TimRepartition;
 use tim_crds::repartition::RepartitionPhase;
 use tim_e2e::chat_checker::{Chat, Plan, Tally};
 use tim_e2e::kubernetes::Sandbox;
+use tim_e2e::kubernetes::progress::while_progressing;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
@@ -65,21 +66,101 @@ async fn full_messages_across_nodes_arrive_in_order() -> anyhow::Result<()> {
     .await
 }
 
+async fn scale(sandbox: &Sandbox, cluster: &Cluster, replicas: i32) -> anyhow::Result<()> {
+    let begin = Instant::now();
+    sandbox
+        .kubectl(&["scale", "timcluster/chat", &format!("--replicas={replicas}")])
+        .await?;
+    cluster.until_serving(replicas).await?;
+    eprintln!("to {replicas} nodes: {:.1} s", begin.elapsed().as_secs_f32());
+    Ok(())
+}
+
+/// Runs `tim rebalance`, and returns its document.
+async fn rebalance(sandbox: &Sandbox, options: &[&str]) -> anyhow::Result<serde_json::Value> {
+    let output = sandbox
+        .tim(&[&["rebalance", "chat", "--output=json"], options].concat())
+        .await?;
+    anyhow::ensure!(output.success, "{output:?}");
+    Ok(serde_json::from_str(&output.stdout)?)
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_lost_while_the_cluster_grows_to_five_and_shrinks_to_two() -> anyhow::Result<()> {
+async fn nothing_is_lost_while_the_cluster_grows_to_four_and_shrinks_to_two() -> anyhow::Result<()> {
     Sandbox::run("grow", async |sandbox| {
         let cluster = Cluster::of_the_examples(sandbox).await?;
         let mut chat = chat_at_the_service(&cluster, &Plan::named("grow")).await?;
-        for replicas in [5, 2] {
-            let begin = Instant::now();
-            sandbox
-                .kubectl(&["scale", "timcluster/chat", &format!("--replicas={replicas}")])
-                .await?;
-            cluster.until_serving(replicas).await?;
-            eprintln!("to {replicas} nodes: {:.1} s", begin.elapsed().as_secs_f32());
+        for replicas in [2, 4, 2] {
+            scale(sandbox, &cluster, replicas).await?;
             chat.until_all_chat(SOME).await?;
         }
-        end("scaled 3, 5, 2", chat).await?;
+        let spread = rebalance(sandbox, &[]).await?;
+        anyhow::ensure!(spread["state"] == "balanced", "{spread:#}");
+        end("scaled 3, 2, 4, 2", chat).await?;
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until every node has within 25% of its share, without requesting a run.
+async fn until_spread(sandbox: &Sandbox, nodes: u64, sessions: u64) -> anyhow::Result<()> {
+    let (begin, mut last) = (Instant::now(), serde_json::Value::Null);
+    loop {
+        let changed = while_progressing(async {
+            loop {
+                let spread = rebalance(sandbox, &["--dry-run"]).await?;
+                if spread != last {
+                    return anyhow::Ok(spread);
+                }
+                tokio::time::sleep(Duration::from_secs(2)).await;
+            }
+        });
+        let changed = Box::pin(changed).await;
+        last = changed.with_context(|| format!("{last:#}"))??;
+        anyhow::ensure!(last["state"] != "stalled", "{last:#}");
+        let listed = last["nodes"].as_array().into_iter().flatten();
+        let counts: Vec<u64> = listed.filter_map(|node| node["sessions"].as_u64()).collect();
+        let is_close = |count: &u64| (count * nodes).abs_diff(sessions) * 4 <= sessions;
+        if last["state"] == "balanced" && counts.len() as u64 == nodes && counts.iter().all(is_close) {
+            eprintln!(
+                "figure: sessions {counts:?} after {} s",
+                begin.elapsed().as_secs()
+            );
+            return Ok(());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_sessions_follow_scaling_and_a_rolling_restart() -> anyhow::Result<()> {
+    Sandbox::run("spread", async |sandbox| {
+        let cluster = Cluster::of_the_examples(sandbox).await?;
+        scale(sandbox, &cluster, 2).await?;
+        let plan = Plan {
+            pairs: 10,
+            interval: Duration::from_secs(2),
+            ..Plan::named("spread")
+        };
+        let sessions = 2 * plan.pairs as u64;
+        let chat = chat_at_the_service(&cluster, &plan).await?;
+        scale(sandbox, &cluster, 4).await?;
+        until_spread(sandbox, 4, sessions).await?;
+
+        let pods = cluster.pods().await?;
+        sandbox
+            .kubectl(&["annotate", "timcluster/chat", "timcluster.io/restart=1"])
+            .await?;
+        for (name, old) in pods {
+            let is_new = |pod: &Pod| pod.metadata.uid != old.metadata.uid;
+            until_there(&sandbox.api::<Pod>(), &name, "it is replaced", is_new).await?;
+        }
+        cluster.until_serving(4).await?;
+        until_spread(sandbox, 4, sessions).await?;
+
+        scale(sandbox, &cluster, 2).await?;
+        until_spread(sandbox, 2, sessions).await?;
+        end("scaled 2, 4, restarted, 2", chat).await?;
         Ok(())
     })
     .await
