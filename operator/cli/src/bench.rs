@@ -13,6 +13,7 @@ mod arriving;
 mod checker;
 mod direct;
 mod encrypted;
+mod existing;
 mod idle;
 mod logins;
 mod mailboxes;
@@ -43,6 +44,7 @@ use crate::output::write_document;
 use crate::terminal::Terminal;
 use accounts::{BenchAccounts, LoggedIn};
 use app::AppOptions;
+use existing::Existing;
 use measured::Live;
 use pace::Pace;
 use place::{LocalNode, Place};
@@ -196,7 +198,8 @@ impl<'a> Bench<'a> {
         } else {
             first.unwrap_or_default()
         };
-        let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait);
+        let existing = Existing::read(arguments)?;
+        let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait, existing);
         let accounts = if arguments.load == BenchLoad::App {
             open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?.opted_in()
         } else {

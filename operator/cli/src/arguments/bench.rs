@@ -138,6 +138,9 @@ pub struct BenchArguments {
     /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
+    /// Use existing accounts; a JSON file with the prefix of their numbered names, their password, and optionally domain and rooms
+    #[arg(long, value_name = "FILE", conflicts_with = "absent")]
+    pub accounts: Option<PathBuf>,
     /// Skip friend requests, for servers that allow messages between non-friends
     #[arg(long)]
     pub no_friends: bool,

@@ -3,6 +3,7 @@
 //! All passwords derive from one random seed in an owner-only file, which therefore stays small for any number of
 //! accounts.
 
+use super::existing::Existing;
 use crate::failure::{Failure, Outcome};
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
@@ -46,7 +47,6 @@ struct Known {
 }
 
 /// The accounts of one server.
-#[derive(Debug)]
 pub(super) struct BenchAccounts {
     path: PathBuf,
     key: String,
@@ -59,6 +59,8 @@ pub(super) struct BenchAccounts {
     login_wait: Duration,
     /// Set if logins opt in to the messenger extension.
     messenger: Option<MessengerOptions>,
+    /// If set, no account is registered and nothing is saved.
+    existing: Option<Existing>,
 }
 
 /// A logged-in account.
@@ -69,13 +71,22 @@ pub(super) struct LoggedIn {
 }
 
 impl BenchAccounts {
-    pub(super) fn open(path: &Path, key: &str, login_wait: Duration) -> Outcome<Self> {
+    pub(super) fn open(
+        path: &Path,
+        key: &str,
+        login_wait: Duration,
+        existing: Option<Existing>,
+    ) -> Outcome<Self> {
         let all = read_all(path)?;
-        let known = all.get(key).cloned().unwrap_or_else(|| Known {
-            seed: rand::random(),
-            registered: 0,
-            rooms: BTreeMap::new(),
-        });
+        let known = all
+            .get(key)
+            .filter(|_| existing.is_none())
+            .cloned()
+            .unwrap_or_else(|| Known {
+                seed: rand::random(),
+                registered: 0,
+                rooms: BTreeMap::new(),
+            });
         Ok(Self {
             path: path.to_owned(),
             key: key.to_owned(),
@@ -84,6 +95,7 @@ impl BenchAccounts {
             keeps_none: AtomicBool::new(false),
             login_wait,
             messenger: None,
+            existing,
         })
     }
 
@@ -105,6 +117,9 @@ impl BenchAccounts {
         server: &(impl Fn(usize) -> Server + Sync),
         done: impl Fn(),
     ) -> Outcome<()> {
+        if self.existing.is_some() {
+            return Ok(());
+        }
         let first = self.known.lock().registered;
         let mut registering = stream::iter(first..count)
             .map(|number| async move { self.register(number, &server(number)).await })
@@ -175,6 +190,11 @@ impl BenchAccounts {
         self.known.lock().rooms.get(made_for).cloned()
     }
 
+    /// Returns a room that `--accounts` names.
+    pub(super) fn existing_room(&self, number: usize) -> Option<String> {
+        self.existing.as_ref()?.rooms.get(number).cloned()
+    }
+
     /// Records a room for later runs.
     ///
     /// # Errors
@@ -190,7 +210,7 @@ impl BenchAccounts {
     /// # Errors
     /// The server does not respond, or refuses.
     pub(super) async fn register(&self, number: usize, server: &Server) -> Outcome<Option<String>> {
-        if self.keeps_none.load(Ordering::Relaxed) {
+        if self.existing.is_some() || self.keeps_none.load(Ordering::Relaxed) {
             return Ok(None);
         }
         let credentials = self.credentials(number);
@@ -334,6 +354,9 @@ impl BenchAccounts {
     }
 
     pub(super) fn credentials(&self, number: usize) -> Credentials {
+        if let Some(existing) = &self.existing {
+            return Credentials::password(&self.name(number), &existing.password, &existing.domain);
+        }
         let seed = self.known.lock().seed;
         // Upstream tim accepts at most 21 bytes. These passwords protect nothing, so a non-cryptographic hash suffices.
         let mut hasher = DefaultHasher::new();
@@ -342,6 +365,9 @@ impl BenchAccounts {
     }
 
     fn name(&self, number: usize) -> String {
+        if let Some(existing) = &self.existing {
+            return format!("{}{number}", existing.prefix);
+        }
         let seed = self.known.lock().seed;
         // A separate hash of the seed, so that names differ between machines without revealing passwords.
         let mut hasher = DefaultHasher::new();
@@ -350,6 +376,9 @@ impl BenchAccounts {
     }
 
     fn save(&self, known: &Known) -> Outcome<()> {
+        if self.existing.is_some() {
+            return Ok(());
+        }
         let mut all = read_all(&self.path)?;
         all.insert(self.key.clone(), known.clone());
         let text = serde_json::to_vec_pretty(&all).map_err(|error| Failure::unexpected(&error))?;

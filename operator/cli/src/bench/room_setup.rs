@@ -33,6 +33,10 @@ const WAITED_MAX: Duration = Duration::from_secs(30);
 pub(super) async fn rooms(bench: &Bench<'_>) -> Outcome<Vec<String>> {
     let mut ids = Vec::new();
     for number in 0..usize::try_from(bench.arguments.rooms).unwrap_or(usize::MAX) {
+        if let Some(id) = bench.accounts.existing_room(number) {
+            ids.push(id);
+            continue;
+        }
         let (members, absent) = (bench.arguments.members, bench.arguments.absent);
         let made_for = format!("{members} online, {absent} not, number {number}");
         let remembered = match bench.accounts.room(&made_for) {
