@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
 use tim_client::messenger::MessengerOptions;
 use tim_client::wire::{Encoding, ErrorCode};
-use tim_client::{AccountError, Client, ConnectError, Credentials, Events, Options, Server, register};
+use tim_client::{
+    AccountError, Client, ConnectError, Credentials, Events, Options, Rejection, Server, register,
+};
 use tim_local::file::{Readers, read_optional, write_atomically};
 
 /// Maximum concurrent registrations and logins. Servers hash passwords serially.
@@ -29,7 +31,7 @@ const REGISTRATION_PAUSE: Duration = Duration::from_millis(200);
 /// How long a rate-limited registration is retried. Nodes limit registrations per address by default, and concurrent
 /// ones compete for that limit.
 const THROTTLED_MAX: Duration = Duration::from_secs(60);
-/// How long to wait for an earlier session of the same account to end.
+/// How long to wait for an earlier session of the same account, or an overload, to end.
 const PLACE_MAX: Duration = Duration::from_secs(45);
 /// Delay between login attempts during that wait.
 const PLACE_INTERVAL: Duration = Duration::from_secs(1);
@@ -268,7 +270,7 @@ impl BenchAccounts {
         connected.map_err(|error| self.not_logged_in(number, &error))
     }
 
-    /// Logs in, retrying while the server still counts an earlier session of the account.
+    /// Logs in, retrying while the server is overloaded or still counts an earlier session of the account.
     ///
     /// # Errors
     /// As [`Self::log_in`].
@@ -282,7 +284,7 @@ impl BenchAccounts {
         loop {
             match self.connect(number, server.clone(), adjust).await? {
                 Err(ConnectError::LoginRefused(rejection))
-                    if rejection.code() == Some(ErrorCode::OverEntry) && Instant::now() < deadline =>
+                    if is_temporary(&rejection) && Instant::now() < deadline =>
                 {
                     tokio::time::sleep(PLACE_INTERVAL).await;
                 }
@@ -302,7 +304,7 @@ impl BenchAccounts {
         options.login_wait = self.login_wait;
         adjust(&mut options);
         let connected = match self.start_client(options.clone()).await {
-            Err(ConnectError::LoginRefused(rejection)) if rejection.code() != Some(ErrorCode::OverEntry) => {
+            Err(ConnectError::LoginRefused(rejection)) if !is_temporary(&rejection) => {
                 self.register(number, &server).await?;
                 self.start_client(options).await
             }
@@ -384,6 +386,10 @@ impl BenchAccounts {
         let text = serde_json::to_vec_pretty(&all).map_err(|error| Failure::unexpected(&error))?;
         write_atomically(&self.path, &text, Readers::Owner).map_err(|error| Failure::unexpected(&error))
     }
+}
+
+fn is_temporary(rejection: &Rejection) -> bool {
+    matches!(rejection.code(), Some(ErrorCode::OverEntry | ErrorCode::Overload))
 }
 
 fn read_all(path: &Path) -> Outcome<BTreeMap<String, Known>> {
