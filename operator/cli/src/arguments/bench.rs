@@ -57,6 +57,30 @@ pub enum BenchSyncBurst {
     Token,
 }
 
+/// A part of the app workload's measurement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BenchPhase {
+    /// Messages per second, or 0 for none.
+    pub rate: u32,
+    /// How long the rate lasts.
+    pub duration: Duration,
+}
+
+fn parse_phase(text: &str) -> Result<BenchPhase, String> {
+    let phase = text.split_once(':').and_then(|(rate, duration)| {
+        Some(BenchPhase {
+            rate: rate.parse().ok()?,
+            duration: parse_duration(duration).ok()?,
+        })
+    });
+    let lengths = Duration::from_millis(1)..=Duration::from_secs(24 * 3_600);
+    phase
+        .filter(|phase| phase.rate <= 1_000_000 && lengths.contains(&phase.duration))
+        .ok_or_else(|| {
+            "expected a rate of at most 1000000 and a duration from 1ms to 24h, such as 600:30s".to_owned()
+        })
+}
+
 /// `tim bench`.
 #[derive(Debug, Clone, Args)]
 pub struct BenchArguments {
@@ -129,6 +153,12 @@ pub struct BenchArguments {
     /// Measurement duration; storm runs two phases of this length
     #[arg(long, default_value = "10s", value_parser = parse_duration, value_name = "DURATION")]
     pub duration: Duration,
+    /// Continue the app workload at this rate, and report each phase separately; repeatable
+    #[arg(long, value_parser = parse_phase, value_name = "RATE:DURATION")]
+    pub then: Vec<BenchPhase>,
+    /// Skip the remaining phases after two in a row with a delivery p99 above this
+    #[arg(long, requires = "then", value_parser = parse_duration, value_name = "DURATION")]
+    pub stop_above: Option<Duration>,
     /// Message text size in bytes
     #[arg(long, default_value_t = 64, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(16..=65_536))]
     pub payload: u32,

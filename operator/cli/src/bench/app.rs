@@ -23,7 +23,7 @@ use super::arriving;
 use super::report::{AppFigures, Checks, Figures};
 use super::sending::sleep_until;
 use super::server_load::{ServerFigures, ServerLoad};
-use crate::arguments::BenchClients;
+use crate::arguments::{BenchClients, BenchPhase};
 use crate::failure::{Failure, Outcome};
 use behaviour::Behaviour;
 use checker::Record;
@@ -39,6 +39,8 @@ use tokio::sync::oneshot;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Margin beyond the response timeout for a client to fail a request.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
+/// `--stop-above` applies after this many slow phases in a row, because one stalled flush can slow a single one.
+const SLOW_PHASES_MAX: u32 = 2;
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {
     let options = AppOptions::of(bench.arguments);
@@ -56,11 +58,11 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         stops.push(stop);
         let mut session = Session::new(Arc::clone(&shared), account, behaviour, numbers);
         if let Some(burst) = bench.arguments.sync_burst {
-            session.join_burst(burst, WARM_UP + options.duration / 4);
+            session.join_burst(burst, WARM_UP + bench.arguments.duration / 4);
         }
         tasks.push(tokio::spawn(session.run(stopped)));
     }
-    let (elapsed, usage) = measure(bench, server, &shared).await;
+    let (elapsed, usage, n_phases) = measure(bench, server, &shared, &options.phases).await;
     let delivered = || bench.live.delivered.load(Ordering::Relaxed);
     let expected = || shared.n_expected_deliveries.load(Ordering::Relaxed);
     arriving::await_all(delivered, || delivered() >= expected()).await;
@@ -73,13 +75,17 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         .buffered(setup::CONCURRENCY_MAX)
         .try_collect()
         .await?;
-    let pending = shared.n_pending.load(Ordering::Relaxed);
+    let pending = shared.n_pending();
     bench.live.unanswered.fetch_add(pending, Ordering::Relaxed);
 
     let verdict = checker::check(&shared.schedule, &records);
     let samples = shared.samples.lock();
     let echo = samples.echo.percentiles();
     let messages = echo.map_or(0, |echo| echo.count);
+    let phases = shared.phases.iter().zip(&options.phases).take(n_phases);
+    let phases = phases
+        .map(|(samples, phase)| samples.lock().figures(*phase))
+        .collect();
     Ok(Figures {
         seconds: elapsed.as_secs_f64(),
         operations: messages,
@@ -94,30 +100,48 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
         server: usage,
         app: Some(AppFigures {
             requests: samples.requests(messages),
+            phases,
         }),
         ..Figures::default()
     })
 }
 
-/// Waits from the end of the warm-up until every message has an outcome, and returns that time and the server's usage.
-/// `e2e/benchmarks/app.py` takes its own samples when it reads the two lines that this prints.
+/// Waits from the end of the warm-up until every message has an outcome. Returns that time, the server's usage and the
+/// number of phases that have run. `e2e/benchmarks` takes its own samples when it reads the lines that this prints.
 async fn measure(
     bench: &Bench<'_>,
     server: &ServerLoad,
     shared: &Shared,
-) -> (Duration, Option<ServerFigures>) {
+    phases: &[BenchPhase],
+) -> (Duration, Option<ServerFigures>, usize) {
     let start = shared.origin + WARM_UP;
-    let end = start + bench.arguments.duration;
     sleep_until(Some(start)).await;
     let before = server.look();
     bench.terminal.message("measurement started");
-    sleep_until(Some(end)).await;
+    let (mut end, mut n_phases, mut n_slow) = (start, 0, 0);
+    for (phase, samples) in phases.iter().zip(&shared.phases) {
+        end += phase.duration;
+        sleep_until(Some(end)).await;
+        bench.terminal.message("phase ended");
+        n_phases += 1;
+        let is_slow = bench.arguments.stop_above.is_some_and(|limit| {
+            let delivery = samples.lock().delivery.percentiles();
+            delivery.map_or(phase.rate > 0, |times| {
+                times.p99_milliseconds > limit.as_secs_f64() * 1e3
+            })
+        });
+        n_slow = if is_slow { n_slow + 1 } else { 0 };
+        if n_slow == SLOW_PHASES_MAX {
+            shared.is_stopped.store(true, Ordering::Relaxed);
+            break;
+        }
+    }
     let deadline = end + shared.timeout;
-    while shared.n_pending.load(Ordering::Relaxed) > 0 && Instant::now() < deadline {
+    while shared.n_pending() > 0 && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     shared.has_ended.store(true, Ordering::Relaxed);
-    let measured = (start.elapsed(), server.since(&before));
+    let measured = (start.elapsed(), server.since(&before), n_phases);
     bench.terminal.message("measurement ended");
     measured
 }

@@ -124,6 +124,31 @@ pub struct Figures {
 pub struct AppFigures {
     /// The requests that began during the measurement, by kind.
     pub requests: Vec<RequestFigures>,
+    /// Results of `--duration`, and of each `--then` that has run.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub phases: Vec<PhaseFigures>,
+}
+
+/// Results of one phase of the app workload.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PhaseFigures {
+    /// Offered messages per second.
+    pub rate: u32,
+    /// Duration, in seconds.
+    pub seconds: f64,
+    /// Acknowledgements that arrived during the phase.
+    pub stored: u64,
+    /// Messages that were due during the phase, and were rejected.
+    pub refused: u64,
+    /// Deliveries that arrived during the phase.
+    pub delivered: u64,
+    /// Events that arrived during the phase, such as `typing` and `read`.
+    pub events: u64,
+    /// Send-to-delivery latency of the messages that were due during the phase.
+    pub delivery: Option<Percentiles>,
+    /// The requests that began during the phase, by kind.
+    pub requests: Vec<RequestFigures>,
 }
 
 /// Results of one kind of request.

@@ -6,7 +6,7 @@ use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures};
 use super::room_lane::{MemberLane, RoomLane};
-use super::sending::{Echoes, Period, Sender};
+use super::sending::{Echoes, Period, Sender, sleep_until};
 use super::server_load::ServerLoad;
 use super::{Bench, payload, room_setup};
 use crate::failure::{Failure, Outcome};
@@ -31,6 +31,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let members = room_setup::log_in(bench, ids.len()).await?;
     let period = Period::of(bench);
     let before = server.look();
+    bench.terminal.message("measurement started");
     let (mut sending, mut silent) = (Vec::new(), Vec::new());
     let mut rooms = Vec::new();
     for (number, (id, mut members)) in ids.iter().zip(members).enumerate() {
@@ -59,6 +60,9 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     if let (Some(taken), Some(grown)) = (&mut taken, server.since(&without)) {
         taken.resident_bytes_grown = grown.resident_bytes_grown;
     }
+    // `e2e/benchmarks` takes its samples at this line, so it must come well before the logouts.
+    sleep_until(Some(period.end)).await;
+    bench.terminal.message("phase ended");
     arriving::await_all(
         || rooms.iter().map(|room| room.lane.lock().n_arrivals()).sum(),
         || rooms.iter().all(|room| room.lane.lock().is_complete()),

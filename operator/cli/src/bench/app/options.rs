@@ -2,10 +2,9 @@
 
 use super::schedule::WARM_UP;
 use super::topology::Topology;
-use crate::arguments::{BenchArguments, BenchClients, BenchLoad};
+use crate::arguments::{BenchArguments, BenchClients, BenchLoad, BenchPhase};
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
-use std::time::Duration;
 
 /// Default of `--rate`.
 pub(in crate::bench) const MESSAGES_PER_SECOND: u32 = 300;
@@ -16,18 +15,22 @@ const MEMBERS_MAX: usize = 1_000;
 /// The checker keeps every message and delivery of a run in memory.
 const DELIVERIES_MAX: u64 = 20_000_000;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(in crate::bench) struct AppOptions {
     pub(in crate::bench) clients: BenchClients,
     pub(in crate::bench) friends: u32,
     pub(super) topology: Topology,
-    pub(super) rate: u32,
-    pub(super) duration: Duration,
+    /// At least one. The warm-up has the rate of the first.
+    pub(super) phases: Vec<BenchPhase>,
 }
 
 impl AppOptions {
     pub(in crate::bench) fn of(arguments: &BenchArguments) -> Self {
         let friends = arguments.friends.unwrap_or(FRIENDS);
+        let first = BenchPhase {
+            rate: arguments.rate.unwrap_or(MESSAGES_PER_SECOND),
+            duration: arguments.duration,
+        };
         Self {
             clients: arguments.clients.unwrap_or(BenchClients::App),
             friends,
@@ -36,8 +39,9 @@ impl AppOptions {
                 group_size: friends as usize + 1,
                 room_size: arguments.members as usize,
             },
-            rate: arguments.rate.unwrap_or(MESSAGES_PER_SECOND),
-            duration: arguments.duration,
+            phases: std::iter::once(first)
+                .chain(arguments.then.iter().copied())
+                .collect(),
         }
     }
 
@@ -48,9 +52,14 @@ impl AppOptions {
             return Err(failure.remedy("run tim bench app --clients bare, or remove the flag"));
         }
         if arguments.load != BenchLoad::App {
-            if arguments.clients.is_some() || arguments.friends.is_some() || arguments.no_probes {
-                let failure =
-                    Failure::usage("--clients, --friends and --no-probes apply only to the app workload");
+            if arguments.clients.is_some()
+                || arguments.friends.is_some()
+                || arguments.no_probes
+                || !arguments.then.is_empty()
+            {
+                let failure = Failure::usage(
+                    "--clients, --friends, --no-probes and --then apply only to the app workload",
+                );
                 return Err(failure.remedy("run tim bench app, or remove the flag"));
             }
             return Ok(());
@@ -82,8 +91,15 @@ impl AppOptions {
                 failure.remedy("set --sessions to a multiple of both --members and --friends plus one")
             );
         }
-        let seconds = (WARM_UP + self.duration).as_secs_f64();
-        if self.changes_per_second() * accounts as f64 * seconds > DELIVERIES_MAX as f64 {
+        let warm_up = BenchPhase {
+            duration: WARM_UP,
+            ..self.phases[0]
+        };
+        let phases = self.phases.iter().chain([&warm_up]);
+        let messages: f64 = phases
+            .map(|phase| f64::from(phase.rate) * phase.duration.as_secs_f64())
+            .sum();
+        if messages * self.accounts_per_message() > DELIVERIES_MAX as f64 {
             let limit = count(DELIVERIES_MAX);
             let failure = Failure::usage(format!(
                 "the run would have more than {limit} deliveries to check"
@@ -93,10 +109,13 @@ impl AppOptions {
         Ok(())
     }
 
-    /// Returns the mean number of messages that one account sends or receives per second.
+    fn accounts_per_message(&self) -> f64 {
+        (self.topology.room_size + 2) as f64 / 2.0
+    }
+
+    /// Returns the mean number of messages that one account sends or receives per second at the start.
     pub(super) fn changes_per_second(&self) -> f64 {
-        let accounts_per_message = (self.topology.room_size + 2) as f64 / 2.0;
-        f64::from(self.rate) * accounts_per_message / self.topology.accounts as f64
+        f64::from(self.phases[0].rate) * self.accounts_per_message() / self.topology.accounts as f64
     }
 
     /// Names the set of accounts. Each topology has its own, so that no other run adds conversations to their lists.
@@ -134,6 +153,8 @@ mod tests {
             ("direct --clients bare", "only to the app", "tim bench app"),
             ("rooms --friends 3", "only to the app", "tim bench app"),
             ("direct --no-probes", "only to the app", "tim bench app"),
+            ("direct --then 5:1s", "only to the app", "tim bench app"),
+            ("app --then 300:24h", "deliveries", "lower --rate"),
             ("app --sync-burst first", "do not sync", "--clients bare"),
             ("app --no-friends", "--no-friends does not", "remove it"),
             ("app --rooms 4", "--rooms does not", "remove it"),

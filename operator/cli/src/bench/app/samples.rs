@@ -1,8 +1,9 @@
-//! The latencies and request counts of the measurement.
+//! The latencies and request counts of the measurement, or of one phase.
 
 use super::behaviour::Request;
+use crate::arguments::BenchPhase;
 use crate::bench::measured::Times;
-use crate::bench::report::RequestFigures;
+use crate::bench::report::{PhaseFigures, RequestFigures};
 use std::time::Duration;
 use tim_client::RequestError;
 
@@ -10,6 +11,10 @@ use tim_client::RequestError;
 pub(super) struct Samples {
     pub(super) echo: Times,
     pub(super) delivery: Times,
+    pub(super) stored: u64,
+    pub(super) refused: u64,
+    pub(super) delivered: u64,
+    pub(super) events: u64,
     typing: Requests,
     read: Requests,
     sync: Requests,
@@ -25,7 +30,7 @@ struct Requests {
 }
 
 impl Samples {
-    pub(super) fn record_request(&mut self, request: Request, outcome: Result<Duration, RequestError>) {
+    pub(super) fn record_request(&mut self, request: Request, outcome: &Result<Duration, RequestError>) {
         let requests = match request {
             Request::Typing(_) => &mut self.typing,
             Request::Read(..) => &mut self.read,
@@ -33,8 +38,21 @@ impl Samples {
         };
         requests.count += 1;
         match outcome {
-            Ok(time) => requests.times.record(time),
-            Err(error) => requests.last_error = Some(error),
+            Ok(time) => requests.times.record(*time),
+            Err(error) => requests.last_error = Some(error.clone()),
+        }
+    }
+
+    pub(super) fn figures(&self, phase: BenchPhase) -> PhaseFigures {
+        PhaseFigures {
+            rate: phase.rate,
+            seconds: phase.duration.as_secs_f64(),
+            stored: self.stored,
+            refused: self.refused,
+            delivered: self.delivered,
+            events: self.events,
+            delivery: self.delivery.percentiles(),
+            requests: self.requests(self.stored),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The messages of a run: a fixed rate, and a random sender and conversation for each.
+//! The messages of a run: a fixed rate per phase, and a random sender and conversation for each.
 
 use super::options::AppOptions;
 use super::topology::{Conversation, Topology};
@@ -15,12 +15,14 @@ pub(super) const WARM_UP: Duration = Duration::from_secs(2);
 pub(super) struct Planned {
     pub(super) sender: usize,
     pub(super) conversation: Conversation,
+    pub(super) typed_at: Duration,
 }
 
 #[derive(Debug)]
 pub(super) struct Schedule {
     pub(super) topology: Topology,
-    pub(super) rate: u32,
+    /// When each phase ends.
+    pub(super) ends: Vec<Duration>,
     /// Indexed by the message's number.
     pub(super) messages: Vec<Planned>,
     /// The later messages are only typed, so that the typing requests continue until the end.
@@ -29,24 +31,36 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn random(options: &AppOptions) -> Self {
-        let (topology, rate) = (options.topology, options.rate);
-        let count_within = |time: Duration| (time * rate).as_secs_f64().ceil() as usize;
-        let total = WARM_UP + options.duration;
+        let topology = options.topology;
+        let (mut ends, mut times) = (Vec::new(), Vec::new());
+        let (mut start, mut end, mut rate) = (TYPING_TIME, WARM_UP, 0);
+        for phase in &options.phases {
+            end += phase.duration;
+            ends.push(end);
+            times.extend(evenly(phase.rate, start, end));
+            (start, rate) = (end, phase.rate);
+        }
+        let n_sent = times.len();
+        times.extend(evenly(rate, end, end + TYPING_TIME));
         let mut random = rand::rng();
-        let plan = |_| {
+        let plan = |due: Duration| {
             let sender = random.random_range(0..topology.accounts);
             let friend = topology.close_friends(sender).choose(&mut random).copied();
             let conversation = match friend {
                 Some(friend) if random.random_bool(0.5) => Conversation::between(sender, friend),
                 _ => topology.room(sender),
             };
-            Planned { sender, conversation }
+            Planned {
+                sender,
+                conversation,
+                typed_at: due - TYPING_TIME,
+            }
         };
         Self {
             topology,
-            rate,
-            messages: (0..count_within(total)).map(plan).collect(),
-            n_sent: count_within(total - TYPING_TIME),
+            ends,
+            messages: times.into_iter().map(plan).collect(),
+            n_sent,
         }
     }
 
@@ -60,23 +74,37 @@ impl Schedule {
     }
 
     pub(super) fn typed_at(&self, number: usize) -> Duration {
-        Duration::from_secs(number as u64) / self.rate
+        self.messages[number].typed_at
     }
 
     /// Returns when a message is due, which is also when its latency starts, or `None` if it is only typed.
     pub(super) fn sent_at(&self, number: usize) -> Option<Duration> {
         (number < self.n_sent).then(|| self.typed_at(number) + TYPING_TIME)
     }
+
+    /// Returns `None` during the warm-up, and the number of phases after the last.
+    pub(super) fn phase_at(&self, time: Duration) -> Option<usize> {
+        (time >= WARM_UP).then(|| self.ends.partition_point(|end| *end <= time))
+    }
+}
+
+/// Returns `rate` times per second from `start` until `end`.
+fn evenly(rate: u32, start: Duration, end: Duration) -> impl Iterator<Item = Duration> {
+    let count = ((end - start) * rate).as_secs_f64().ceil() as u64;
+    (0..count).map(move |number| start + Duration::from_secs(number) / rate)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::BenchClients;
+    use crate::arguments::{BenchClients, BenchPhase};
 
-    #[test]
-    fn measurement_has_the_rate_and_half_goes_to_rooms() {
-        let schedule = Schedule::random(&AppOptions {
+    fn schedule(phases: &[(u32, u64)]) -> Schedule {
+        let phase = |&(rate, seconds): &(u32, u64)| BenchPhase {
+            rate,
+            duration: Duration::from_secs(seconds),
+        };
+        Schedule::random(&AppOptions {
             clients: BenchClients::App,
             friends: 31,
             topology: Topology {
@@ -84,9 +112,24 @@ mod tests {
                 group_size: 32,
                 room_size: 16,
             },
-            rate: 300,
-            duration: Duration::from_secs(30),
-        });
+            phases: phases.iter().map(phase).collect(),
+        })
+    }
+
+    #[test]
+    fn each_phase_has_its_rate() {
+        let schedule = schedule(&[(10, 2), (0, 3), (7, 1)]);
+        let mut counts = [0; 4];
+        let times = (0..schedule.messages.len()).filter_map(|number| schedule.sent_at(number));
+        for phase in times.filter_map(|time| schedule.phase_at(time)) {
+            counts[phase] += 1;
+        }
+        assert_eq!(counts, [20, 0, 7, 0]);
+    }
+
+    #[test]
+    fn measurement_has_the_rate_and_half_goes_to_rooms() {
+        let schedule = schedule(&[(300, 30)]);
         let numbers = || 0..schedule.messages.len();
         let sent = numbers().filter(|number| schedule.sent_at(*number) >= Some(WARM_UP));
         let typed = numbers().filter(|number| schedule.typed_at(*number) >= WARM_UP);

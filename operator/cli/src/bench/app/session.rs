@@ -36,8 +36,13 @@ pub(super) struct Shared {
     /// By when every message and request has an outcome, unless its client is stuck.
     pub(super) timeout: Duration,
     pub(super) samples: Mutex<Samples>,
-    /// Scheduled messages without an outcome.
-    pub(super) n_pending: AtomicU64,
+    pub(super) phases: Vec<Mutex<Samples>>,
+    /// Scheduled messages that have not been sent.
+    n_unsent: AtomicU64,
+    /// Sent messages without an outcome.
+    n_in_flight: AtomicU64,
+    /// Whether the rest of the schedule is skipped.
+    pub(super) is_stopped: AtomicBool,
     /// Deliveries that the acknowledged messages must cause.
     pub(super) n_expected_deliveries: AtomicU64,
     /// Whether the measurement has ended.
@@ -53,7 +58,10 @@ impl Shared {
             origin: Instant::now(),
             timeout: bench.arguments.answer_timeout + super::TIMEOUT_MARGIN,
             samples: Mutex::default(),
-            n_pending: AtomicU64::new(schedule.n_sent as u64),
+            phases: schedule.ends.iter().map(|_| Mutex::default()).collect(),
+            n_in_flight: AtomicU64::new(0),
+            is_stopped: AtomicBool::new(false),
+            n_unsent: AtomicU64::new(schedule.n_sent as u64),
             n_expected_deliveries: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
             schedule,
@@ -63,10 +71,28 @@ impl Shared {
         }
     }
 
-    /// Returns a message's latency so far, unless it belongs to the warm-up.
-    fn latency(&self, number: usize, now: Duration) -> Option<Duration> {
-        let due = self.schedule.sent_at(number).filter(|due| *due >= WARM_UP)?;
-        Some(now.saturating_sub(due))
+    /// Returns the number of messages that still need an outcome.
+    pub(super) fn n_pending(&self) -> u64 {
+        let n_unsent = if self.is_stopped.load(Ordering::Relaxed) {
+            0
+        } else {
+            self.n_unsent.load(Ordering::Acquire)
+        };
+        n_unsent + self.n_in_flight.load(Ordering::Relaxed)
+    }
+
+    /// Updates the samples of the measurement and of the phase at `time`, unless that is in the warm-up.
+    fn sample(&self, time: Duration, update: impl Fn(&mut Samples)) {
+        if let Some(phase) = self.schedule.phase_at(time) {
+            for samples in self.phases.get(phase).into_iter().chain([&self.samples]) {
+                update(&mut samples.lock());
+            }
+        }
+    }
+
+    /// Returns when a sent message was due.
+    fn due(&self, number: usize) -> Duration {
+        self.schedule.sent_at(number).unwrap_or_default()
     }
 }
 
@@ -197,6 +223,10 @@ impl Session {
     }
 
     async fn send_due(&mut self) {
+        if self.shared.is_stopped.load(Ordering::Relaxed) {
+            self.to_type.clear();
+            self.to_send.clear();
+        }
         let now = self.now();
         while self.next_keystroke().is_some_and(|due| due <= now)
             && let Some(number) = self.to_type.pop_front()
@@ -218,6 +248,8 @@ impl Session {
 
     async fn send(&mut self, number: usize, due: Duration) {
         let shared = &self.shared;
+        shared.n_in_flight.fetch_add(1, Ordering::Relaxed);
+        shared.n_unsent.fetch_sub(1, Ordering::Release);
         let chat = shared
             .directory
             .chat(self.account, shared.schedule.messages[number].conversation);
@@ -267,9 +299,13 @@ impl Session {
                 match outcome {
                     Ok(sent) => self.acknowledged(number, sent.mid.unwrap_or(0), now),
                     Err(SendError::Timeout) => Live::raise(&self.shared.live.unanswered),
-                    Err(error) => self.shared.live.refuse(error.to_string()),
+                    Err(error) => {
+                        self.shared
+                            .sample(self.shared.due(number), |samples| samples.refused += 1);
+                        self.shared.live.refuse(error.to_string());
+                    }
                 }
-                self.shared.n_pending.fetch_sub(1, Ordering::Relaxed);
+                self.shared.n_in_flight.fetch_sub(1, Ordering::Relaxed);
             }
             Completion::Request {
                 request,
@@ -283,7 +319,8 @@ impl Session {
                 self.responded(request, outcome.is_ok(), now);
                 if let Some(started) = started {
                     let latency = outcome.map(|()| now.saturating_sub(started));
-                    self.shared.samples.lock().record_request(request, latency);
+                    self.shared
+                        .sample(started, |samples| samples.record_request(request, &latency));
                 }
             }
         }
@@ -297,9 +334,9 @@ impl Session {
             .n_expected_deliveries
             .fetch_add(receivers as u64, Ordering::Relaxed);
         Live::raise(&shared.live.answered);
-        if let Some(latency) = shared.latency(number, now) {
-            shared.samples.lock().echo.record(latency);
-        }
+        let due = shared.due(number);
+        shared.sample(due, |samples| samples.echo.record(now.saturating_sub(due)));
+        shared.sample(now, |samples| samples.stored += 1);
         self.record.acknowledged.push(Numbered { number, mid });
         self.behaviour.handle(Input::Sent { conversation, mid }, now);
     }
@@ -320,6 +357,9 @@ impl Session {
 
     async fn receive(&mut self, event: &Event) {
         let now = self.now();
+        if matches!(event, Event::Frame(_)) {
+            self.shared.sample(now, |samples| samples.events += 1);
+        }
         match event {
             Event::Frame(frame)
                 if !self.behaviour.syncs_after_activity() && !may_be_changed(&frame.payload) => {}
@@ -379,9 +419,9 @@ impl Session {
         }
         *highest = mid;
         Live::raise(&shared.live.delivered);
-        if let Some(latency) = shared.latency(number, now) {
-            shared.samples.lock().delivery.record(latency);
-        }
+        let due = shared.due(number);
+        shared.sample(due, |samples| samples.delivery.record(now.saturating_sub(due)));
+        shared.sample(now, |samples| samples.delivered += 1);
         let is_seen = matches!(conversation, Conversation::Direct(..)) || rand::random_bool(SEEN_IN_ROOM);
         self.behaviour.handle(
             Input::Received {

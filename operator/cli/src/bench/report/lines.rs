@@ -2,7 +2,7 @@
 
 use super::super::measured::Percentiles;
 use super::super::server_load::ServerFigures;
-use super::{BenchDocument, Checks, FirstLogins, Reconnects, RequestFigures, Storm};
+use super::{BenchDocument, Checks, FirstLogins, PhaseFigures, Reconnects, RequestFigures, Storm};
 use crate::quantity::{bytes, count};
 
 impl BenchDocument {
@@ -43,6 +43,7 @@ impl BenchDocument {
         }
         if let Some(app) = &figures.app {
             lines.extend(request_lines(&app.requests));
+            lines.extend(app.phases.iter().map(phase_line));
         }
         lines.push(self.checked());
         lines.extend(list_lines(&figures.checks));
@@ -169,6 +170,20 @@ fn request_lines(requests: &[RequestFigures]) -> Vec<String> {
     lines.push(format!("requests  per message: {}", mix.join("   ")));
     lines.extend(errors);
     lines
+}
+
+fn phase_line(phase: &PhaseFigures) -> String {
+    let delivery = phase
+        .delivery
+        .map(|times| format!("   delivery p99 {:.2} ms", times.p99_milliseconds));
+    format!(
+        "phase     {:.0} of {} per second for {:.1} s   {:.1} events per message{}",
+        per(phase.stored, phase.seconds),
+        phase.rate,
+        phase.seconds,
+        phase.events as f64 / phase.stored.max(1) as f64,
+        delivery.unwrap_or_default()
+    )
 }
 
 fn list_lines(checks: &Checks) -> Vec<String> {
@@ -368,7 +383,10 @@ mod tests {
             "app",
             Figures {
                 checks,
-                app: Some(AppFigures { requests }),
+                app: Some(AppFigures {
+                    requests,
+                    phases: Vec::new(),
+                }),
                 ..Figures::default()
             },
         );

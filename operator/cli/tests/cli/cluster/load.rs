@@ -78,6 +78,15 @@ fn measured(place: &Place, arguments: &[&str]) -> Value {
     document
 }
 
+fn app_stops_after_two_slow_phases(place: &Place) {
+    let line = "app --sessions 2 --friends 1 --members 2 --rate 4 --duration 500ms \
+                --then 6:500ms --then 1:1h --stop-above 0s";
+    let app = measured(place, &line.split(' ').collect::<Vec<_>>());
+    let phases = app["figures"]["app"]["phases"].as_array().unwrap();
+    let rates: Vec<_> = phases.iter().map(|phase| phase["rate"].as_u64()).collect();
+    assert_eq!(rates, [Some(4), Some(6)], "{app:#}");
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn tls_sessions_are_measured_and_fail_over() {
@@ -93,6 +102,7 @@ fn tls_sessions_are_measured_and_fail_over() {
     let address = idle["setting"]["addresses"][0].as_str().unwrap();
     assert!(address.starts_with("wss://"), "{address}");
     assert_eq!(idle["figures"]["operations"].as_u64(), Some(30));
+    app_stops_after_two_slow_phases(&place);
     let again = measured(&place, &["reconnect", "--sessions", "30"]);
     let figures = &again["figures"]["reconnects"];
     assert_eq!(

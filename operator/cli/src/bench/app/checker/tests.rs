@@ -85,9 +85,13 @@ fn faults(plant: impl FnOnce(&mut [Record])) -> Vec<&'static str> {
             group_size: 2,
             room_size: 4,
         },
-        rate: 1,
+        ends: Vec::new(),
         messages: MESSAGES
-            .map(|(sender, conversation, _)| Planned { sender, conversation })
+            .map(|(sender, conversation, _)| Planned {
+                sender,
+                conversation,
+                typed_at: std::time::Duration::ZERO,
+            })
             .into(),
         n_sent: MESSAGES.len(),
     };
