@@ -83,6 +83,10 @@ struct Bench<'a> {
 /// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
     AppOptions::validate(arguments)?;
+    if arguments.sync_lists && arguments.load != BenchLoad::Reconnect {
+        let failure = Failure::usage("--sync-lists applies only to the reconnect workload");
+        return Err(failure.remedy("run tim bench reconnect, or remove the flag"));
+    }
     tim_environment::open_files::raise_limit();
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;
@@ -202,6 +206,8 @@ impl<'a> Bench<'a> {
         let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait, existing);
         let accounts = if arguments.load == BenchLoad::App {
             open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?.opted_in()
+        } else if arguments.sync_lists {
+            open(&key)?.opted_in()
         } else {
             open(&key)?
         };

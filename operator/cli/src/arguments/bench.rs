@@ -135,6 +135,9 @@ pub struct BenchArguments {
     /// Skip the app workload's first message to each conversation, if an earlier run has filled the nodes' caches
     #[arg(long)]
     pub no_probes: bool,
+    /// In the reconnect workload, count a session as restored once it has also synced its conversation list
+    #[arg(long)]
+    pub sync_lists: bool,
     /// Unauthenticated connections to hold open during the run (alias: --strangers)
     #[arg(
         long = "unauthenticated",

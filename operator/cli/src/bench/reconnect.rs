@@ -12,12 +12,15 @@ use super::server_load::{ProcessMemory, Sample, ServerLoad};
 use super::sessions;
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
+use futures::stream::{self, StreamExt as _};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tim_client::{Client, Event, Events, ReconnectPolicy};
+use tim_catalogue::command_line;
+use tim_client::messenger::ConversationList;
+use tim_client::{Client, Event, Events, ReconnectPolicy, RequestError};
 
 /// How long to wait for the user to stop a server.
 const STOP_MAX: Duration = Duration::from_secs(600);
@@ -27,6 +30,10 @@ const BACK_MAX: Duration = Duration::from_secs(120);
 const QUIET: Duration = Duration::from_secs(2);
 /// Poll interval.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of lists that load concurrently before the failure.
+const LOADING_MAX: usize = 64;
+/// Delays before the attempts at a sync, in seconds, as in the TypeScript SDK of 0.4.0.
+const SYNC_DELAYS: [u64; 5] = [0, 5, 10, 20, 40];
 
 /// Counters shared by all sessions.
 #[derive(Default)]
@@ -48,9 +55,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let clients = sessions::log_in(bench, Some(ReconnectPolicy::default())).await?;
     let tally = Arc::new(Tally::default());
     let mut kept: Vec<Client> = Vec::with_capacity(clients.len());
-    for LoggedIn { client, events, .. } in clients {
-        kept.push(client);
-        tokio::spawn(watch(events, Arc::clone(&tally), Arc::clone(&bench.live)));
+    let start = |login| Box::pin(start_watching(bench, login, &tally));
+    let mut starting = stream::iter(clients).map(start).buffer_unordered(LOADING_MAX);
+    while let Some(client) = starting.next().await {
+        kept.push(client?);
     }
     let before = server.look();
     let begun = end_a_node(bench, &tally, kept.len()).await?;
@@ -129,8 +137,55 @@ async fn until_back(tally: &Tally, server: &ServerLoad, begun: Instant) -> Sampl
     peak
 }
 
+/// A session's conversation list.
+struct List {
+    client: Client,
+    conversations: ConversationList,
+}
+
+impl List {
+    /// Requests the offline messages and syncs, as an app does after a login. Discards the events meanwhile.
+    async fn catch_up(&mut self, events: &mut Events) -> Result<(), RequestError> {
+        let sync = async {
+            self.client.request_offline().await.ok();
+            let mut outcome = Ok(());
+            for seconds in SYNC_DELAYS {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+                outcome = self.client.sync_conversations(&mut self.conversations).await;
+                if outcome.is_ok() {
+                    break;
+                }
+            }
+            outcome
+        };
+        let discard = async { while events.next().await.is_some() {} };
+        tokio::select! {
+            outcome = Box::pin(sync) => outcome,
+            () = discard => Err(RequestError::Closed),
+        }
+    }
+}
+
+async fn start_watching(bench: &Bench<'_>, login: LoggedIn, tally: &Arc<Tally>) -> Outcome<Client> {
+    let LoggedIn {
+        client, mut events, ..
+    } = login;
+    let mut list = bench.arguments.sync_lists.then(|| List {
+        client: client.clone(),
+        conversations: ConversationList::default(),
+    });
+    if let Some(list) = &mut list
+        && let Err(error) = list.catch_up(&mut events).await
+    {
+        let observed = format!("syncing a conversation list: {error}");
+        return Err(Failure::new(&command_line::SERVER_UNREACHABLE, observed));
+    }
+    tokio::spawn(watch(events, list, Arc::clone(tally), Arc::clone(&bench.live)));
+    Ok(client)
+}
+
 /// Records one session's disconnects and reconnects.
-async fn watch(mut events: Events, tally: Arc<Tally>, live: Arc<Live>) {
+async fn watch(mut events: Events, mut list: Option<List>, tally: Arc<Tally>, live: Arc<Live>) {
     let mut attempts = 0;
     while let Some(event) = events.next().await {
         match event {
@@ -144,6 +199,13 @@ async fn watch(mut events: Events, tally: Arc<Tally>, live: Arc<Live>) {
                 attempts = attempts.max(attempt);
             }
             Event::Connected { .. } if attempts > 0 => {
+                if let Some(list) = &mut list
+                    && let Err(error) = list.catch_up(&mut events).await
+                {
+                    *live.last_refusal.lock() = Some(error.to_string());
+                    tally.gave_up.fetch_add(1, Ordering::Relaxed);
+                    return;
+                }
                 tally.back.lock().push(Instant::now());
                 let failed = u64::from(attempts.saturating_sub(1));
                 tally.failed_logins.fetch_add(failed, Ordering::Relaxed);
