@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.app import CLIENTS, app, choice
+from benchmarks.app import app, choice
+from benchmarks.app_load import CLIENTS
 from benchmarks.backup import backup
 from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
@@ -170,11 +171,12 @@ def parse() -> argparse.Namespace:
     part.add_argument("--database", choices=DATABASES, default="sqlite")
     part.add_argument("--sessions", type=positive, default=1_024, help="online accounts per node, a multiple of 32")
     part.add_argument("--units", nargs="+", type=positive, help="use clusters of CPU-limited units, as growth does")
+    part.add_argument("--no-limits", action="store_true", help="run the units without their CPU limits")
     part.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep the databases here, and reuse them")
     part.add_argument("--rates", nargs="+", type=positive, help="fixed messages/s (default: 300)")
     for flag, parser_of_choice, form, text in (
         ("--clients", choice(CLIENTS), "CLIENTS", "to measure at the fixed rates (default: bare and app of each build)"),
-        ("--highest-rate", choice(CLIENTS, True), "CLIENTS=RATE", "search for it, starting at RATE per node"),
+        ("--highest-rate", choice(CLIENTS, True), "CLIENTS=RATE", "raise the rate in steps, from RATE per node"),
         ("--beside", choice(QUERIES), "QUERIES", f"measure others' latency beside {', '.join(QUERIES)}"),
     ):
         part.add_argument(flag, nargs="+", type=parser_of_choice, default=[], metavar=f"[baseline:]{form}", help=text)

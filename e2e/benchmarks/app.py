@@ -2,29 +2,24 @@
 
 import argparse
 import itertools
-import math
 import statistics
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from .app_load import Run, Server, limited_cluster, single_node
-from .deployment import Shape, deployed, in_parallel, install
+from .app_load import COLUMNS, Phase, Step, cells, ramp, run_app, sustained_rate
+from .deployment import Shape, in_parallel
 from .growth import header, row
 from .interference import report_interference
-from .rate_search import PRECISION, STEP_FIRST, RateSearch
-from .support import Figures, rate, spread
+from .servers import BASELINE, CURRENT, Server, builds, local_clusters, single_nodes
+from .support import spread, times
 
-CLIENTS = ("bare", "app", "predicting")
 STATEMENT_CHARACTERS_MAX = 160
 
 # A server's name, the clients, and in a table of fixed rates the rate.
 Case = tuple[str, ...]
-# The value of a run, and its format.
-Column = tuple[Callable[[Run], float], str]
 
 
 @dataclass(frozen=True)
@@ -42,7 +37,7 @@ def choice(names: tuple[str, ...], has_rate: bool = False) -> Callable[[str], Ch
         if name not in names or not (number.isdecimal() and int(number) if has_rate else not number):
             form = f"[baseline:]{{{','.join(names)}}}{'=RATE' * has_rate}"
             raise argparse.ArgumentTypeError(f"{text} does not have the form {form}")
-        return Choice("Baseline" if text.startswith("baseline:") else "Current", name, int(number or 0))
+        return Choice(BASELINE if text.startswith("baseline:") else CURRENT, name, int(number or 0))
 
     return parse
 
@@ -50,157 +45,88 @@ def choice(names: tuple[str, ...], has_rate: bool = False) -> Callable[[str], Ch
 def chosen(choices: list[Choice], servers: dict[str, Server]) -> dict[Case, int]:
     """Returns each case with its rate, which a choice gives per unit."""
     return {
-        (name, each.name): each.rate * len(server.addresses)
+        (name, each.name): each.rate * len(server.nodes)
         for name, server in servers.items()
         for each in choices
-        if name.startswith(each.build)
+        if server.build == each.build
     }
 
 
-def p99(latency: Figures | None) -> float:
-    return float(latency["p99Milliseconds"]) if latency else math.nan
-
-
-def transactions(run: Run) -> float:
-    return run.per_message(sum(each.calls for each in run.statements if each.begins_transaction()))
-
-
-DELIVERY = "Delivery p99, ms"
-CPU = "CPU per message, ms"
-COLUMNS: dict[str, Column] = {
-    "Messages/s": (lambda run: rate(run.figures), ",.0f"),
-    DELIVERY: (lambda run: p99(run.figures["delivery"]), ",.1f"),
-    "Read p99, ms": (lambda run: p99(run.request("read")["latency"]), ",.1f"),
-    "Sync p99, ms": (lambda run: p99(run.request("sync")["latency"]), ",.1f"),
-    "Requests per message": (lambda run: sum(each["perMessage"] for each in run.figures["app"]["requests"]), ".2f"),
-    "Errors": (Run.errors, ",.0f"),
-    "Generator CPU per message, ms": (lambda run: run.cpu_milliseconds("generator"), ".2f"),
-    CPU: (lambda run: run.cpu_milliseconds("node", "database"), ".2f"),
-}
-POSTGRES_COLUMNS: dict[str, Column] = {
-    "Of that node": (lambda run: run.cpu_milliseconds("node"), ".2f"),
-    "Of that database": (lambda run: run.cpu_milliseconds("database"), ".2f"),
-}
-STATEMENT_COLUMNS: dict[str, Column] = {
-    "Statements per message": (lambda run: run.per_message(sum(each.calls for each in run.statements)), ".1f"),
-    "Transactions per message": (transactions, ".2f"),
-}
-
-
-def columns(options: argparse.Namespace) -> dict[str, Column]:
-    if options.units:
-        return COLUMNS | POSTGRES_COLUMNS
-    return COLUMNS | (POSTGRES_COLUMNS | STATEMENT_COLUMNS if options.database == "postgres" else {})
-
-
-def medians(options: argparse.Namespace, runs: list[Run]) -> dict[str, str]:
-    """Leaves a cell empty if no run has a value for it."""
-    cells = {}
-    for title, (value, form) in columns(options).items():
-        values = [each for each in map(value, runs) if not math.isnan(each)]
-        cells[title] = format(statistics.median(values), form) if values else ""
-    return cells
-
-
-def measure(options: argparse.Namespace, server: Server, case: Case, offered: int, number: int) -> Run:
-    run = server.measure(case[1], offered)
-    row(*case[:2], offered, number, *medians(options, [run]).values())
-    return run
-
-
 def report_ratios(title: str, values: Mapping[Case, list[float]]) -> None:
-    """Compares the cases that differ only in their build or only in their clients."""
+    """Compares the cases that differ only in their server or only in their clients."""
     pairs = [
         (old, new)
-        for old, new in itertools.combinations(values, 2)
+        for old, new in itertools.combinations(sorted(values), 2)
         if old[2:] == new[2:] and (old[0] == new[0] or old[1] == new[1])
     ]
     if pairs:
         header("Ratio of medians", title)
     for old, new in pairs:
         before, after = statistics.median(values[old]), statistics.median(values[new])
-        row(f"{' '.join(new)} ÷ {' '.join(old)}", f"{after / before:.2f}×" if before else "")
+        row(f"{' '.join(new)} ÷ {' '.join(old)}", times(after, before))
 
 
-def report_statements(case: Case, run: Run, count: int) -> None:
+def report_statements(case: Case, run: Phase, count: int) -> None:
     header("Calls per message", "Execution time per message, µs", f"Statement ({' '.join(case)}, last run)")
-    for each in run.statements[:count]:
-        text = " ".join(each.text.split())[:STATEMENT_CHARACTERS_MAX].replace("|", "\\|")
-        row(f"{run.per_message(each.calls):.2f}", f"{run.per_message(1e3 * each.milliseconds):.0f}", f"`{text}`")
+    for text, calls in sorted(run.costs.calls.items(), key=lambda item: -item[1])[:count]:
+        shown = " ".join(text.split())[:STATEMENT_CHARACTERS_MAX].replace("|", "\\|")
+        row(f"{run.per_message(calls):.2f}", f"{run.per_message(1e3 * run.costs.milliseconds[text]):.0f}", f"`{shown}`")
 
 
 def fixed_rates(options: argparse.Namespace, servers: dict[str, Server]) -> None:
-    results: dict[Case, list[Run]] = defaultdict(list)
-    numbers, cases = range(1, options.runs + 1), chosen(options.clients, servers)
-    header("Build", "Clients", "Rate", "Run", *columns(options))
-    for number, offered, case in itertools.product(numbers, options.rates, cases):
-        results[(*case, str(offered))].append(measure(options, servers[case[0]], case, offered, number))
-    header("Build", "Clients", "Rate (medians)", *columns(options))
-    for each, runs in results.items():
-        delivery = spread([p99(run.figures["delivery"]) for run in runs])
-        row(*each, *(medians(options, runs) | {DELIVERY: delivery}).values())
-    report_ratios("CPU per message", {each: list(map(COLUMNS[CPU][0], runs)) for each, runs in results.items()})
+    results: dict[Case, list[Phase]] = defaultdict(list)
+    cases = chosen(options.clients, servers)
+    header("Build", "Clients", *COLUMNS)
+    for _, offered, (name, clients) in itertools.product(range(options.runs), options.rates, cases):
+        with servers[name].case():
+            servers[name].await_caches()
+            (run,) = run_app(servers[name], f"--clients {clients}", [Step(clients, offered, options.duration)])
+            results[name, clients, str(offered)].append(run)
+            row(name, clients, *cells(run))
+    if options.runs > 1:
+        header("Build", "Clients (medians)", *COLUMNS)
+        for each, runs in results.items():
+            row(*each[:2], *cells(*runs))
+    cpu = {each: [run.cpu_milliseconds("node", "database") for run in runs] for each, runs in results.items()}
+    report_ratios("CPU per message", cpu)
     if options.top_statements:
         for each, runs in results.items():
             report_statements(each, runs[-1], options.top_statements)
 
 
 def highest_rates(options: argparse.Namespace, servers: dict[str, Server]) -> None:
-    """Alternates between the searches. A repeated search starts at the previous result, in small steps."""
-    starts = chosen(options.highest_rate, servers)
-    results: dict[Case, list[float]] = {case: [] for case in starts}
-    header("Build", "Clients", "Rate", "Run", *columns(options))
-    for number in range(1, options.runs + 1):
-        searches = {
-            case: RateSearch(int(found[-1]), PRECISION) if found and found[-1] else RateSearch(starts[case], STEP_FIRST)
-            for case, found in results.items()
-        }
-        while rates := {case: offered for case, search in searches.items() if (offered := search.next_rate())}:
-            for case, offered in rates.items():
-                run = measure(options, servers[case[0]], case, offered, number)
-                searches[case].record(offered, p99(run.figures["delivery"]) < options.p99_millis and not run.errors())
-        for case, search in searches.items():
-            results[case].append(search.passed)
-    header("Build", "Clients", f"Highest rate with a delivery p99 under {options.p99_millis} ms, messages/s")
-    for case, found in results.items():
-        row(*case, spread(found))
-    report_ratios("Highest rate", results)
-
-
-def start_servers(
-    options: argparse.Namespace, root: Path, stack: ExitStack, nodes: dict[str, Path]
-) -> dict[str, Server]:
-    if not options.units:
-        return {
-            build: stack.enter_context(single_node(options, root / f"{build.lower()}-{options.database}", node))
-            for build, node in nodes.items()
-        }
-    plans = {
-        f"{build}, {n} unit(s)": (install(root, options.tim, node), Shape(n, n, 0, True, has_offline_notices=False))
-        for build, node in nodes.items()
-        for n in sorted(options.units)
-    }
-    clusters = stack.enter_context(deployed(root, list(plans.values())))
-    return {name: limited_cluster(options, cluster) for name, cluster in zip(plans, clusters, strict=True)}
+    sustained: dict[Case, list[float]] = defaultdict(list)
+    saturated: dict[Case, list[float]] = defaultdict(list)
+    header("Build", "Clients", *COLUMNS)
+    for _ in range(options.runs):
+        for (name, clients), start in chosen(options.highest_rate, servers).items():
+            with servers[name].case():
+                servers[name].await_caches()
+                phases = ramp(servers[name], clients, start)
+                sustained[name, clients].append(sustained_rate(phases, options.p99_millis))
+                saturated[name, clients].append(max(map(Phase.rate, phases)))
+    header("Build", "Clients", f"Highest rate with a delivery p99 under {options.p99_millis} ms", "At any latency")
+    for case, found in sustained.items():
+        row(*case, spread(found), spread(saturated[case]))
+    report_ratios("Highest rate within the limit", sustained)
 
 
 def app(options: argparse.Namespace, root: Path) -> None:
     """Keeps all servers running, and measures them in turn."""
-    builds = {name: node for name, node in (("Baseline", options.baseline), ("Current", options.node)) if node}
     if options.clients or not (options.highest_rate or options.beside):
         options.rates = options.rates or [300]
     if options.rates and not options.clients:
-        options.clients = [Choice(build, clients) for build in builds for clients in ("bare", "app")]
-    used = {each.build for each in options.clients + options.highest_rate + options.beside}
-    if not used <= builds.keys():
+        options.clients = [Choice(build, clients) for build in builds(options) for clients in ("bare", "app")]
+    if any(each.build not in builds(options) for each in options.clients + options.highest_rate + options.beside):
         sys.exit("The prefix baseline: needs a node to compare with. Add --baseline.")
-    if options.top_statements and (options.database != "postgres" or not options.rates):
+    if options.top_statements and not (options.rates and (options.units or options.database == "postgres")):
         sys.exit("--top-statements applies only to fixed rates on PostgreSQL. Use --database postgres and --rates.")
-    if options.units and (options.keep or options.beside or options.top_statements):
-        sys.exit("--keep, --beside and --top-statements apply only to a single node. Remove them, or --units.")
-    with ExitStack() as stack:
-        servers = start_servers(options, root, stack, {build: builds[build] for build in sorted(used)})
-        in_parallel(Server.prepare, servers.values())
+    if options.units and (options.keep or options.beside):
+        sys.exit("--keep and --beside apply only to a single node. Remove them, or --units.")
+    shapes = [Shape(n, n, has_limits=not options.no_limits) for n in sorted(options.units or [])]
+    with local_clusters(options, root, *shapes) if shapes else single_nodes(options, root) as started:
+        in_parallel(Server.seed_users, started)
+        servers = {server.name: server for server in started}
         if options.rates:
             fixed_rates(options, servers)
         if options.highest_rate:

@@ -42,7 +42,7 @@ def register(port: int, name: str) -> str:
 class Session:
     """A logged-in session that has opted in to the messenger extension. Exits on any error response."""
 
-    def __init__(self, port: int, name: str) -> None:
+    def __init__(self, port: int, name: str, password: str = "") -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.stream = self.socket.makefile("rb")
@@ -55,8 +55,8 @@ class Session:
             sys.exit(f"the WebSocket handshake failed: {status!r}")
         while self.stream.readline().strip():
             pass
-        self.write(frame(LOGIN, {"name": name, "pwd": name, "extend": {"tim.extensions": "1"}}))
-        self.receive(ACK)
+        self.write(frame(LOGIN, {"name": name, "pwd": password or name, "extend": {"tim.extensions": "1"}}))
+        self.account = str(self.receive(ACK)["n"])
 
     def close(self) -> None:
         self.write(b"", CLOSE)

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -11,13 +12,15 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import TypeVar
 
 from .cgroups import Cgroup
 from .cluster import NAME
 from .databases import Postgres
+from .statements import StatementCounter, counting_statements
 from .support import Figures, free_port, run
 from .usage import children
 
@@ -43,10 +46,12 @@ def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> li
 class Shape:
     nodes: int
     databases: int
-    conversations: int
-    has_limits: bool
+    conversations: int = 0
+    has_limits: bool = False
     empty_databases: int = 0
-    has_offline_notices: bool = True
+    counts_statements: bool = False
+    # Further sections of the nodes' configuration.
+    config: Figures = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -65,14 +70,21 @@ class Node:
         status: Figures = json.loads(self.get("status"))
         return status
 
+    @cached_property
+    def ports(self) -> dict[str, int]:
+        addresses = self.status()["addresses"]
+        return {name: int(addresses[name].rpartition(":")[2]) for name in ("client", "peer")}
+
+    def series(self) -> dict[str, float]:
+        lines = (line.rpartition(" ") for line in self.get("metrics").splitlines() if line.startswith("tim_"))
+        return {series: float(value) for series, _, value in lines}
+
     def metrics(self) -> dict[str, float]:
         """Returns each metric summed over its labels."""
         sums: dict[str, float] = {}
-        for line in self.get("metrics").splitlines():
-            if line.startswith("tim_"):
-                series, _, value = line.rpartition(" ")
-                name = series.partition("{")[0]
-                sums[name] = sums.get(name, 0) + float(value)
+        for series, value in self.series().items():
+            name = series.partition("{")[0]
+            sums[name] = sums.get(name, 0) + value
         return sums
 
 
@@ -93,7 +105,7 @@ def manifest(shape: Shape, databases: list[Postgres]) -> str:
     config = {
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
         "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
-        "sessions": {"offline_notices": shape.has_offline_notices},
+        **shape.config,
     }
     spec = {
         "replicas": shape.nodes,
@@ -116,7 +128,7 @@ class Deployment:
         self.directory.chmod(0o711)
         self.nodes: list[Node] = []
         self.databases: list[Postgres] = []
-        self.addresses: list[Figures] = []
+        self.counters: list[StatementCounter] = []
         self.limits: list[tuple[Cgroup, int]] = []
         self.processes = ExitStack()
 
@@ -135,12 +147,22 @@ class Deployment:
         if (self.directory / ".tim" / NAME).exists():
             self.tim("down")
 
+    def scale(self, replicas: int) -> None:
+        self.tim(f"scale {NAME} --replicas {replicas} --wait --timeout 5m")
+
+    def kill_last(self) -> None:
+        """Kills the last node, which `tim up` then restarts."""
+        status = json.loads(self.tim("status --wait-for healthy --timeout 1m -o json"))
+        os.kill(status["nodes"][-1]["pid"], signal.SIGKILL)
+
     def start_database(self, number: int) -> None:
         directory = self.directory / f"server-{number}"
         directory.mkdir()
         directory.chmod(0o711)
         database = self.processes.enter_context(closing(Postgres(directory)))
         self.databases.append(database)
+        if self.shape.counts_statements:
+            self.counters.append(self.processes.enter_context(counting_statements(database)))
         self.confine(database.pid, DATABASE_PERCENT)
 
     def confine(self, pid: int, percent: int) -> None:
@@ -156,7 +178,6 @@ class Deployment:
         for found in json.loads(self.tim("status --wait-for healthy --timeout 5m -o json"))["nodes"]:
             if (node := Node(found["pid"], found["adminUrl"])) not in self.nodes:
                 self.nodes.append(node)
-                self.addresses.append(node.status()["addresses"])
                 self.confine(node.pid, NODE_PERCENT)
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
         while pending := [work for node in self.nodes for work in self.pending_work(node)]:

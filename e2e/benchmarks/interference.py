@@ -10,10 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
-from .app_load import Server
+from .app_load import Step, run_app
 from .client import PING, Rejected, Session, frame, register
 from .growth import header, row
 from .messenger import OTHERS_LOAD, fill_rooms, whole_scan
+from .node import Site
+from .servers import Server
 from .support import spread
 
 QUERIES = ("nothing", "first-sync", "token-sync", "search")
@@ -38,22 +40,23 @@ class Result:
 
 def others_p99(server: Server) -> float:
     """Returns infinity if a message was refused."""
-    assert server.site
-    figures = server.site.load(server.pids["node"][0], OTHERS_LOAD)
+    assert isinstance(server.host, Site)
+    figures = server.host.load(server.nodes[0].pid, OTHERS_LOAD)
     return math.inf if figures["checks"]["refused"] else float(figures["delivery"]["p99Milliseconds"])
 
 
 def sync_burst(server: Server, kind: str) -> Result:
     p99: list[float] = []
-    run = server.measure("bare", BURST_RATE, f"--sync-burst {kind}", lambda: p99.append(others_p99(server)))
+    step = Step(kind, BURST_RATE, server.options.duration, lambda: p99.append(others_p99(server)))
+    (run,) = run_app(server, f"--clients bare --sync-burst {kind}", [step])
     syncs, clients = run.request("sync"), server.options.sessions
     answered, slowest = syncs["count"] - syncs["errors"], (syncs["latency"] or {}).get("maxMilliseconds", 0)
     return Result(p99[0], clients, answered, answered // clients, syncs["errors"], slowest)
 
 
 def searcher(server: Server) -> Session:
-    assert server.site
-    port, name = server.site.ports["client"], f"searcher-{secrets.token_hex(4)}"
+    assert isinstance(server.host, Site)
+    port, name = server.host.ports["client"], f"searcher-{secrets.token_hex(4)}"
     register(port, name)
     session = Session(port, name)
     session.catch_up()
@@ -96,9 +99,10 @@ def report_interference(options: argparse.Namespace, cases: Mapping[tuple[str, .
             if queries == "search"
         }
         for server in {build: server for (build, _), server in cases.items()}.values():
-            assert server.site
+            assert isinstance(server.host, Site)
+            server.await_caches()
             # Registers the other accounts, so that their load starts before a burst.
-            server.site.load(server.pids["node"][0], f"{OTHERS_LOAD} --duration 1ms")
+            server.host.load(server.nodes[0].pid, f"{OTHERS_LOAD} --duration 1ms")
         for _ in range(options.runs):
             for (build, queries), server in cases.items():
                 if queries == "nothing":

@@ -71,7 +71,7 @@ def generating(deployment: Deployment, arguments: str) -> Iterator[Generator]:
     pairs = deployment.shape.conversations
     command = [str(deployment.program), *f"bench direct --chain --window 1 --pairs {pairs} {arguments} -o json".split()]
     for number in placement(len(deployment.nodes)):
-        command += ["--url", f"ws://{deployment.addresses[number]['client']}/tim"]
+        command += ["--url", f"ws://127.0.0.1:{deployment.nodes[number].ports['client']}/tim"]
     env = os.environ | {"XDG_DATA_HOME": str(deployment.directory)}
     with (
         tempfile.TemporaryFile("w+") as log,
@@ -162,7 +162,7 @@ class Run:
 
 def measure(deployment: Deployment, arguments: str) -> Run:
     """Measures a filled deployment from the end of the logins to the last delivery, under its CPU limits."""
-    peer_ports = [int(each["peer"].rpartition(":")[2]) for each in deployment.addresses]
+    peer_ports = [node.ports["peer"] for node in deployment.nodes]
     base = sample(deployment)
     with generating(deployment, f"--no-friends {arguments}") as generator:
         last_sample_below(deployment, generator, base, LOGINS, deployment.shape.conversations - LIMITED_LOGINS)

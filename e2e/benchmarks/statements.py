@@ -23,9 +23,6 @@ class Statement:
     calls: int
     milliseconds: float
 
-    def begins_transaction(self) -> bool:
-        return self.text.lstrip().upper().startswith(("BEGIN", "START TRANSACTION"))
-
 
 @dataclass(frozen=True)
 class StatementCounter:

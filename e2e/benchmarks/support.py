@@ -1,10 +1,12 @@
 """Runs commands and summarises results."""
 
+import math
 import resource
 import socket
 import statistics
 import subprocess
 import sys
+import time
 from typing import Any
 
 Figures = dict[str, Any]
@@ -27,6 +29,18 @@ def free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
+
+
+def sleep_until(moment: float) -> None:
+    time.sleep(max(0, moment - time.monotonic()))
+
+
+def percentile(latency: Figures | None, which: str = "p99") -> float:
+    return float(latency[f"{which}Milliseconds"]) if latency else math.nan
+
+
+def times(value: float, base: float) -> str:
+    return f"{value / base:.2f}×" if base else ""
 
 
 def rate(figures: Figures) -> float:

@@ -9,7 +9,6 @@ from collections import deque
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from .app_load import STARTUP_SECONDS, sleep_until
 from .client import PING, Session, frame, register
 from .databases import Postgres
 from .growth import header, row
@@ -17,7 +16,7 @@ from .idle import SESSIONS_CONFIG, catch_up, connect_everyone
 from .messenger import NEW_ROOM, in_parallel, serving, synced_token
 from .node import Site, fresh_site
 from .statements import StatementCounter, counting_statements
-from .support import spread
+from .support import sleep_until, spread
 from .usage import cpu_seconds
 
 # The intervals and the page size of the TypeScript SDK.
@@ -126,14 +125,11 @@ def syncs(options: argparse.Namespace, root: Path) -> None:
     with fresh_site(options, root, "postgres", SESSIONS_CONFIG) as site:
         assert isinstance(site.database, Postgres)
         with counting_statements(site.database) as counter, serving(site, options.node) as node:
-            started = time.monotonic()
             connect_everyone(site, accounts)
             catch_up(site, accounts)
             for size in set(options.lists):
                 create_list(site, size)
-            site.database.sql("VACUUM ANALYZE")
             site.database.sql("CHECKPOINT")
-            sleep_until(started + STARTUP_SECONDS)
             header("Conversations", "Unchanged syncs without a statement", "Statements per sync", "Most statements")
             for size in options.lists:
                 unchanged_syncs(site, counter, size)

@@ -35,6 +35,10 @@ def cpu_seconds(pid: int) -> float:
     return seconds
 
 
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
 def machine_cpu_seconds() -> float:
     """Returns a counter of the time that all cores together were not idle."""
     total, *lines = Path("/proc/stat").read_text().splitlines()
