@@ -17,13 +17,18 @@ from benchmarks.app_load import CLIENTS
 from benchmarks.backup import backup
 from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
+from benchmarks.counts import counts
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
+from benchmarks.deployment import THREADS_MAX
 from benchmarks.encryption import encryption
+from benchmarks.faults import FAULTS, faults, overload, reconnect
 from benchmarks.federation import federation
+from benchmarks.friendships import friendships
 from benchmarks.growth import cost, growth, scale_out
 from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
+from benchmarks.large_room import large_room
 from benchmarks.messenger import messenger
 from benchmarks.node import fresh_site
 from benchmarks.private_contacts import private_contacts
@@ -33,6 +38,7 @@ from benchmarks.rotation import rotation
 from benchmarks.streams import streams
 from benchmarks.support import Figures, free_port, rate, run, spread
 from benchmarks.syncs import syncs
+from benchmarks.tenants import tenants
 
 MANIFEST = "{apiVersion: timcluster.io/v1alpha1, kind: TimCluster, metadata: {name: bench}, spec: {replicas: 1}}"
 
@@ -135,6 +141,61 @@ def positive(text: str) -> int:
     return int(text)
 
 
+def add_cluster_parts(add_parser: Callable[..., argparse.ArgumentParser], cli: argparse.ArgumentParser) -> None:
+    def add(measurement: Callable[[argparse.Namespace, Path], None], text: str) -> argparse.ArgumentParser:
+        name, formatter = measurement.__name__.replace("_", "-"), argparse.ArgumentDefaultsHelpFormatter
+        part = add_parser(name, parents=[cli], help=text, formatter_class=formatter)
+        part.set_defaults(part=measurement, has_own_keys=True)
+        part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+        part.add_argument("--baseline", type=program, help="a tim-node to compare with")
+        if measurement in (faults, reconnect, overload, counts):
+            part.add_argument("--clients", choices=CLIENTS, default="app", help="as in tim bench app")
+        return part
+
+    def add_other_users(part: argparse.ArgumentParser, sessions: int, offered: int, after: str) -> None:
+        part.add_argument("--databases", type=positive, default=1, help="PostgreSQL servers")
+        part.add_argument("--sessions", type=positive, default=sessions, help="on the other nodes, a multiple of 32")
+        part.add_argument("--rate", type=positive, default=offered, help="messages/s of those sessions")
+        part.add_argument("--before", default="15s", help="duration of the healthy phase")
+        part.add_argument("--after", default=after, help="duration of the phase after a fault")
+
+    part = add(faults, "kill, drain and add a node beside the users of two others")
+    add_other_users(part, 1_024, 205, "60s")
+    part.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="always in this order")
+    part.add_argument("--detection", default="5s", help="time after each fault that is reported separately")
+    part = add(reconnect, "kill a node with many sessions beside the users of two others")
+    add_other_users(part, 256, 50, "30s")
+    part.add_argument("--lost", type=positive, default=5_000, help="sessions of the killed node")
+    part = add(overload, "offer twice the sustainable rate, and then half of it")
+    part.add_argument("--units", type=positive, default=2, help="each is a CPU-limited node and database")
+    part.add_argument("--sessions", type=positive, default=256, help="per unit, a multiple of 32")
+    part.add_argument("--seconds", type=positive, default=60, help="of the overload")
+    part.add_argument("--recovery-seconds", type=positive, default=20, help="after the overload")
+    part.add_argument("--sustainable", nargs="+", type=positive, default=[], help="messages/s of --node and --baseline")
+    part.add_argument("--start", type=positive, default=50, help="without that, search from this rate per unit")
+    part.add_argument("--duration", default="5s", help="of each step of the search")
+    part.add_argument("--p99-millis", type=positive, default=500, help="delivery p99 limit of the search")
+    part = add(counts, "count statements, peer items and conversation reads")
+    part.add_argument("--nodes", nargs="+", type=int, choices=range(3, 65), default=[4, 8], metavar="N", help="3 to 64")
+    part.add_argument("--nodes-per-database", type=positive, default=4, help="sets the number of databases")
+    part.add_argument("--sessions", type=positive, default=128, help="per node, a multiple of 32")
+    part.add_argument("--rate", type=positive, default=40, help="messages/s per node")
+    part.add_argument("--seconds", type=positive, default=30, help="of each phase")
+    part = add(large_room, "write to a room on three nodes, with and without offline members")
+    part.add_argument("--online", type=positive, default=5_000, help="members of both rooms")
+    part.add_argument("--offline", type=positive, default=95_000, help="further members of the large room")
+    part.add_argument("--rate", type=positive, default=1, help="messages/s")
+    part.add_argument("--duration", default="20s", help="of each run")
+    part = add(tenants, "flood a node beside a quiet tenant")
+    part.add_argument("--rate", type=positive, default=25, help="messages/s of the quiet tenant")
+    part.add_argument("--seconds", type=positive, default=12, help="of each phase")
+    part = add(friendships, "request and accept friendships")
+    part.add_argument("--nodes", nargs="+", type=positive, default=[1, 4], help="each with a database")
+    threads = range(1, THREADS_MAX + 1)
+    part.add_argument("--concurrency", type=int, choices=threads, default=32, metavar="N", help="friendships in flight")
+    part.add_argument("--seconds", type=positive, default=5, help="limit of each run")
+
+
 def parse() -> argparse.Namespace:
     cli = argparse.ArgumentParser(add_help=False)
     cli.add_argument("--tim", type=program, required=True, help="the CLI, with a tim-node beside it")
@@ -182,6 +243,7 @@ def parse() -> argparse.Namespace:
         part.add_argument(flag, nargs="+", type=parser_of_choice, default=[], metavar=f"[baseline:]{form}", help=text)
     part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
     part.add_argument("--top-statements", type=positive, metavar="N", help="list the N most frequent SQL statements")
+    add_cluster_parts(parts.add_parser, cli)
     part = parts.add_parser("scale-out", parents=[common], help="grow from two units to four under load")
     part.set_defaults(part=scale_out)
     part.add_argument("--node", type=program, help="the tim-node to measure (default: the one beside the CLI)")
@@ -304,7 +366,8 @@ def main() -> None:
         root = (getattr(options, "keep", None) or Path(name)).resolve()
         root.mkdir(parents=True, exist_ok=True)
         root.chmod(root.stat().st_mode | 0o711)
-        needs_keys = options.part not in (clusters, cost, scale_out) and not getattr(options, "units", None)
+        has_own_keys = "has_own_keys" in options or getattr(options, "units", None)
+        needs_keys = options.part not in (clusters, cost, scale_out) and not has_own_keys
         if needs_keys and not (root / ".tim/bench").exists():
             # `tim up` creates the keys and certificates.
             (root / "bench.yaml").write_text(MANIFEST)

@@ -152,8 +152,8 @@ class Deployment:
 
     def kill_last(self) -> None:
         """Kills the last node, which `tim up` then restarts."""
-        status = json.loads(self.tim("status --wait-for healthy --timeout 1m -o json"))
-        os.kill(status["nodes"][-1]["pid"], signal.SIGKILL)
+        record = self.directory / f".tim/{NAME}/nodes/{NAME}-{len(self.nodes) - 1}/process.json"
+        os.kill(json.loads(record.read_text())["life"]["process"]["pid"], signal.SIGKILL)
 
     def start_database(self, number: int) -> None:
         directory = self.directory / f"server-{number}"
