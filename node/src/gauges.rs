@@ -6,6 +6,7 @@ use crate::status::{Rewind, resident_bytes};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
+use tim_core::schedule::{Counts, Priority};
 use tim_node_runtime::clock;
 use tim_node_service::tenants::CrossingCount;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
@@ -80,6 +81,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     );
     rebalance(node);
     repartition(node);
+    database_queues(node);
     rewind(node);
     formats(node);
     storage_key(node);
@@ -153,6 +155,33 @@ fn queue_limits(node: &Layers) -> Readings {
         of("home", u64::from(node.config.limits.home_queue_max)),
         of("login_events", node.presence_notifier.login_queue().1),
     ]
+}
+
+fn database_queues(node: &Arc<Layers>) {
+    let of = |read: fn(Counts) -> u64| {
+        let node = Arc::downgrade(node);
+        move || Weak::upgrade(&node).map_or_else(Vec::new, |node| by_priority(&node, read))
+    };
+    observe_u64(&names::DATABASE_QUEUE_LENGTH, of(|counts| counts.waiting));
+    observe_u64_counter(&names::DATABASE_QUEUE_STARTED, of(|counts| counts.started));
+}
+
+fn by_priority(node: &Layers, read: fn(Counts) -> u64) -> Readings {
+    let (store, mut readings) = (node.databases.store(), Vec::new());
+    for database in store
+        .databases()
+        .iter()
+        .filter_map(|name| store.database(name).ok())
+    {
+        for priority in Priority::ALL {
+            let attributes = vec![
+                attribute(&names::DATABASE_NAME, database.name().as_str().to_owned()),
+                attribute(&names::DATABASE_PRIORITY, priority.name()),
+            ];
+            readings.push((read(database.queue_counts(priority)), attributes));
+        }
+    }
+    readings
 }
 
 fn epochs(node: &Layers) -> Readings {

@@ -61,6 +61,7 @@ pub mod rate;
 pub mod rebalance;
 pub mod repartition;
 pub mod rewind;
+pub mod schedule;
 pub mod session;
 pub mod stream;
 pub mod streamed;

@@ -72,7 +72,6 @@ impl<J: Send + 'static> Batcher<J> {
     }
 
     /// Returns the number of queued jobs.
-    #[cfg(test)]
     pub(crate) fn length(&self) -> usize {
         self.inner.lock().jobs.len()
     }

@@ -99,5 +99,6 @@ pub use room::StandingQuery;
 pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
 #[cfg(feature = "planted-bugs")]
 pub use sql::planted::PlantedBug;
+pub use sql::queue::{Permit, Priority, Scoped};
 pub use store::{Database, Store, StoreConfig};
 pub use token::TokenRow;

@@ -25,7 +25,7 @@ pub(crate) mod page;
 pub(crate) mod planted;
 pub(crate) mod projection;
 pub(crate) mod queries;
-pub(crate) mod query_share;
+pub(crate) mod queue;
 pub(crate) mod read;
 pub(crate) mod schema;
 pub mod seal;

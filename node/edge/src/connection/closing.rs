@@ -78,6 +78,8 @@ impl Connection {
         }
         self.grant = None;
         self.tenant_session = None;
+        // They are not polled again, and may hold a place in a database's queue.
+        self.operations.clear();
         self.background.finish();
         self.writers = None;
         self.mailboxes = None;

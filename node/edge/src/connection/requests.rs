@@ -6,6 +6,7 @@ use crate::session::frames;
 use futures::FutureExt;
 use std::sync::Arc;
 use tim_node_service::{Principal, Service};
+use tim_store::Priority;
 use tim_wire::{Encoding, TimAck};
 
 impl Connection {
@@ -34,7 +35,9 @@ impl Connection {
         then: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
         if let Some(live) = &self.live {
-            self.wait(work(Arc::clone(&self.edge.service), live.principal()), then);
+            let work = work(Arc::clone(&self.edge.service), live.principal());
+            let work = Priority::Interactive.scope_for(&live.account, work);
+            self.wait(work, then);
         }
     }
 

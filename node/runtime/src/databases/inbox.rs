@@ -1,7 +1,7 @@
 //! The reads of the conversation list, sent to all databases at once.
 
 use super::Databases;
-use super::shared_read::{SharedRead, as_query};
+use super::shared_read::SharedRead;
 use crate::change_feed::Changes;
 use futures::future::try_join_all;
 use moka::policy::EvictionPolicy;
@@ -15,7 +15,9 @@ use tim_core::change_log::{Mark, Stamp};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::inbox::{Mentions, Summary};
-use tim_store::{Admitted, Annotated, Database, InboxDetails, InboxKey, InboxList, InboxQuery, StoreError};
+use tim_store::{
+    Admitted, Annotated, Database, InboxDetails, InboxKey, InboxList, InboxQuery, Priority, StoreError,
+};
 use tim_wire::TimMessage;
 
 /// Conversations per statement.
@@ -108,7 +110,9 @@ impl Databases {
         let known = cached.as_ref().map(|(list, _)| list);
         let list = self
             .at(account.as_bytes(), false, |database, epoch| async move {
-                as_query(&database, database.inbox_list(epoch, account, known)).await
+                Priority::Interactive
+                    .at_most(database.inbox_list(epoch, account, known))
+                    .await
             })
             .await?;
         if changes.stamp().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
@@ -129,13 +133,19 @@ impl Databases {
         let read = |database: Database, keys: Vec<(InboxKey, Epoch)>| async move {
             let shared = &self.queues(database.name()).inbox.summaries;
             if !shared.takes(keys.len()) {
-                return as_query(&database, database.inbox_summaries(account, &keys)).await;
+                return Priority::Interactive
+                    .at_most(database.inbox_summaries(account, &keys))
+                    .await;
             }
             let keys = keys
                 .into_iter()
                 .map(|(key, epoch)| ((account.clone(), key), epoch));
             let read = shared.run(&self.request_load, database, keys.collect(), |database, keys| {
-                Box::pin(async move { as_query(&database, database.mixed_summaries(&keys)).await })
+                Box::pin(async move {
+                    Priority::Interactive
+                        .at_most(database.mixed_summaries(&keys))
+                        .await
+                })
             });
             read.await
         };
@@ -158,7 +168,9 @@ impl Databases {
                 shared
                     .run_limited(&self.request_load, database, keys, move |database, keys| {
                         Box::pin(async move {
-                            as_query(&database, database.inbox_details(&keys, reduce, is_mention)).await
+                            Priority::Interactive
+                                .at_most(database.inbox_details(&keys, reduce, is_mention))
+                                .await
                         })
                     })
                     .await
@@ -178,7 +190,9 @@ impl Databases {
                 shared
                     .run_limited(&self.request_load, database, keys, |database, keys| {
                         Box::pin(async move {
-                            as_query(&database, database.annotations(&keys, EDIT_BYTES_MAX)).await
+                            Priority::Interactive
+                                .at_most(database.annotations(&keys, EDIT_BYTES_MAX))
+                                .await
                         })
                     })
                     .await

@@ -2,13 +2,12 @@
 
 use super::Databases;
 use super::forward::forward;
-use super::shared_read::as_query;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{MemberState, MemberStateChange};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
-use tim_store::{MemberStateId, MemberStateOutcome, ReceiptPage};
+use tim_store::{MemberStateId, MemberStateOutcome, Priority, ReceiptPage};
 use tokio::sync::oneshot;
 
 /// The most changes in one transaction.
@@ -39,7 +38,9 @@ impl Databases {
         limit: u32,
     ) -> Result<ReceiptPage, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
-            as_query(&database, database.receipts(epoch, conversation, after, limit)).await
+            Priority::Interactive
+                .at_most(database.receipts(epoch, conversation, after, limit))
+                .await
         })
         .await
     }

@@ -8,6 +8,7 @@
 //! To expose a new query of the store, add one entry to a `forward!` table.
 
 mod accounts;
+mod admission;
 mod append;
 mod attachments;
 

@@ -2,7 +2,6 @@
 
 use super::Databases;
 use super::forward::forward;
-use super::shared_read::as_query;
 use super::shown::{Next, Reader};
 use crate::session::{Input, Mailbox};
 use std::sync::Arc;
@@ -13,7 +12,8 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, 
 use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::session::{self, Event};
 use tim_store::{
-    Admitted, Annotated, AnnotatedPage, HistoryQuery, PageShape, Position, PositionQuery, StoreError,
+    Admitted, Annotated, AnnotatedPage, HistoryQuery, PageShape, Position, PositionQuery, Priority,
+    StoreError,
 };
 
 /// Fetches that run at once per database.
@@ -115,10 +115,22 @@ impl Databases {
         };
         let databases = Arc::clone(self);
         let queue = Arc::clone(&self.queues(&name).fetches);
-        queue.add(job, Duration::ZERO, FETCHES_AT_ONCE, move |jobs| {
-            let (databases, name) = (Arc::clone(&databases), name.clone());
-            async move { Box::pin(databases.fetch_all(&name, &jobs)).await }
-        });
+        queue.add(
+            job,
+            Duration::ZERO,
+            FETCHES_AT_ONCE,
+            move |mut jobs: Vec<FetchJob>| {
+                jobs.retain(|job| !job.mailbox.is_closed());
+                let (databases, name) = (Arc::clone(&databases), name.clone());
+                async move {
+                    if !jobs.is_empty() {
+                        Priority::Cursor
+                            .scope(Box::pin(databases.fetch_all(&name, &jobs)))
+                            .await;
+                    }
+                }
+            },
+        );
     }
 
     async fn fetch_all(&self, name: &DatabaseName, jobs: &[FetchJob]) {
@@ -256,7 +268,9 @@ impl Databases {
     ) -> Result<(Vec<Entry>, bool), Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
-            as_query(&database, database.visible_history(query, visibility, after)).await
+            Priority::Interactive
+                .at_most(database.visible_history(query, visibility, after))
+                .await
         })
         .await
     }
@@ -274,11 +288,9 @@ impl Databases {
     ) -> Result<AnnotatedPage, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
-            as_query(
-                &database,
-                database.annotated_history(query, visibility, after, shape),
-            )
-            .await
+            Priority::Interactive
+                .at_most(database.annotated_history(query, visibility, after, shape))
+                .await
         })
         .await
     }
@@ -295,7 +307,7 @@ impl Databases {
         let max_bytes = max_bytes.min(HISTORY_BYTES_MAX);
         self.at(&conversation.0, false, |database, epoch| async move {
             let read = database.messages_by_mid(epoch, conversation, visibility, mids, max_bytes);
-            as_query(&database, read).await
+            Priority::Interactive.at_most(read).await
         })
         .await
     }

@@ -147,15 +147,6 @@ async fn read_together<K, T>(mut requests: Vec<Request<K, T>>, read: impl Read<K
     }
 }
 
-/// Reads within the share of connections that clients' queries have.
-pub(super) async fn as_query<T>(
-    database: &Database,
-    read: impl Future<Output = Result<T, StoreError>>,
-) -> Result<T, StoreError> {
-    let _permit = database.query_permit().await?;
-    read.await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

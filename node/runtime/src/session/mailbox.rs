@@ -101,6 +101,11 @@ impl Mailbox {
         Poll::Pending
     }
 
+    /// Returns whether the session has ended.
+    pub fn is_closed(&self) -> bool {
+        self.inner.lock().closed
+    }
+
     /// Closes the mailbox and returns the pending inputs.
     pub fn close(&self) -> Vec<Input> {
         let mut inner = self.inner.lock();

@@ -21,7 +21,7 @@ use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
-use crate::sql::query_share::QueryShare;
+use crate::sql::queue::Queues;
 use crate::sql::state_cache::StateCache;
 use crate::sql::timeline::{Seen, Timelines};
 use crate::sql::topology::Topology;
@@ -88,7 +88,7 @@ pub(crate) struct Inner {
     pub(crate) dsn: Dsn,
     pub(crate) connections: Connections,
     pub(crate) limits: Limits,
-    pub(crate) queries: QueryShare,
+    pub(crate) queues: Queues,
     pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
@@ -284,7 +284,7 @@ impl Database {
         let connections = Connections::new(&dsn.target, limits);
         Self {
             inner: Arc::new(Inner {
-                queries: QueryShare::new(connections.readers_max()),
+                queues: Queues::new(&connections),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
                 timeline: shared.timelines.of(&name),
                 connections,
@@ -358,7 +358,7 @@ impl Database {
     pub fn limit_connections(&self, most: u32) {
         if let Connections::Server(pool) = &self.inner.connections {
             pool.limit(most);
-            self.inner.queries.resize(self.inner.connections.readers_max());
+            self.inner.queues.resize(self.inner.connections.readers_max());
         }
     }
 

@@ -29,6 +29,7 @@ use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
 use crate::sql::large_reads::LargeReads;
 use crate::sql::marks::Written;
+use crate::sql::queue::Permit;
 use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::store::Database;
 
@@ -53,6 +54,8 @@ enum Inner {
 /// An open transaction.
 pub(crate) struct Transaction {
     inner: Inner,
+    /// Dropped after `inner`, so that the next request finds the connection idle.
+    permit: Permit,
     pub(crate) database: Database,
     /// The fences taken so far.
     pub(crate) fences: Vec<Fence>,
@@ -362,7 +365,12 @@ impl Transaction {
     /// Rolls back. Nothing is changed, even if that fails.
     #[tim_macros::boxed]
     pub(crate) async fn rollback(self) {
-        let Self { inner, database, .. } = self;
+        let Self {
+            inner,
+            database,
+            permit: _permit,
+            ..
+        } = self;
         let rolled_back = match inner {
             Inner::Server(lease) => lease.into_inner().rollback().await,
             Inner::Sqlite(inner) => database.limited(inner.rollback()).await,
@@ -417,13 +425,27 @@ impl Database {
         access: Access,
         isolation: Isolation,
     ) -> Result<Transaction, StoreError> {
+        let permit = self.connection_permit(access).await?;
+        self.begin_permitted(permit, access, isolation).await
+    }
+
+    #[tim_macros::boxed]
+    async fn begin_permitted(
+        &self,
+        permit: Permit,
+        access: Access,
+        isolation: Isolation,
+    ) -> Result<Transaction, StoreError> {
         self.count_statement();
         let mark = self.mark();
         let span = self.statement_span(summary("BEGIN", ""));
         let inner = match &self.inner.connections {
             Connections::Server(pool) => {
                 let begun = pool.begin(isolation).instrument(span).await;
-                Inner::Server(Mutex::new(begun.map_err(|error| self.driver_error(error))?))
+                let begun = begun.map_err(|error| self.driver_error(error));
+                Inner::Server(Mutex::new(
+                    begun.inspect_err(|error| self.inner.queues.fail_waiting(error))?,
+                ))
             }
             Connections::Sqlite(pools) => {
                 let begun = SqliteTransaction::begin(pools.of(access), access)
@@ -432,7 +454,7 @@ impl Database {
                 Inner::Sqlite(begun.map_err(|error| self.error(error))?)
             }
         };
-        Ok(self.transaction(inner, mark, access))
+        Ok(self.transaction(inner, permit, mark, access))
     }
 
     /// Applies the statement timeout to work on SQLite.
@@ -443,9 +465,10 @@ impl Database {
         }
     }
 
-    fn transaction(&self, inner: Inner, mark: Mark, access: Access) -> Transaction {
+    fn transaction(&self, inner: Inner, permit: Permit, mark: Mark, access: Access) -> Transaction {
         Transaction {
             inner,
+            permit,
             mark,
             database: self.clone(),
             fences: Vec::new(),
@@ -471,13 +494,19 @@ impl Database {
         B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
         B: for<'t> SendBody<'t, T> + Copy + Send + Sync + 'a,
     {
-        Box::pin(self.retry(access, Box::new(body)))
+        Box::pin(self.retry(access, Box::new(body), None))
     }
 
-    async fn retry<T>(&self, access: Access, work: Box<dyn Work<T> + '_>) -> Result<T, StoreError> {
+    /// `permit` serves the first attempt.
+    async fn retry<T>(
+        &self,
+        access: Access,
+        work: Box<dyn Work<T> + '_>,
+        mut permit: Option<Permit>,
+    ) -> Result<T, StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
-            let error = match self.attempt(access, &*work).await {
+            let error = match self.attempt(access, &*work, permit.take()).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
@@ -485,8 +514,16 @@ impl Database {
         }
     }
 
-    async fn attempt<T>(&self, access: Access, work: &dyn Work<T>) -> Result<T, StoreError> {
-        let mut transaction = self.begin(access).await?;
+    async fn attempt<T>(
+        &self,
+        access: Access,
+        work: &dyn Work<T>,
+        permit: Option<Permit>,
+    ) -> Result<T, StoreError> {
+        let mut transaction = match permit {
+            Some(permit) => self.begin_permitted(permit, access, Isolation::Session).await?,
+            None => self.begin(access).await?,
+        };
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
         let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
         // An error drops the transaction, which rolls it back before the connection is reused.

@@ -377,30 +377,3 @@ async fn full_tidb_is_refused_by_name() {
         "{report}"
     );
 }
-
-/// A permit opens no connection, so the server need not respond.
-#[tokio::test(start_paused = true)]
-async fn queries_get_half_of_the_connections_and_wait_ten_seconds_for_one() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let dsn = format!("postgres://tim@{}/tim", listener.local_addr().unwrap());
-    let database = limited(&dsn, patient(16));
-    for (limit, share) in [(None, 8), (Some(5), 2), (Some(1), 1), (Some(100), 8)] {
-        if let Some(limit) = limit {
-            database.limit_connections(limit);
-        }
-        let mut permits = Vec::new();
-        for _ in 0..share {
-            permits.push(database.query_permit().await.unwrap());
-        }
-        let started = tokio::time::Instant::now();
-        let error = database.query_permit().await.unwrap_err();
-        assert!(matches!(error, StoreError::Overloaded { .. }), "{error}");
-        assert_eq!(started.elapsed().as_secs(), 10);
-        let release = async {
-            tokio::time::sleep(Duration::from_secs(9)).await;
-            drop(permits.pop());
-        };
-        let (permit, ()) = tokio::join!(database.query_permit(), release);
-        drop(permit.unwrap());
-    }
-}

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tim_node_service::accounts::{Requester, blocks};
 use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger};
+use tim_store::Priority;
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
@@ -52,6 +53,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                 .await
                 .map_err(Refusal::from)
         };
+        let work = Priority::Interactive.scope_for(&live.account, work);
         match ordering {
             Ordering::Background => {
                 connection.in_background(kind, work, |connection, result| call.respond(connection, result))

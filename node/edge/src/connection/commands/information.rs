@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_service::{Error, Service};
+use tim_store::Priority;
 use tim_wire::{Command, Encoding, ErrorCode, TimNodes, WireStruct};
 
 /// Records read at once. Each may have 64 KiB.
@@ -109,7 +110,9 @@ fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_
     // Take from the end, so that the remaining IDs are not moved.
     let some = ids.split_off(ids.len().saturating_sub(READ_AT_ONCE));
     connection.begin_when_read(Box::pin(async move {
-        let found = S::read(service, viewer, some).await;
+        let found = Priority::Interactive
+            .scope_for(&viewer.clone(), S::read(service, viewer, some))
+            .await;
         let continuation: Continuation = Box::new(move |connection| match found {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
             Ok(mut found) => {

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use tim_core::conversation::Operation;
 use tim_node_runtime::clock;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
+use tim_store::Priority;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
@@ -53,7 +54,9 @@ pub(super) fn submit(
         Err(error) => return fail(connection, error),
     };
     connection.call(
-        |service, principal| async move { service.send_path.prepare(&principal, command).await },
+        |service, principal| {
+            Priority::Commit.scope(async move { service.send_path.prepare(&principal, command).await })
+        },
         move |connection, prepared| match prepared {
             Ok(Prepared::Store(draft)) => enqueue(connection, frame, draft),
             Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, unmoderated),

@@ -122,6 +122,10 @@ attributes! {
         description: "name of the bounded queue",
     }
 
+    DATABASE_PRIORITY = "tim.database.priority" {
+        description: "`commit`, `cursor`, `interactive`, `login`, `repair`",
+    }
+
     LOGIN_OUTCOME = "tim.login.outcome" {
         description: "`accepted`, `resumed` (with a used token), `refused`, `busy`, `failed`",
     }

@@ -649,6 +649,18 @@ metrics! {
         description: "conversations whose messages a commit stored in PostgreSQL without reading their state",
     }
 
+    DATABASE_QUEUE_LENGTH: Gauge = "tim.database.queue.length" {
+        unit: "{transaction}",
+        description: "transactions and reads that wait for their turn at a database",
+        attributes: [DATABASE_NAME, DATABASE_PRIORITY],
+    }
+
+    DATABASE_QUEUE_STARTED: Counter = "tim.database.queue.started" {
+        unit: "{transaction}",
+        description: "transactions and reads that have got their turn at a database",
+        attributes: [DATABASE_NAME, DATABASE_PRIORITY],
+    }
+
     DATABASE_REACHABLE: Gauge = "tim.database.reachable" {
         unit: "1",
         description: "1 if the database is reachable",

@@ -38,15 +38,19 @@ impl Database {
     }
 
     async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>, is_single: bool) -> Result<T, StoreError> {
+        let mut permit = self.connection_permit(Access::Read).await?;
         let unlocked = match &self.inner.connections {
             Connections::Sqlite(pools) if is_single => {
                 let begun = Box::pin(SqliteTransaction::begin(pools.of(Access::Read), Access::Read)).await;
-                let inner = Inner::Sqlite(begun.map_err(|error| self.error(error))?.unlocked());
-                Some(self.transaction(inner, self.mark(), Access::Read))
+                Some(Inner::Sqlite(
+                    begun.map_err(|error| self.error(error))?.unlocked(),
+                ))
             }
             _ => self.begin_unlocked(),
         };
-        if let Some(mut transaction) = unlocked {
+        if let Some(inner) = unlocked {
+            let mut transaction = self.transaction(inner, permit, self.mark(), Access::Read);
+            transaction.is_unlocked = self.engine() != Engine::Sqlite;
             let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
             let unknown_before = unknown_keys();
             let result = match work.run(&mut transaction).await {
@@ -61,22 +65,18 @@ impl Database {
                 Ok(value) if unknown_keys() == unknown_before => return Ok(value),
                 // The server has ended the statement, and would do so again.
                 Err(error @ StoreError::Timeout { .. }) if is_connected => return Err(error),
-                Ok(_) | Err(_) => {}
+                Ok(_) | Err(_) => permit = transaction.permit,
             }
         }
-        self.retry(Access::Read, work).await
+        self.retry(Access::Read, work, Some(permit)).await
     }
 
     /// Not on MySQL, where a proxy may send a statement outside a transaction to a replica.
-    fn begin_unlocked(&self) -> Option<Transaction> {
+    fn begin_unlocked(&self) -> Option<Inner> {
         let (Connections::Server(pool), Engine::Postgres) = (&self.inner.connections, self.engine()) else {
             return None;
         };
-        let inner = Inner::Server(Mutex::new(pool.begin_unlocked()?));
-        Some(Transaction {
-            is_unlocked: true,
-            ..self.transaction(inner, self.mark(), Access::Read)
-        })
+        Some(Inner::Server(Mutex::new(pool.begin_unlocked()?)))
     }
 
     /// Keeps fences that were just read, in place of those that they overlap.
