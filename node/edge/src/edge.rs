@@ -4,9 +4,11 @@ use crate::branding::Branding;
 use crate::pool::Pool;
 use crate::small_readers::SmallReaders;
 use crate::wheel::Wheel;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_config::NodeConfig;
+use tim_core::schedule::LoginLimit;
 use tim_core::session;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::backlog::Backlog;
@@ -37,6 +39,7 @@ pub struct Edge {
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
     pub(crate) fetches: Arc<Semaphore>,
+    pub(crate) logins: Mutex<LoginLimit>,
     pub(crate) branding: Branding,
 }
 
@@ -58,6 +61,7 @@ impl Edge {
             throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
             fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
+            logins: Mutex::default(),
             branding: Branding::load(&config.chat_page)?,
             runtime,
             service,

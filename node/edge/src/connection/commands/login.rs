@@ -15,6 +15,7 @@ use tim_node_runtime::session::{CloseReason, Sender};
 use tim_node_service::Error;
 use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
+use tim_store::Priority;
 use tim_telemetry::{attribute, names};
 use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 use tokio::time::Instant;
@@ -36,12 +37,24 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             return refused(connection, refusal, encoding, begun);
         }
     };
+    let waiting = connection.edge.runtime.databases.waiting_logins();
+    let retry_ms = connection.edge.logins.lock().retry_ms(waiting);
+    if let Some(retry_ms) = retry_ms {
+        // The SDKs parse the end of this text.
+        let detail = format!("too many logins wait for the databases; try again in {retry_ms} ms");
+        return refused(connection, Refusal::overloaded(&detail), encoding, begun);
+    }
     let frame = frame.clone();
     let (accounts, from) = (Arc::clone(&connection.edge.service.accounts), connection.address);
     connection.wait(
-        async move { (login::log_in(&accounts, &auth, from).await, auth) },
+        Priority::Login.scope(async move { (login::log_in(&accounts, &auth, from).await, auth) }),
         move |connection, (outcome, auth)| match outcome {
             Ok(logged_in) => {
+                connection
+                    .edge
+                    .logins
+                    .lock()
+                    .accepted(begun.elapsed().as_millis() as u64);
                 accepted(connection, logged_in, auth, encoding, begun);
                 if let Some(live) = &mut connection.live {
                     live.learn(&connection.edge, &frame);
