@@ -137,19 +137,23 @@ impl Core {
 
     /// Reconnects until a login is refused.
     pub(crate) async fn run(self: Arc<Self>, mut first: Option<Session>) {
-        let mut failures = 0;
+        let (mut failures, mut refusals) = (0, 0);
         for attempt in 0.. {
             let started = Instant::now();
             let session = match first.take() {
                 Some(session) => Ok(session),
                 None => Box::pin(self.reconnect(attempt)).await,
             };
+            if session.is_ok() {
+                refusals = 0;
+            }
             let error = match session {
                 Ok(session) => Box::pin(self.serve(session)).await,
                 Err(Error::Rejected { .. }) => Error::LoginRequired,
                 Err(error) => error,
             };
             let reason = error.to_string();
+            let requested = tim_client::backoff::after_refusal(&reason, &mut refusals, rand::random());
             match error {
                 Error::LoginRequired | Error::Closed => return self.set_status(Status::LoginRequired),
                 error if error.is_of_store() => self.set_status(Status::StoreFailed { reason }),
@@ -160,7 +164,7 @@ impl Core {
             } else {
                 failures + 1
             };
-            sleep(backoff(failures)).await;
+            sleep(requested.unwrap_or_else(|| backoff(failures))).await;
         }
     }
 

@@ -6,6 +6,11 @@ use std::time::Duration;
 use crate::ReconnectPolicy;
 
 const DOUBLINGS_MAX: u32 = 16;
+/// The jitter after a first retry time.
+const SPREAD_MIN: Duration = Duration::from_secs(1);
+const SPREAD_MAX: Duration = Duration::from_secs(30);
+/// A longer retry time is shortened to this.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The `chance` that leaves a delay whole.
 pub(crate) const NO_JITTER: f64 = 1.0;
@@ -17,6 +22,21 @@ pub(crate) const NO_JITTER: f64 = 1.0;
 pub fn delay(min: Duration, max: Duration, earlier_failures: u32, chance: f64) -> Duration {
     let doubled = min.saturating_mul(1 << earlier_failures.min(DOUBLINGS_MAX));
     doubled.min(max).mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
+}
+
+/// Like [`delay`], with full jitter and at most 30 s, for clients that an overloaded server has failed together.
+#[must_use]
+pub fn spread(min: Duration, earlier_failures: u32, chance: f64) -> Duration {
+    delay(min, SPREAD_MAX, earlier_failures, NO_JITTER).mul_f64(chance.clamp(0.0, 1.0))
+}
+
+/// If the text of a failed login names a retry time, counts it in `refusals` and returns that time plus jitter.
+pub fn after_refusal(reason: &str, refusals: &mut u32, chance: f64) -> Option<Duration> {
+    let (milliseconds, _) = reason.split_once("try again in ")?.1.split_once(" ms")?;
+    let retry_time = Duration::from_millis(milliseconds.parse().ok()?).min(RETRY_TIME_MAX);
+    let jitter = spread(SPREAD_MIN, *refusals, chance);
+    *refusals = refusals.saturating_add(1);
+    Some(retry_time + jitter)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,6 +137,17 @@ mod tests {
             .collect();
         assert_eq!(seen, [(100, 2), (200, 0), (300, 1), (300, 2)]);
         assert_eq!(attempts.last().map(|attempt| attempt.number), Some(4));
+    }
+
+    #[test]
+    fn retry_time_is_followed_by_full_jitter_of_up_to_30_s() {
+        let mut refusals = 0;
+        let mut wait =
+            |reason: &str, chance| after_refusal(reason, &mut refusals, chance).map(|wait| wait.as_millis());
+        assert_eq!(wait("5104: busy", 1.0), None);
+        let waits = [1.0, 1.0, 0.5, 0.0, 1.0, 1.0].map(|chance| wait("5104: try again in 1500 ms", chance));
+        assert_eq!(waits, [2_500, 3_500, 3_500, 1_500, 17_500, 31_500].map(Some));
+        assert_eq!(wait("try again in 999999999999 ms", 0.0), Some(60_000));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 // Keeps one login alive across WebSocket connections.
 
+import { retryTimeMs } from "./backoff.ts";
 import { Code, rejection, TimError } from "./errors.ts";
 import { Failover } from "./failover.ts";
 import { type Account, type HttpOptions, route } from "./http.ts";
@@ -142,7 +143,7 @@ export class Connection {
     if (this.state === "closed") return;
     this.#abandon(false);
     this.#isInBackoff = true;
-    this.#after(this.#failover.failed(draining, Math.random()), () => this.#open());
+    this.#after(this.#failover.failed(draining, Math.random(), retryTimeMs(error.message)), () => this.#open());
     this.#enter("reconnecting", error);
   }
 

@@ -1,9 +1,10 @@
 // Chooses where and when to reconnect. No I/O.
 
-import { backoffMs } from "./backoff.ts";
+import { backoffMs, spreadMs } from "./backoff.ts";
 import { normalizeUrl } from "./platform.ts";
 
 const BACKOFF_MS = { first: 100, max: 5000 } as const;
+const SPREAD_FIRST_MS = 1000;
 const ROUTED_MAX = 8;
 
 export class Failover {
@@ -11,6 +12,8 @@ export class Failover {
   /** The URL in use comes first. */
   #urls: string[];
   #failures = 0;
+  /** The failures that named a retry time. */
+  #refusals = 0;
 
   constructor(urls: string[]) {
     if (urls.length === 0 || !urls.every(isWebSocketUrl)) {
@@ -37,16 +40,17 @@ export class Failover {
   }
 
   /** Selects the next URL and returns the delay in milliseconds. `random` is between 0 and 1. */
-  failed(draining: boolean, random: number): number {
+  failed(draining: boolean, random: number, retryTimeMs?: number): number {
     const failures = this.#failures++;
     // The first retry stays in the data centre, because usually only one node has failed.
     if (failures > 0 || this.#given.includes(this.#urls[1] ?? "")) this.#urls.push(this.#urls.shift() as string);
+    if (retryTimeMs !== undefined) return retryTimeMs + spreadMs(SPREAD_FIRST_MS, this.#refusals++, random);
     return draining && failures === 0 ? 0 : backoffMs(BACKOFF_MS, failures, random);
   }
 
   /** The connection has proved stable. */
   reset(): void {
-    this.#failures = 0;
+    this.#failures = this.#refusals = 0;
   }
 }
 

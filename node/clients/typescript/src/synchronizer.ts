@@ -1,6 +1,6 @@
 // Decides when to sync the conversation list, and runs one sync at a time.
 
-import { backoffMs } from "./backoff.ts";
+import { spreadMs } from "./backoff.ts";
 import { Accuracy, afterMessage, type Changes, ConversationList, type SavedList } from "./conversation_list.ts";
 import { Code, TimError } from "./errors.ts";
 import type { ConversationSummary, Response } from "./extension.ts";
@@ -14,7 +14,7 @@ const DELAY_MS = {
   [Accuracy.Approximate]: 5000,
   [Accuracy.Unknown]: 300,
 } as const;
-const BACKOFF_MS = { first: 5000, max: 60_000 } as const;
+const BACKOFF_FIRST_MS = 5000;
 const PAGES_MAX = 1000;
 
 interface Host {
@@ -125,7 +125,7 @@ export class Synchronizer {
       this.#failures = this.#backoffUntil = 0;
       this.#schedule(DELAY_MS[this.list.accuracy]);
     } catch (error) {
-      const backoff = backoffMs(BACKOFF_MS, this.#failures++, 0); // without jitter
+      const backoff = spreadMs(BACKOFF_FIRST_MS, this.#failures++);
       if (error instanceof TimError && error.kind === "unsupported") this.stop();
       this.#backoffUntil = clock() + backoff;
       this.#cancelTimer();

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { retryTimeMs } from "../dist/backoff.js";
 import { Failover } from "../dist/failover.js";
 import { Inbox, identity } from "../dist/inbox.js";
 import { fromExtend } from "../dist/model.js";
@@ -53,6 +54,13 @@ test("backoff doubles up to 5 s, and only the first drain skips it", () => {
   assert.deepEqual(delays, [0, 200, 400, 800, 1600, 3200, 5000, 5000]);
   failover.reset();
   assert.equal(failover.failed(false, 1), 50);
+});
+
+test("a retry time is followed by full jitter of up to 30 s", () => {
+  const [failover, retry] = [new Failover(["ws://a/"]), retryTimeMs("too many logins; try again in 1500 ms")];
+  const delays = [0, 0, 0.5, 1, 0, 0].map((random) => failover.failed(false, random, retry));
+  assert.deepEqual(delays, [2500, 3500, 3500, 1500, 17_500, 31_500]);
+  assert.deepEqual(["busy", "try again in 999999999999 ms"].map(retryTimeMs), [undefined, 60_000]);
 });
 
 function outbox(capacity = 10) {

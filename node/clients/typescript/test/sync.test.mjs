@@ -207,14 +207,15 @@ test("a rejected token restarts the list", async (context) => {
 
 test("failures are retried with backoff and reported once", async (context) => {
   const { respond, advance, tokens, errors, sync } = await setUp(context);
-  for (const [attempts, backoff] of [[1, 5000], [2, 10_000]]) {
+  context.mock.method(Math, "random", () => 0.75);
+  for (const [attempts, backoff] of [[1, 1250], [2, 2500], [3, 5000], [4, 7500]]) {
     await respond(new TimError("rejected", "busy", { code: 5104 }));
     sync.invalidate();
     await advance(backoff - 1);
     assert.equal(tokens.length, attempts);
     await advance(1);
   }
-  assert.deepEqual([tokens.length, errors.length], [3, 1]);
+  assert.deepEqual([tokens.length, errors.length], [5, 1]);
 });
 
 /** One conversation on a server with a single data centre. */

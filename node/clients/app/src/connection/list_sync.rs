@@ -10,7 +10,7 @@ use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
 use tim_client::wire::{ErrorCode, TimUserBean};
 use tokio::time::{sleep, timeout};
 
-use super::{Link, backoff};
+use super::Link;
 use crate::state::{Listed, State};
 use crate::store::{Kind, Scope};
 use crate::timeline_state::{END, Input, Messages as _};
@@ -22,6 +22,8 @@ const PROFILES_PER_REQUEST: usize = 100;
 const INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after a sync, in which further reasons for one accumulate.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The longest wait after a first failure.
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
 impl Link {
     pub(super) async fn keep_list_synced(self: Arc<Self>) -> Result<()> {
@@ -39,7 +41,7 @@ impl Link {
                 Err(error) if error.is_of_store() => return Err(error),
                 Err(error) => {
                     tracing::debug!(%error, "cannot sync the conversation list");
-                    sleep(backoff(failures)).await;
+                    sleep(tim_client::backoff::spread(BACKOFF_MIN, failures, rand::random())).await;
                     failures = failures.saturating_add(1);
                 }
                 Ok(()) => {

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use self::serve::Ended;
-use crate::backoff::{Attempt, Backoff};
+use crate::backoff::{Attempt, Backoff, after_refusal};
 use crate::connection::{LoggedIn, Socket};
 use crate::login::Login;
 use crate::session::{Outgoing, Session, Waiting};
@@ -175,13 +175,15 @@ impl Driver {
             .draining(draining)
             // A single short-lived connection does not increase the backoff.
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
-        let mut reason = reason;
+        let (mut reason, mut refusals) = (reason, 0);
         let mut refused = vec![false; self.login.host_count()];
-        while let Some(attempt) = backoff.next(rand::random()) {
+        while let Some(mut attempt) = backoff.next(rand::random()) {
             let host = self.login.host_of(attempt.address);
             if refused[host] {
                 continue;
             }
+            let requested = after_refusal(&reason, &mut refusals, rand::random());
+            attempt.wait = attempt.wait.max(requested.unwrap_or_default());
             self.tell_reconnecting(&attempt, &reason);
             match self.attempt(attempt).await? {
                 Ok((socket, LoggedIn { node, rewind_epoch })) => {
