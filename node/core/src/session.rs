@@ -91,6 +91,8 @@ pub enum Event {
     /// The frame with this sync ID, and all later ones, are still queued for the client's connection. They cannot have
     /// been acknowledged, and resending them would not help. Pass this before [`Event::Timer`].
     Unwritten(u32),
+    /// The node has yet to read some of the client's frames, which may be confirmations. Pass this before [`Event::Timer`].
+    InputUnread,
     /// The result of [`crate::delivery::Ledger::lossless_since`]. Given before [`Event::Timer`], it lets the session skip a
     /// periodic search that is due.
     LosslessSince(Moment),

@@ -119,7 +119,7 @@ enum Wake {
     Done(Continuation),
     /// A streamed message or a background request has its outcome.
     Finished(Continuation),
-    /// Mailboxes have queued frames.
+    /// Mailboxes or a timer may have queued frames.
     Queued,
     Unreadable(CloseReason),
     /// An unauthenticated client has exceeded the size limit for logins.
@@ -256,7 +256,10 @@ impl Connection {
         }
         let mut inputs = Vec::new();
         if self.mailbox.poll_take(context, &mut inputs).is_ready() {
-            return Poll::Ready(Wake::Inputs(inputs));
+            return Poll::Ready(match inputs.is_empty() && self.live.is_some() {
+                true => self.timer(socket, context),
+                false => Wake::Inputs(inputs),
+            });
         }
         if let Some(writers) = &mut self.writers
             && let Poll::Ready(respond) = writers.poll_finished(context)

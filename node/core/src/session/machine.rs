@@ -146,6 +146,7 @@ impl Session {
                 let due = now.plus_ms(self.config.confirm_timeout_ms);
                 self.unconfirmed.postpone(sync_id, due);
             }
+            Event::InputUnread => self.unconfirmed.postpone_all(now.plus_ms(self.config.retry_ms)),
             Event::Erased { conversation, mid } => self.erased(now, conversation, mid, effects),
             Event::TooLarge => self.pass_over_large(),
             Event::OfflineRequested => self.offline_requested(now, effects),

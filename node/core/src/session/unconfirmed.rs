@@ -171,6 +171,13 @@ impl Unconfirmed {
         }
     }
 
+    /// Extends the timeout of all frames to at least `due`.
+    pub(super) fn postpone_all(&mut self, due: Moment) {
+        for frame in &mut self.frames {
+            frame.due = frame.due.max(due);
+        }
+    }
+
     /// Returns when the acknowledgement of the oldest frame was first due.
     pub(super) fn first_due(&self) -> Option<Moment> {
         self.frames.front().map(|frame| frame.first_due)

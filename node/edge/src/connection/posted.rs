@@ -1,26 +1,41 @@
 //! Handles the inputs that are posted to a connection: outcomes, deliveries, requests from other nodes, and timers.
 
-use super::{Connection, commands};
+use super::{Connection, Socket, Wake, commands};
 use crate::edge::Edge;
 use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{CloseReason, Input};
 use tim_wire::ClientFrame;
 use tokio::sync::oneshot;
 
 impl Connection {
-    /// Handles posted inputs. `inputs` is empty if only a timer has fired.
+    /// Handles a session's timer. It reads first, so that nothing is resent whose confirmation waits in the socket.
+    pub(super) fn timer(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Wake {
+        let read = match self.is_deaf() {
+            true => Poll::Ready(Wake::Queued),
+            false => self.poll_read(socket, context),
+        };
+        if let Some(live) = &mut self.live {
+            live.timer(&self.edge, &self.mailbox, read.is_ready(), &mut self.out);
+        }
+        if !matches!(read, Poll::Ready(Wake::Frame(_))) {
+            self.give_up_unfinished();
+        }
+        self.judge_silence();
+        match read {
+            Poll::Ready(wake) => wake,
+            Poll::Pending => Wake::Queued,
+        }
+    }
+
+    /// Handles posted inputs. `inputs` is empty if a timer has fired before the login.
     pub(super) fn inputs(&mut self, inputs: Vec<Input>) {
         let edge = Arc::clone(&self.edge);
-        let Some(live) = &mut self.live else {
+        if self.live.is_none() {
             return self.inputs_before_login(&inputs);
-        };
-        if inputs.is_empty() {
-            live.timer(&edge, &self.mailbox, &mut self.out);
-            self.give_up_unfinished();
-            self.judge_silence();
         }
         for input in inputs {
             self.input(&edge, input);

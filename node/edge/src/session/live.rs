@@ -145,13 +145,16 @@ impl Live {
             .map_or(silent, |deadline| deadline.min(silent))
     }
 
-    /// Handles a timer, which may be spurious.
-    pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, out: &mut Outbox) {
+    /// Handles a timer, which may be spurious. `has_unread` is set unless all of the client's input has been handled.
+    pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, has_unread: bool, out: &mut Outbox) {
         let now = clock::now();
         self.routes.tidy(now);
         if now.since_ms(self.last_ping) >= edge.runtime.config.sessions.ping_timeout_seconds * 1_000 {
             out.close(CloseReason::Silent);
         } else if self.core.deadline().is_some_and(|deadline| deadline <= now) {
+            if has_unread {
+                self.handle(edge, mailbox, Event::InputUnread, out);
+            }
             if let Some(sync_id) = out.first_unwritten() {
                 self.handle(edge, mailbox, Event::Unwritten(sync_id), out);
             }
@@ -361,6 +364,7 @@ impl Live {
         if std::mem::replace(&mut self.rewind_epoch, epoch) == epoch {
             return;
         }
+        self.reads.rewound();
         let check_after_ms = self.id.0 % (1 + edge.runtime.sessions.count() as u64 / SEARCHES_PER_MS);
         self.core
             .handle(clock::now(), Event::Rewound { check_after_ms }, &mut Vec::new());

@@ -1,8 +1,9 @@
-//! Keeps a session from queuing a read twice.
+//! Keeps a session from queuing a read or a cursor update twice.
 //!
 //! A session repeats a read that is not answered in time. The runtime answers every read, so a repetition would only lengthen the
 //! queue that caused the delay.
 
+use std::collections::BTreeSet;
 use tim_core::id::ConversationId;
 use tim_core::session::{Effect, Event};
 
@@ -11,6 +12,7 @@ use tim_core::session::{Effect, Event};
 pub(super) struct OpenReads {
     search: bool,
     fetches: Vec<ConversationId>,
+    moves: BTreeSet<ConversationId>,
 }
 
 impl OpenReads {
@@ -23,12 +25,28 @@ impl OpenReads {
                 self.fetches.push(*conversation);
                 true
             }
+            Effect::MoveCursor { conversation, .. } => self.moves.insert(*conversation),
             _ => true,
         }
     }
 
+    /// Closes all cursor updates, because the runtime drops those from before a rewind.
+    pub(super) fn rewound(&mut self) {
+        self.moves.clear();
+    }
+
     /// Closes the read that the event answers, if any.
     pub(super) fn close(&mut self, event: &Event) {
+        if let Event::CursorMoved { conversation, .. }
+        | Event::CursorFailed(conversation)
+        | Event::CommitsLost(conversation) = event
+        {
+            self.moves.remove(conversation);
+            if self.moves.is_empty() {
+                // Frees the tree's root.
+                self.moves = BTreeSet::new();
+            }
+        }
         let conversation = match event {
             Event::Undelivered { .. } | Event::UndeliveredFailed => {
                 self.search = false;
@@ -75,7 +93,22 @@ mod tests {
             entries: Vec::new(),
             skip: None,
         };
+        let (from, to) = (Seq(0), Seq(1));
+        let update = || Effect::MoveCursor {
+            conversation,
+            from,
+            to,
+        };
         for (read, answer) in [
+            (
+                update(),
+                Event::CursorMoved {
+                    conversation,
+                    cursor: to,
+                },
+            ),
+            (update(), Event::CursorFailed(conversation)),
+            (update(), Event::CommitsLost(conversation)),
             (search(), found),
             (search(), Event::UndeliveredFailed),
             (fetch(conversation), fetched),

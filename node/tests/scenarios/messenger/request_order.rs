@@ -127,3 +127,24 @@ async fn reads_sent_just_before_closing_are_stored() {
     })
     .await;
 }
+
+#[tim_macros::scenario]
+async fn message_is_not_resent_while_its_confirmation_waits_behind_a_request() {
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.extra = "[sessions]\nconfirm_timeout_millis = 1000\n".to_owned();
+    cluster.run_all().await;
+    let mut alice = cluster.person(0, "alice").await;
+    let mut bob = cluster.person(0, "bob").await;
+    alice.befriend(&mut bob).await;
+    let [locked, _] = room_in_each_database(&cluster, &mut alice.raw).await;
+    bob.says(&alice.id, "once").await;
+    let (message, sync_id) = alice.unconfirmed_message().await;
+    assert_eq!(message.data_string.as_deref(), Some("once"));
+    let lock = lock_d0(&cluster).await;
+    alice.send_request(locked.read()).await;
+    alice.send_request(request(op::INFO)).await;
+    alice.confirm(sync_id.unwrap()).await;
+    assert!(alice.silent(Command::Message, Duration::from_secs(3)).await);
+    lock.release().await;
+    alice.has_nothing_of(Command::Message).await;
+}
