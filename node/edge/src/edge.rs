@@ -1,6 +1,7 @@
 //! The state that all client connections share.
 
 use crate::branding::Branding;
+use crate::fetch_limit::FetchLimit;
 use crate::pool::Pool;
 use crate::small_readers::SmallReaders;
 use crate::wheel::Wheel;
@@ -17,8 +18,8 @@ use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::{Service, Throttle};
 use tokio::sync::Semaphore;
 
-/// Fetches that run or wait for their client at once. Their responses take at most 64 MiB.
-const FETCHES_MAX: usize = 256;
+/// `read` requests of closed connections that may be unfinished at once.
+const DETACHED_READS_MAX: usize = 4_096;
 
 /// The client port's limits, timers and handles.
 #[derive(Debug)]
@@ -38,7 +39,8 @@ pub struct Edge {
     pub(crate) outbound: Arc<Pool>,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
-    pub(crate) fetches: Arc<Semaphore>,
+    pub(crate) fetches: FetchLimit,
+    pub(crate) detached_reads: Arc<Semaphore>,
     pub(crate) logins: Mutex<LoginLimit>,
     pub(crate) branding: Branding,
 }
@@ -60,7 +62,8 @@ impl Edge {
             outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
             throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
-            fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
+            fetches: FetchLimit::default(),
+            detached_reads: Arc::new(Semaphore::new(DETACHED_READS_MAX)),
             logins: Mutex::default(),
             branding: Branding::load(&config.chat_page)?,
             runtime,

@@ -1,21 +1,21 @@
 //! Command 98 on `/tim2`: one read without a session.
 
 use crate::edge::Edge;
+use crate::fetch_limit::FetchPermit;
 use crate::refusal::Refusal;
 use crate::session::frames::{self, Form};
 use bytes::Bytes;
 use std::net::IpAddr;
-use std::sync::Arc;
 use tim_node_service::{Error, messenger};
+use tim_store::Priority;
 use tim_wire::complete::{COMMAND, TimFetch};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 /// A response that counts against the node's limit until it has been written.
 struct Held {
     frame: Bytes,
-    _permit: OwnedSemaphorePermit,
+    _permit: FetchPermit,
 }
 
 impl AsRef<[u8]> for Held {
@@ -48,10 +48,13 @@ async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr
         edge.runtime.metrics.limit_reached("sessions.commands_off");
         return Err(Refusal::switched_off(COMMAND));
     }
-    let principal = edge.service.admit_fetch(&fetch, from).await?;
-    let permit = Arc::clone(&edge.fetches)
-        .try_acquire_owned()
-        .map_err(|_| Refusal::overloaded("this node is serving too many fetches; retry later"))?;
+    let principal = Priority::Interactive
+        .scope(edge.service.admit_fetch(&fetch, from))
+        .await?;
+    let permit = edge
+        .fetches
+        .admit(&principal.account)
+        .ok_or_else(|| Refusal::overloaded("this node is serving too many fetches; retry later"))?;
     let form = Form {
         encoding,
         frame_bytes_max: TimFetch::RESPONSE_BYTES_MAX,
@@ -59,7 +62,9 @@ async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr
     };
     let response = edge
         .service
-        .extension(&principal, fetch.request, form.frame_bytes_max)
+        .extension(&principal, fetch.request, form.frame_bytes_max);
+    let response = Priority::Interactive
+        .scope_for(&principal.account, response)
         .await?;
     Ok(Bytes::from_owner(Held {
         frame: frames::response(response, form)?,

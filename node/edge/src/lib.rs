@@ -9,6 +9,7 @@ mod chat_page;
 mod connection;
 mod edge;
 mod fetch;
+mod fetch_limit;
 mod http;
 mod outbox;
 mod pages;

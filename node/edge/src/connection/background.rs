@@ -3,9 +3,12 @@
 use super::{Connection, Continuation, Operation, Queued, Wake};
 use crate::request_share::RequestShare;
 use futures::FutureExt;
+use futures::future::join_all;
 use std::collections::VecDeque;
 use std::future::ready;
+use std::sync::Arc;
 use std::task::{Context, Poll};
+use tokio::sync::Semaphore;
 
 /// With this many requests unanswered, reading pauses.
 const REQUESTS_MAX: usize = 32;
@@ -31,16 +34,18 @@ impl Background {
         self.0.len() >= REQUESTS_MAX
     }
 
-    /// Runs the remaining writes of a closed connection, because a client may send `read` just before closing.
-    pub(super) fn finish(&mut self) {
-        let mut requests = std::mem::take(&mut self.0);
-        requests.retain(|request| request.is_write);
-        if !requests.is_empty() {
-            tokio::spawn(async move {
-                for request in requests {
-                    drop(request.work.await);
-                }
-            });
+    /// Runs the remaining writes of a closed connection, because a client may send `read` just before closing. Those that get
+    /// none of the node's `places` are dropped.
+    pub(super) fn finish(&mut self, places: &Arc<Semaphore>) {
+        let writes = std::mem::take(&mut self.0)
+            .into_iter()
+            .filter(|request| request.is_write);
+        let writes = Vec::from_iter(writes.map_while(|request| {
+            let held = (Arc::clone(places).try_acquire_owned().ok()?, request.share);
+            Some(request.work.map(move |_| drop(held)))
+        }));
+        if !writes.is_empty() {
+            tokio::spawn(join_all(writes));
         }
     }
 }

@@ -80,7 +80,7 @@ impl Connection {
         self.tenant_session = None;
         // They are not polled again, and may hold a place in a database's queue.
         self.operations.clear();
-        self.background.finish();
+        self.background.finish(&self.edge.detached_reads);
         self.writers = None;
         self.mailboxes = None;
         if let Some(live) = self.live.take() {
