@@ -1,7 +1,7 @@
-//! Holds a flooding tenant below the load at which it would delay the messages of other tenants.
+//! Keeps a flooding tenant from building the queues in which other tenants' messages would wait.
 //!
-//! While several tenants are active, each has a token bucket, and all buckets refill at one rate, which [`limit`] adapts to the
-//! latency of commits. A request without a token waits in its tenant's queue. A tenant below the rate therefore never waits.
+//! While several tenants are active, each may have a *window* of requests in flight, which [`limit`] adapts to the latency of
+//! commits. A finished request makes room for the next at once, so the node never idles while a tenant waits.
 //!
 //! Times are microseconds on a monotonic clock, because a commit can take less than a millisecond.
 
@@ -17,45 +17,43 @@ use limit::Limit;
 const SECOND_US: u64 = 1_000_000;
 /// A tenant counts as active for this long after a login or a request.
 const ACTIVE_US: u64 = 60 * SECOND_US;
-/// Further active tenants share one bucket.
+/// Further active tenants share one window.
 const TENANTS_MAX: usize = 1_024;
-/// The requests that a tenant below the rate may make at once.
-const BURST: u64 = 32;
-/// One request, in the unit of [`Share::debt`].
-const TOKEN: u64 = SECOND_US;
 
-/// An active tenant's bucket and queue.
-#[derive(Debug)]
-struct Share<W> {
-    /// The tokens that the bucket lacks at `updated_us`, in millionths.
-    debt: u64,
-    updated_us: u64,
-    /// The requests that have passed in this period.
-    passed: u64,
-    waiting: VecDeque<W>,
+/// `None` stands for the tenants beyond [`TENANTS_MAX`].
+type Key = Option<Tenant>;
+
+/// Places in a tenant's window, one per request. They are taken until they are [released](Fairness::release) or expire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Grant {
+    id: u64,
+    pub places: u64,
 }
 
-impl<W> Share<W> {
-    fn refill(&mut self, now_us: u64, rate: u64) {
-        let elapsed_us = now_us.saturating_sub(self.updated_us);
-        self.debt = self.debt.saturating_sub(elapsed_us.saturating_mul(rate));
-        self.updated_us = self.updated_us.max(now_us);
-    }
+#[derive(Debug)]
+struct Lease {
+    key: Key,
+    places: u64,
+    began_us: u64,
+}
 
-    /// Returns the time until the bucket has a token.
-    fn wait_us(&self, rate: u64) -> u64 {
-        self.debt.saturating_sub((BURST - 1) * TOKEN).div_ceil(rate)
-    }
+/// An active tenant's window and queue.
+#[derive(Debug)]
+struct Share<W> {
+    in_flight: u64,
+    active_us: u64,
+    /// With the places that each wants.
+    waiting: VecDeque<(u64, W)>,
 }
 
 /// One node's admission control. `W` stands for a waiting request.
 #[derive(Debug)]
 pub struct Fairness<W> {
-    /// `None` is the bucket of the tenants beyond [`TENANTS_MAX`].
-    shares: BTreeMap<Option<Tenant>, Share<W>>,
+    shares: BTreeMap<Key, Share<W>>,
+    /// By the ID of their grant, and so by age.
+    leases: BTreeMap<u64, Lease>,
+    last_id: u64,
     limit: Limit,
-    /// The number of requests that have waited, which seeds their spacing.
-    released: u64,
 }
 
 impl<W> Fairness<W> {
@@ -64,99 +62,139 @@ impl<W> Fairness<W> {
     pub fn new(slowdown_percent: u32) -> Self {
         Self {
             shares: BTreeMap::new(),
+            leases: BTreeMap::new(),
+            last_id: 0,
             limit: Limit::new(slowdown_percent),
-            released: 0,
         }
     }
 
     /// Marks a tenant as active, so that the others are held back before its first message.
     pub fn logged_in(&mut self, now_us: u64, tenant: &Tenant) {
-        self.advance(now_us);
-        self.share(now_us, tenant);
+        self.activate(now_us, tenant);
     }
 
-    /// Returns whether a request passes now. If not, the result of `waiter` is queued for [`Self::release`].
-    pub fn request(&mut self, now_us: u64, tenant: &Tenant, waiter: impl FnOnce() -> W) -> bool {
+    /// Grants up to `wanted` places, or queues `waiter`.
+    pub fn request(&mut self, now_us: u64, tenant: &Tenant, wanted: u64, waiter: W) -> Option<(W, Grant)> {
+        let key = self.activate(now_us, tenant);
+        if self.shares.get(&key)?.waiting.is_empty()
+            && let Some(grant) = self.grant(now_us, &key, wanted)
+        {
+            return Some((waiter, grant));
+        }
+        self.shares.get_mut(&key)?.waiting.push_back((wanted, waiter));
+        None
+    }
+
+    /// Returns `grant.places` of a grant, and passes the requests that now fit to `resume`. That returns false for an abandoned one.
+    pub fn release(&mut self, now_us: u64, grant: Grant, resume: impl FnMut(W, Grant) -> bool) {
+        if let Some(key) = self.free(grant) {
+            self.resume(now_us, &key, resume);
+        }
+    }
+
+    /// Resumes the requests that fit because time has passed. Returns whether any still wait.
+    pub fn tick(&mut self, now_us: u64, mut resume: impl FnMut(W, Grant) -> bool) -> bool {
         self.advance(now_us);
-        let (rate, is_alone) = (self.limit.per_second(), self.shares.len() <= 1);
-        let share = self.share(now_us, tenant);
-        if is_alone {
-            share.debt = 0;
+        let waiting = self.shares.iter().filter(|(_, share)| !share.waiting.is_empty());
+        for key in Vec::from_iter(waiting.map(|(key, _)| key.clone())) {
+            self.resume(now_us, &key, &mut resume);
         }
-        if !share.waiting.is_empty() || share.wait_us(rate) > 0 {
-            share.waiting.push_back(waiter());
-            return false;
-        }
-        share.debt += TOKEN;
-        share.passed += 1;
-        true
+        self.shares.values().any(|share| !share.waiting.is_empty())
     }
 
     /// Records how long a message took from its submission to its commit.
     pub fn committed(&mut self, now_us: u64, latency_us: u64) {
         self.advance(now_us);
-        self.limit.sample(latency_us);
+        self.limit.sample(now_us, latency_us);
     }
 
-    /// Passes each waiting request whose turn has come to `resume`, which returns false if the request has been abandoned.
-    /// Returns the time until the next turn, or `None` if no request waits.
-    pub fn release(&mut self, now_us: u64, mut resume: impl FnMut(W) -> bool) -> Option<u64> {
-        self.advance(now_us);
-        let (rate, is_alone) = (self.limit.per_second(), self.shares.len() <= 1);
-        let mut next_us = None;
-        for share in self.shares.values_mut().filter(|share| !share.waiting.is_empty()) {
-            share.refill(now_us, rate);
-            while (is_alone || share.wait_us(rate) == 0)
-                && let Some(waiter) = share.waiting.pop_front()
-            {
-                if resume(waiter) {
-                    self.released += 1;
-                    share.debt += uneven_token(self.released);
-                    share.passed += 1;
-                }
-            }
-            if !share.waiting.is_empty() {
-                let wait_us = share.wait_us(rate);
-                next_us = Some(wait_us.min(next_us.unwrap_or(u64::MAX)));
+    fn resume(&mut self, now_us: u64, key: &Key, mut resume: impl FnMut(W, Grant) -> bool) {
+        while let Some(wanted) = self
+            .shares
+            .get(key)
+            .and_then(|share| Some(share.waiting.front()?.0))
+            && let Some(grant) = self.grant(now_us, key, wanted)
+        {
+            let first = self
+                .shares
+                .get_mut(key)
+                .and_then(|share| share.waiting.pop_front());
+            if !first.is_some_and(|(_, waiter)| resume(waiter, grant)) {
+                self.free(grant);
             }
         }
-        next_us
     }
 
-    fn share(&mut self, now_us: u64, tenant: &Tenant) -> &mut Share<W> {
+    /// Grants all that is wanted, or a whole window. Messages of one connection are much cheaper to commit together than apart.
+    fn grant(&mut self, now_us: u64, key: &Key, wanted: u64) -> Option<Grant> {
+        let window = if self.shares.len() > 1 {
+            self.limit.window()
+        } else {
+            u64::MAX
+        };
+        let (share, places) = (self.shares.get_mut(key)?, wanted.min(window));
+        if share.in_flight + places > window {
+            self.limit.reached();
+            return None;
+        }
+        share.in_flight += places;
+        self.limit.observe(share.in_flight);
+        self.last_id += 1;
+        let (id, key) = (self.last_id, key.clone());
+        self.leases.insert(
+            id,
+            Lease {
+                key,
+                places,
+                began_us: now_us,
+            },
+        );
+        Some(Grant { id, places })
+    }
+
+    /// Returns the grant's tenant, unless it has expired.
+    fn free(&mut self, grant: Grant) -> Option<Key> {
+        let lease = self.leases.get_mut(&grant.id)?;
+        let (key, places) = (lease.key.clone(), grant.places.min(lease.places));
+        lease.places -= places;
+        if lease.places == 0 {
+            self.leases.remove(&grant.id);
+        }
+        self.shares.get_mut(&key)?.in_flight -= places;
+        Some(key)
+    }
+
+    fn activate(&mut self, now_us: u64, tenant: &Tenant) -> Key {
+        self.advance(now_us);
         let mut key = Some(tenant.clone());
         if self.shares.len() >= TENANTS_MAX && !self.shares.contains_key(&key) {
             key = None;
         }
-        let share = self.shares.entry(key).or_insert_with(|| Share {
-            debt: 0,
-            updated_us: now_us,
-            passed: 0,
+        let share = self.shares.entry(key.clone()).or_insert_with(|| Share {
+            in_flight: 0,
+            active_us: now_us,
             waiting: VecDeque::new(),
         });
-        share.refill(now_us, self.limit.per_second());
-        share
+        share.active_us = now_us;
+        key
     }
 
-    /// Ends the current period if it is over.
+    /// Expires old grants, and ends the current period if it is over.
     fn advance(&mut self, now_us: u64) {
-        if !self.limit.is_due(now_us) {
-            return;
+        while let Some((&id, lease)) = self.leases.first_key_value()
+            && lease.began_us + self.limit.lease_us() <= now_us
+        {
+            let places = lease.places;
+            self.free(Grant { id, places });
         }
-        let (mut most, mut total) = (0, 0);
-        self.shares.retain(|_, share| {
-            let passed = std::mem::take(&mut share.passed);
-            (most, total) = (passed.max(most), total + passed);
-            !share.waiting.is_empty() || now_us.saturating_sub(share.updated_us) < ACTIVE_US
-        });
-        self.limit.adjust(now_us, (most, total), self.shares.len() <= 1);
+        if self.limit.is_due(now_us) {
+            self.shares.retain(|_, share| {
+                share.in_flight > 0 || !share.waiting.is_empty() || now_us < share.active_us + ACTIVE_US
+            });
+            self.limit.adjust(now_us, self.shares.len() <= 1);
+            self.shares
+                .values()
+                .for_each(|share| self.limit.observe(share.in_flight));
+        }
     }
-}
-
-/// Returns a pseudorandom cost between none and two tokens. Evenly spaced requests would never queue behind each other, so
-/// their latency would not show what another tenant's request meets.
-fn uneven_token(seed: u64) -> u64 {
-    let mixed = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let mixed = (mixed ^ (mixed >> 31)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    (mixed >> 32) % (2 * TOKEN)
 }

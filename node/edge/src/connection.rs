@@ -36,8 +36,8 @@ use tim_core::time::{Moment, earliest};
 use tim_node_runtime::clock;
 use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Permit, UnauthenticatedPermit};
 use tim_node_runtime::session::{CloseReason, Input, Mailbox};
-use tim_node_service::TenantSession;
 use tim_node_service::accounts::grants::Grant;
+use tim_node_service::{TenantSession, Turns};
 use tim_wire::Encoding;
 use tokio_tungstenite::WebSocketStream;
 
@@ -178,7 +178,7 @@ impl Connection {
     pub(crate) async fn run(mut self: Box<Self>, mut socket: Box<Socket>) {
         self.arm();
         loop {
-            match poll_fn(|context| self.poll_wake(&mut socket, context)).await {
+            match poll_fn(|context| self.poll_turn(&mut socket, context)).await {
                 Wake::Frame(frame) => self.frame(frame),
                 Wake::Inputs(inputs) => self.inputs(inputs),
                 Wake::Done(continuation) => self.done(continuation),
@@ -242,6 +242,22 @@ impl Connection {
     /// Returns the encoding for responses: the login's, or that of the current frame before login.
     pub(crate) fn encoding(&self, frame: Encoding) -> Encoding {
         self.live.as_ref().map_or(frame, |live| live.encoding)
+    }
+
+    /// Returns the session's places in its tenant's window, if fairness is on.
+    fn turns(&mut self) -> Option<&mut Turns> {
+        self.tenant_session.as_mut()?.turns.as_mut()
+    }
+
+    /// [`Self::poll_wake`], and passes the tenant's turn on before the task sleeps.
+    fn poll_turn(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
+        let wake = self.poll_wake(socket, context);
+        let messages = self.live.as_ref().map_or(0, |live| live.pending.in_lanes());
+        let has_operation = !self.operations.is_empty();
+        if let Some(turns) = self.turns().filter(|_| wake.is_pending()) {
+            turns.pause(messages, has_operation);
+        }
+        wake
     }
 
     fn poll_wake(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {

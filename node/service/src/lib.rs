@@ -65,4 +65,4 @@ pub use send::submit::{Outcome, Prepared};
 pub use send::transient::Relay;
 pub use send_hook::{Verdict as HookVerdict, verdicts as hook_verdicts};
 pub use service::Service;
-pub use tenants::limits::{TenantLimits, TenantSession};
+pub use tenants::limits::{TenantLimits, TenantSession, Turns};

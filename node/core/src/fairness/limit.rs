@@ -1,17 +1,11 @@
-//! The request rate that each tenant is allowed: it halves while commits are slower than without load, and grows otherwise.
+//! The requests that each tenant may have in flight: as many as keep commits at the allowed latency.
 
 use super::SECOND_US;
 
-/// The rate is never lower, in requests per second.
-pub(super) const RATE_MIN: u64 = 40;
-/// A period in which no tenant exceeds this rate shows the latency without a flood.
-const RATE_CALM: u64 = RATE_MIN * 3 / 2;
-/// The rate that a flood starts with on an idle node.
-const RATE_IDLE: u64 = 200;
-/// A period without slow commits raises the rate by this fraction of itself.
-const GROWTH_DIVISOR: u64 = 8;
-/// The mean latency may use this fraction of the allowed slowdown. The rest is for the slowest messages.
-const MARGIN_DIVISOR: u64 = 4;
+/// The smallest window. A period in which no tenant exceeds it shows the latency without a flood.
+const WINDOW_MIN: u64 = 4;
+/// The window that a flood starts with on an idle node.
+pub(super) const WINDOW_IDLE: u64 = 16;
 
 /// A period lasts until it has enough samples, within these bounds.
 const PERIOD_MIN_US: u64 = 100_000;
@@ -20,73 +14,121 @@ const SAMPLES_MIN: u64 = 8;
 /// Smaller latencies are not told apart.
 const BASELINE_MIN_US: u64 = 100;
 
-#[derive(Debug)]
-pub(super) struct Limit {
-    slowdown_percent: u64,
-    rate: u64,
-    /// The mean latency without a flood.
-    baseline_us: Option<u64>,
+/// A grant expires after this many times the allowed latency, within the bounds. Its requests then wait for something other
+/// than capacity, such as a failed database.
+const LEASE_FACTOR: u64 = 4;
+const LEASE_MIN_US: u64 = 20_000;
+pub(super) const LEASE_MAX_US: u64 = 250_000;
+
+/// Under lasting load, a *probe* measures the baseline: a period with a window of 1, which ends after this many commits.
+const PROBE_SAMPLES: u64 = 4;
+const PROBE_MAX_US: u64 = 250_000;
+/// Probes are this many times their duration apart, within the bounds.
+const PROBE_SPACING: u64 = 100;
+pub(super) const PROBE_INTERVAL_MAX_US: u64 = 10 * SECOND_US;
+
+#[derive(Debug, Default)]
+struct Period {
     began_us: u64,
     samples: u64,
     sum_us: u64,
+    /// The most requests that a tenant had in flight.
+    peak: u64,
+    /// Whether a request had to wait.
+    is_limited: bool,
+    is_probe: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Limit {
+    slowdown_percent: u64,
+    window: u64,
+    /// The mean latency without a flood.
+    baseline_us: Option<u64>,
+    period: Period,
+    probe_due_us: u64,
 }
 
 impl Limit {
     pub(super) fn new(slowdown_percent: u32) -> Self {
         Self {
             slowdown_percent: slowdown_percent.max(100).into(),
-            rate: RATE_IDLE,
+            window: WINDOW_IDLE,
             baseline_us: None,
-            began_us: 0,
-            samples: 0,
-            sum_us: 0,
+            period: Period::default(),
+            probe_due_us: 0,
         }
     }
 
-    pub(super) fn per_second(&self) -> u64 {
-        self.rate
+    pub(super) fn window(&self) -> u64 {
+        if self.period.is_probe { 1 } else { self.window }
+    }
+
+    fn allowed_us(&self) -> Option<u64> {
+        Some(self.baseline_us? * self.slowdown_percent / 100)
+    }
+
+    pub(super) fn lease_us(&self) -> u64 {
+        let lease_us = self
+            .allowed_us()
+            .map_or(LEASE_MAX_US, |allowed_us| LEASE_FACTOR * allowed_us);
+        lease_us.clamp(LEASE_MIN_US, LEASE_MAX_US)
+    }
+
+    pub(super) fn observe(&mut self, in_flight: u64) {
+        self.period.peak = self.period.peak.max(in_flight);
+    }
+
+    pub(super) fn reached(&mut self) {
+        self.period.is_limited = true;
     }
 
     /// Outliers are capped, so that a few messages to a failed database do not throttle every tenant.
-    pub(super) fn sample(&mut self, latency_us: u64) {
-        let cap = |baseline_us| baseline_us * (self.slowdown_percent + 100) / 100;
-        let latency_us = latency_us.min(self.baseline_us.map_or(PERIOD_MAX_US, cap));
-        self.samples += 1;
-        self.sum_us += latency_us;
+    pub(super) fn sample(&mut self, now_us: u64, latency_us: u64) {
+        if self.period.is_probe && now_us.saturating_sub(latency_us) < self.period.began_us {
+            return;
+        }
+        let cap_us = self
+            .allowed_us()
+            .map_or(PERIOD_MAX_US, |allowed_us| 2 * allowed_us);
+        self.period.samples += 1;
+        self.period.sum_us += latency_us.clamp(BASELINE_MIN_US, cap_us);
     }
 
     pub(super) fn is_due(&self, now_us: u64) -> bool {
-        let elapsed_us = now_us.saturating_sub(self.began_us);
-        elapsed_us >= PERIOD_MAX_US || (elapsed_us >= PERIOD_MIN_US && self.samples >= SAMPLES_MIN)
-    }
-
-    /// Ends a period that is due, in which the busiest tenant has made `most` requests, and all together `total`.
-    pub(super) fn adjust(&mut self, now_us: u64, (most, total): (u64, u64), is_alone: bool) {
-        let busiest = most * SECOND_US / (now_us - self.began_us);
-        // Many more commits than requests are the end of a backlog.
-        let is_calm = busiest <= RATE_CALM && self.samples <= 2 * total;
-        let mean_us = self.sum_us.checked_div(self.samples);
-        let is_slow = mean_us.is_some_and(|mean_us| self.is_slow(mean_us.max(BASELINE_MIN_US), is_calm));
-        let ceiling = RATE_IDLE.max(2 * busiest);
-        self.rate = match (is_alone, is_slow) {
-            (true, _) => ceiling,
-            (false, true) => RATE_MIN.max(self.rate.min(busiest) / 2),
-            (false, false) => ceiling.min(self.rate + self.rate / GROWTH_DIVISOR),
-        };
-        (self.began_us, self.samples, self.sum_us) = (now_us, 0, 0);
-    }
-
-    /// Updates the baseline, and compares a period's mean with it. If commits are slow for another reason, the rate falls
-    /// until periods are calm, and these raise the baseline.
-    fn is_slow(&mut self, mean_us: u64, is_calm: bool) -> bool {
-        // A mean far below the baseline shows that the baseline is out of date.
-        let known = self.baseline_us.map(|known| known.min(mean_us * 4 / 3));
-        if is_calm {
-            self.baseline_us = Some(known.map_or(mean_us, |known| (3 * known + mean_us) / 4));
-            return false;
+        let elapsed_us = now_us.saturating_sub(self.period.began_us);
+        if self.period.is_probe {
+            return elapsed_us >= PROBE_MAX_US || self.period.samples >= PROBE_SAMPLES;
         }
-        self.baseline_us = known;
-        let allowed_percent = 100 + (self.slowdown_percent - 100) / MARGIN_DIVISOR;
-        known.is_none_or(|known| mean_us * 100 > known * allowed_percent)
+        elapsed_us >= PERIOD_MAX_US || (elapsed_us >= PERIOD_MIN_US && self.period.samples >= SAMPLES_MIN)
+    }
+
+    /// Ends a period. If commits are slow for another reason than a flood, the window falls to its minimum, which raises the baseline.
+    pub(super) fn adjust(&mut self, now_us: u64, is_alone: bool) {
+        let period = std::mem::take(&mut self.period);
+        self.period.began_us = now_us;
+        let mean_us = period.sum_us.checked_div(period.samples);
+        let is_calm = period.is_probe || period.peak <= WINDOW_MIN;
+        if let Some(mean_us) = mean_us {
+            // A mean far below the baseline shows that the baseline is out of date.
+            let known = self.baseline_us.map(|known| known.min(mean_us * 3 / 2));
+            self.baseline_us = match is_calm {
+                true => Some(known.map_or(mean_us, |known| (3 * known + mean_us) / 4)),
+                false => known,
+            };
+        }
+        if period.is_probe {
+            let interval_us = PROBE_SPACING * (now_us - period.began_us);
+            self.probe_due_us = now_us + interval_us.clamp(SECOND_US, PROBE_INTERVAL_MAX_US);
+            return;
+        }
+        self.period.is_probe =
+            !is_alone && !is_calm && period.samples >= SAMPLES_MIN && now_us >= self.probe_due_us;
+        let (window, allowed_us) = (self.window, self.allowed_us().unwrap_or(0));
+        self.window = match mean_us {
+            Some(mean_us) if mean_us > allowed_us => (window * allowed_us / mean_us).max(WINDOW_MIN),
+            _ if period.is_limited => window + window.div_ceil(8),
+            _ => window.min(2 * period.peak).max(WINDOW_IDLE),
+        };
     }
 }

@@ -1,6 +1,6 @@
 //! A seeded model: tenants send to a node that commits in batches, one at a time.
 
-use super::limit::RATE_MIN;
+use super::limit::{LEASE_MAX_US, PROBE_INTERVAL_MAX_US, WINDOW_IDLE};
 use super::*;
 
 const STEP_US: u64 = 250;
@@ -10,9 +10,14 @@ const MESSAGE_US: u64 = 500;
 const BATCH_MAX: usize = 512;
 /// Each of the flood's sessions has one request that waits for its turn.
 const FLOOD_SESSIONS: usize = 16;
+/// Time for the next probe, and a few more.
+const SETTLE_SECONDS: u64 = PROBE_INTERVAL_MAX_US / SECOND_US + 5;
+const TURN_FRAMES: u64 = 64;
 const FLOOD_IN_FLIGHT_MAX: usize = 1_024;
 
+#[derive(Clone, Copy)]
 struct Message {
+    grant: Option<Grant>,
     is_quiet: bool,
     sent_us: u64,
     submitted_us: u64,
@@ -57,49 +62,64 @@ impl Model {
 
     fn below(&mut self, bound: u64) -> u64 {
         self.seed += 1;
-        uneven_token(self.seed) * bound / (2 * TOKEN)
+        crate::placement::hash(&self.seed.to_le_bytes()) % bound
     }
 
     fn send(&mut self, is_quiet: bool) {
         let (now_us, tenant) = (self.now_us, &self.tenants[usize::from(is_quiet)]);
-        let message = || Message {
+        let message = Message {
+            grant: None,
             is_quiet,
             sent_us: now_us,
             submitted_us: now_us,
         };
-        let fairness = self.fairness.as_mut();
-        match fairness.is_none_or(|fairness| fairness.request(now_us, tenant, message)) {
-            true => self.queue.push_back(message()),
-            false => self.flood_waiting += usize::from(!is_quiet),
+        let Some(fairness) = &mut self.fairness else {
+            return self.queue.push_back(message);
+        };
+        let wanted = if is_quiet { 1 } else { TURN_FRAMES };
+        match fairness.request(now_us, tenant, wanted, message) {
+            Some((message, grant)) => self.submit(message, grant),
+            None => self.flood_waiting += usize::from(!is_quiet),
         }
+    }
+
+    fn submit(&mut self, mut message: Message, grant: Grant) {
+        (message.grant, message.submitted_us) = (Some(Grant { places: 1, ..grant }), self.now_us);
+        self.queue
+            .extend(std::iter::repeat_n(message, grant.places as usize));
     }
 
     /// Returns the messages that this step has committed.
     fn step(&mut self) -> Vec<Message> {
         self.now_us += STEP_US;
-        let submitted_us = self.now_us;
         let is_free = self.now_us >= self.batch_ends_us;
         let done = match is_free {
             true => std::mem::take(&mut self.batch),
             false => Vec::new(),
         };
+        let mut resumed = Vec::new();
+        let mut resume = |message: Message, grant: Grant| {
+            resumed.push((message, grant));
+            true
+        };
         if let Some(fairness) = &mut self.fairness {
             for message in &done {
                 fairness.committed(self.now_us, self.now_us - message.submitted_us);
+                fairness.release(self.now_us, message.grant.unwrap(), &mut resume);
             }
-            fairness.release(self.now_us, |message| {
-                self.flood_waiting -= usize::from(!message.is_quiet);
-                self.queue.push_back(Message {
-                    submitted_us,
-                    ..message
-                });
-                true
-            });
+            if is_free {
+                fairness.tick(self.now_us, &mut resume);
+            }
         }
         if is_free && !self.queue.is_empty() {
             self.batch = self.queue.drain(..self.queue.len().min(BATCH_MAX)).collect();
             let commit_us = self.commit_us * 3 / 4 + self.below(self.commit_us / 2);
             self.batch_ends_us = self.now_us + commit_us + MESSAGE_US * self.batch.len() as u64;
+        }
+        // A home starts its next commit before the senders have their outcomes.
+        for (message, grant) in resumed {
+            self.flood_waiting -= usize::from(!message.is_quiet);
+            self.submit(message, grant);
         }
         done
     }
@@ -130,18 +150,22 @@ impl Model {
     }
 }
 
-fn is_within_twice(beside: &Measured, alone: &Measured) -> bool {
-    beside.p50_us <= 2 * alone.p50_us && beside.p99_us <= 2 * alone.p99_us
+fn is_within_thrice(beside: &Measured, alone: &Measured) -> bool {
+    beside.p50_us <= 3 * alone.p50_us && beside.p99_us <= 3 * alone.p99_us
 }
 
 #[test]
-fn flood_at_most_doubles_the_latency_of_another_tenant() {
+fn flood_keeps_half_its_rate_and_at_most_triples_the_latency_of_another_tenant() {
+    let capacity = Model::new(0).run(3, 0, true).flood_per_second;
     for seed in 0..4 {
         let mut model = Model::new(seed);
         let alone = model.run(20, 20, false);
         let beside = model.run(20, 20, true);
-        assert!(is_within_twice(&beside, &alone), "{seed}: {beside:?}, {alone:?}");
-        assert!(beside.flood_per_second > RATE_MIN, "{seed}: {beside:?}");
+        assert!(is_within_thrice(&beside, &alone), "{seed}: {beside:?}, {alone:?}");
+        assert!(
+            beside.flood_per_second >= capacity / 2,
+            "{seed}: {beside:?}, {capacity}"
+        );
     }
     let mut model = Model::new(0);
     model.fairness = None;
@@ -156,9 +180,9 @@ fn tenant_is_limited_only_while_another_is_active() {
     let capacity = unlimited.run(3, 0, true).flood_per_second;
     assert_eq!(model.run(3, 0, true).flood_per_second, capacity);
     // The node has never seen the latency without a flood.
-    model.run(3, 20, true);
+    model.run(SETTLE_SECONDS, 20, true);
     let (beside, alone) = (model.run(20, 20, true), Model::new(0).run(20, 20, false));
-    assert!(is_within_twice(&beside, &alone), "{beside:?}, {alone:?}");
+    assert!(is_within_thrice(&beside, &alone), "{beside:?}, {alone:?}");
     model.run(ACTIVE_US / SECOND_US + 1, 0, true);
     assert!(model.run(3, 0, true).flood_per_second >= capacity * 9 / 10);
 }
@@ -171,16 +195,19 @@ fn baseline_follows_the_speed_of_the_database() {
     model.commit_us = COMMIT_US / 2;
     model.run(5, 20, true);
     let slower = model.run(10, 20, true);
-    assert!(slower.flood_per_second > 2 * RATE_MIN, "{slower:?}");
+    assert!(
+        slower.flood_per_second > SECOND_US / MESSAGE_US * 2 / 5,
+        "{slower:?}"
+    );
 
     let mut model = Model::new(0);
     let alone = model.run(20, 20, false);
     model.commit_us = 20 * COMMIT_US;
     model.run(10, 20, true);
     model.commit_us = COMMIT_US;
-    model.run(2, 20, true);
+    model.run(SETTLE_SECONDS, 20, true);
     let faster = model.run(20, 20, true);
-    assert!(is_within_twice(&faster, &alone), "{faster:?}, {alone:?}");
+    assert!(is_within_thrice(&faster, &alone), "{faster:?}, {alone:?}");
 }
 
 #[test]
@@ -189,17 +216,21 @@ fn requests_wait_in_order_and_abandoned_ones_cost_nothing() {
     let [flood, quiet] = ["flood", "quiet"].map(Tenant::new);
     fairness.logged_in(0, &flood);
     fairness.logged_in(0, &quiet);
-    for number in 0..BURST + 100 {
-        assert_eq!(fairness.request(0, &flood, || number), number < BURST);
+    let (_, all) = fairness.request(0, &flood, 100, 0).unwrap();
+    assert_eq!(all.places, WINDOW_IDLE);
+    for number in 1..=4 {
+        assert_eq!(fairness.request(0, &flood, 1, number), None);
     }
-    assert!(fairness.request(0, &quiet, || 0));
-    let wait_us = fairness.release(0, |_| panic!("too early")).unwrap();
+    assert!(fairness.request(0, &quiet, 1, 0).is_some());
     let mut resumed = Vec::new();
-    let next = fairness.release(wait_us, |number| {
+    fairness.release(0, Grant { places: 1, ..all }, |number, _| {
         resumed.push(number);
-        number == BURST + 99
+        number == 3
     });
-    assert_eq!((next, resumed), (None, Vec::from_iter(BURST..BURST + 100)));
+    assert_eq!(resumed, [1, 2, 3]);
+    // Requests that never finish do not block their tenant.
+    assert!(fairness.tick(LEASE_MAX_US - 1, |_, _| true));
+    assert!(!fairness.tick(LEASE_MAX_US, |_, _| true));
 }
 
 #[test]

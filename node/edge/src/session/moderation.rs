@@ -30,6 +30,10 @@ impl ModerationQueue {
         self.0.is_none()
     }
 
+    pub(crate) fn length(&self) -> usize {
+        self.0.as_ref().map_or(0, |queue| queue.len())
+    }
+
     pub(crate) fn push(&mut self, work: BoxFuture<'static, Moderated>) {
         self.0.get_or_insert_default().push_back(work);
     }

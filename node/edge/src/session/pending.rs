@@ -134,6 +134,11 @@ impl PendingQueue {
         self.waiting.len()
     }
 
+    /// Returns how many of them do not wait for the send hook.
+    pub(crate) fn in_lanes(&self) -> usize {
+        self.length().saturating_sub(self.moderation.length())
+    }
+
     /// Returns whether reading must pause until outcomes arrive.
     pub(crate) fn is_full(&self, length_max: usize) -> bool {
         self.length() >= length_max || self.bytes >= BYTES_MAX

@@ -5,12 +5,14 @@ mod pacer;
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
 use pacer::Pacer;
+pub use pacer::Turns;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::protocol::{TENANT_NOT_LISTED, TENANT_SESSIONS_USED};
 use tim_config::{NodeConfig, TenantQuotas};
 use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::fairness::Grant;
 use tim_core::rate::{Meter, Rate};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
@@ -39,7 +41,8 @@ struct Usage {
 /// Counts a session against its tenant's quota until it is dropped.
 #[derive(Debug)]
 pub struct TenantSession {
-    pub tenant: Tenant,
+    /// `None` if fairness is off.
+    pub turns: Option<Turns>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -95,11 +98,8 @@ impl TenantLimits {
             Some(usage) if usage.quotas.sessions_max > 0 => Some(self.session_permit(usage)?),
             _ => None,
         };
-        if let Some(pacer) = &self.pacer {
-            pacer.logged_in(tenant);
-        }
         Ok(Some(Box::new(TenantSession {
-            tenant: tenant.clone(),
+            turns: self.pacer.as_ref().map(|pacer| pacer.logged_in(tenant)),
             _permit: permit,
         })))
     }
@@ -113,9 +113,9 @@ impl TenantLimits {
         })
     }
 
-    /// Counts a request. If it must wait, returns a channel that completes at its turn.
-    pub fn turn(&self, tenant: &Tenant) -> Option<oneshot::Receiver<()>> {
-        Pacer::request(self.pacer.as_ref()?, tenant)
+    /// Returns a channel that completes at the turn of a request without a session. Its place is taken until it expires.
+    pub(crate) fn turn(&self, tenant: &Tenant) -> Option<oneshot::Receiver<Grant>> {
+        Some(self.pacer.as_ref()?.request(tenant, 1))
     }
 
     /// Records the latency of a commit that was submitted at `since`.

@@ -33,6 +33,7 @@ use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
+use futures::FutureExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 use throttle::Verdict;
@@ -52,11 +53,20 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
     if streamed::try_append(connection, frame) {
         return;
     }
-    let Some(turn) = throttle::tenant_turn(connection, frame) else {
+    let Some(mut turn) = throttle::tenant_turn(connection, frame) else {
         return in_turn(connection, frame, whole, 0);
     };
     let (frame, frame_bytes) = (frame.clone(), whole.len());
-    connection.wait(turn, move |connection, _| in_turn(connection, &frame, whole, 0));
+    let begin = move |connection: &mut Connection, grant| {
+        if let (Some(turns), Some(grant)) = (connection.turns(), grant) {
+            turns.granted(grant);
+        }
+        in_turn(connection, &frame, whole, 0);
+    };
+    if let Ok(grant) = turn.try_recv() {
+        return begin(connection, Some(grant));
+    }
+    connection.wait(turn.map(Result::ok), begin);
     // Counted like a query, so that it takes no memory from the messages of other tenants.
     connection.note_waiting(frame_bytes, true);
 }

@@ -4,6 +4,7 @@ use super::{big_data, bot_scope, extension, frame_id, message};
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use bytes::Bytes;
+use tim_core::fairness::Grant;
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_node_service::Error;
@@ -43,10 +44,13 @@ pub(super) fn is_question(frame: &ClientFrame) -> bool {
         )
 }
 
-/// If the frame must wait because its tenant's load delays other tenants, returns a channel that completes at its turn.
-pub(super) fn tenant_turn(connection: &Connection, frame: &ClientFrame) -> Option<oneshot::Receiver<()>> {
-    let session = connection.tenant_session.as_ref().filter(|_| !is_free(frame))?;
-    connection.edge.service.tenants.limits.turn(&session.tenant)
+/// If the frame needs a place in its tenant's window, returns a channel that completes at its turn.
+pub(super) fn tenant_turn(
+    connection: &mut Connection,
+    frame: &ClientFrame,
+) -> Option<oneshot::Receiver<Grant>> {
+    let messages = connection.live.as_ref()?.pending.in_lanes();
+    connection.turns().filter(|_| !is_free(frame))?.take(messages)
 }
 
 /// The rate limiter's decision on a frame.
