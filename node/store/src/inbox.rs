@@ -5,6 +5,7 @@ mod events;
 mod list;
 mod markers;
 mod recent;
+mod rows;
 
 pub use details::{InboxDetails, InboxMarkers, InboxQuery, Preview};
 pub use list::{InboxKey, InboxList};

@@ -1,20 +1,20 @@
 //! The details of the conversations on one page of the list.
 
+use std::borrow::Cow;
+
 use tim_core::conversation::{Entry, MemberState, QuietRuns, Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::inbox::{Mentions, Relationship, Scan, Summary};
 use tim_core::placement;
 
 use super::recent::Recent;
-use crate::admit::{Admitted, BY_MEMBER};
+use crate::admit::Admitted;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::schema::MEMBER_STATE;
-use crate::statement::{KeyRows, join, key_rows};
+use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// One conversation of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub struct InboxDetails<P> {
 pub(super) struct Target<'a> {
     /// Its index in the call.
     index: usize,
-    pub(super) query: &'a InboxQuery,
+    pub(super) query: Cow<'a, InboxQuery>,
     pub(super) slot: Slot,
     pub(super) key: RowKey,
 }
@@ -163,12 +163,10 @@ impl Database {
 }
 
 impl Transaction {
-    async fn inbox_details<P: Send + Sync>(
+    async fn inbox_targets<'a>(
         &mut self,
-        queries: &[(InboxQuery, Epoch)],
-        reduce: fn(&Entry) -> Option<P>,
-        is_mention: Mentions,
-    ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
+        queries: &'a [(InboxQuery, Epoch)],
+    ) -> Result<(Vec<Admitted<()>>, Vec<Target<'a>>), StoreError> {
         let uses: Vec<_> = queries
             .iter()
             .map(|(query, epoch)| (placement::slot(&query.conversation.0), *epoch))
@@ -176,16 +174,32 @@ impl Transaction {
         let admitted = self.admit(&uses, Access::Read).await?;
         let target = |index: usize| Target {
             index,
-            query: &queries[index].0,
+            query: Cow::Borrowed(&queries[index].0),
             slot: uses[index].0,
             key: self.database.keys().conversation(&queries[index].0.conversation),
         };
-        let targets: Vec<_> = (0..uses.len())
+        let targets = (0..uses.len())
             .filter(|index| admitted[*index].is_ok())
             .map(target)
             .collect();
-        let states = self.inbox_member_states(&targets).await?;
-        let memberships = self.inbox_memberships(&targets).await?;
+        Ok((admitted, targets))
+    }
+
+    async fn inbox_details<P: Send + Sync>(
+        &mut self,
+        queries: &[(InboxQuery, Epoch)],
+        reduce: fn(&Entry) -> Option<P>,
+        is_mention: Mentions,
+    ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
+        let (admitted, mut targets) = self.inbox_targets(queries).await?;
+        let rows = self.inbox_rows(&targets).await?;
+        // Messages to an earlier owner of the account's ID count as expired, so that they are no previews and not unread.
+        for (target, hidden) in targets.iter_mut().zip(rows.hidden_until) {
+            if hidden > target.query.summary.trimmed {
+                target.query.to_mut().summary.trimmed = hidden;
+            }
+        }
+        let (states, memberships) = (rows.states, rows.memberships);
         let replicas = self.replicas_of(&replicated(&targets)).await?;
         let markers = Box::pin(self.inbox_markers(&targets, &replicas)).await?;
         let mut recents = Vec::with_capacity(targets.len());
@@ -303,68 +317,5 @@ impl Transaction {
             timestamps[index] = timestamp_ns;
         }
         Ok(timestamps)
-    }
-
-    /// Returns the account's state and the peer's for each target.
-    async fn inbox_member_states(&self, targets: &[Target<'_>]) -> Result<Vec<[MemberState; 2]>, StoreError> {
-        let (mut keys, mut wanted) = (KeyRows::new(), Vec::new());
-        for (index, target) in targets.iter().enumerate() {
-            for (side, member) in std::iter::once(&target.query.account)
-                .chain(&target.query.peer)
-                .enumerate()
-            {
-                let member = self.database.keys().account(member);
-                target.key_row(&mut keys, wanted.len()).bytes(&member);
-                wanted.push((index, side, member));
-            }
-        }
-
-        let query = Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
-            format!(
-                "SELECT k.place, s.sealed FROM {keys} {join} tim_member_state s \
-                 ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account",
-                keys = key_rows(self.engine(), &BY_MEMBER),
-                join = join(self.engine()),
-            )
-        });
-        let mut states = vec![[MemberState::default(); 2]; targets.len()];
-        for row in self.rows_found(query).await? {
-            let (index, side, member) = wanted[self.database.index_of(&row)?];
-            let sealed = row
-                .try_get_by_index(1)
-                .map_err(|error| self.database.error(error))?;
-            states[index][side] = self
-                .database
-                .member_state(&targets[index].key, &member, sealed)?
-                .1;
-        }
-        Ok(states)
-    }
-
-    async fn inbox_memberships(
-        &self,
-        targets: &[Target<'_>],
-    ) -> Result<Vec<Option<(Room, RoomMember)>>, StoreError> {
-        let (mut room_keys, mut member_keys) = (KeyRows::new(), KeyRows::new());
-        for (index, target) in targets.iter().enumerate() {
-            if let Relationship::Room(_) = target.query.summary.relationship {
-                target.key_row(&mut room_keys, index);
-                let account = self.database.keys().account(&target.query.account);
-                target.key_row(&mut member_keys, index).bytes(&account);
-            }
-        }
-        let key_of = |index: usize| targets[index].key;
-        let mut rooms: Vec<Option<Room>> = vec![None; targets.len()];
-        for (index, room) in self.rooms_by(room_keys, key_of).await? {
-            rooms[index] = Some(room).filter(|room| !room.cancelled);
-        }
-        let mut memberships = vec![None; targets.len()];
-        for (index, member) in self.members_by(member_keys, key_of).await? {
-            memberships[index] = rooms[index]
-                .take()
-                .filter(|_| member.standing.is_member() || member.standing.is_invited())
-                .map(|room| (room, member));
-        }
-        Ok(memberships)
     }
 }

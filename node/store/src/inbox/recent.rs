@@ -192,7 +192,7 @@ impl Transaction {
     async fn find_requests<P: Send + Sync>(&self, recents: &mut [Recent<'_, P>]) -> Result<(), StoreError> {
         let mut ranges: Vec<Range> = Vec::new();
         for (index, recent) in recents.iter().enumerate() {
-            let (query, head) = (recent.target.query, recent.target.query.summary.head);
+            let (query, head) = (&recent.target.query, recent.target.query.summary.head);
             if query.has_open_request {
                 ranges.push((
                     index,
@@ -308,7 +308,7 @@ impl Transaction {
 
     /// Finishes one scan and returns the bytes that it has read.
     async fn finish_alone<P: Send + Sync>(&self, recent: &mut Recent<'_, P>) -> Result<usize, StoreError> {
-        let query = recent.target.query;
+        let query = &recent.target.query;
         let allowance = |entries| Allowance {
             entries,
             bytes: PAGE_BYTES,

@@ -1,0 +1,106 @@
+//! Reads the member states and memberships of a page's conversations in one statement.
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{MemberState, Room, RoomMember};
+use tim_core::id::Seq;
+use tim_core::inbox::Relationship;
+
+use super::details::Target;
+use crate::admit::BY_MEMBER;
+use crate::error::StoreError;
+use crate::keys::RowKey;
+use crate::queries::Query;
+use crate::schema::MEMBER_STATE;
+use crate::statement::{KeyColumn, KeyRows, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The rows of each target.
+pub(super) struct MemberRows {
+    /// The account's state and the peer's.
+    pub(super) states: Vec<[MemberState; 2]>,
+    /// See [`super::InboxDetails::membership`].
+    pub(super) memberships: Vec<Option<(Room, RoomMember)>>,
+    /// The last direct message to an earlier owner of the account's ID.
+    pub(super) hidden_until: Vec<Seq>,
+}
+
+fn is_room(target: &Target<'_>) -> bool {
+    matches!(target.query.summary.relationship, Relationship::Room(_))
+}
+
+impl Transaction {
+    pub(super) async fn inbox_rows(&self, targets: &[Target<'_>]) -> Result<MemberRows, StoreError> {
+        let (mut keys, mut accounts) = (KeyRows::new(), Vec::with_capacity(targets.len()));
+        for (index, target) in targets.iter().enumerate() {
+            let own = self.database.keys().account(&target.query.account);
+            let peer = target
+                .query
+                .peer
+                .as_ref()
+                .map_or(own, |peer| self.database.keys().account(peer));
+            let row = target.key_row(&mut keys, index).bytes(&own).bytes(&peer);
+            row.number(target.query.peer.is_some().into())
+                .number(is_room(target).into());
+            accounts.push([own, peer]);
+        }
+        let query = Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
+            let added = [
+                KeyColumn::Bytes("peer"),
+                KeyColumn::Number("has_peer"),
+                KeyColumn::Number("is_room"),
+            ];
+            format!(
+                "SELECT k.place, s.sealed, p.sealed, r.sealed, m.standing, m.sealed FROM {keys} \
+                 LEFT JOIN tim_member_state s ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account \
+                 LEFT JOIN tim_member_state p ON k.has_peer = 1 \
+                 AND p.slot = k.slot AND p.conversation = k.conversation AND p.account = k.peer \
+                 LEFT JOIN tim_room r ON k.is_room = 1 AND r.slot = k.slot AND r.conversation = k.conversation \
+                 LEFT JOIN tim_room_member m ON m.slot = k.slot AND m.conversation = k.conversation AND m.account = k.account",
+                keys = key_rows(self.engine(), &Vec::from_iter(BY_MEMBER.into_iter().chain(added))),
+            )
+        });
+        let mut found = MemberRows {
+            states: vec![Default::default(); targets.len()],
+            memberships: vec![None; targets.len()],
+            hidden_until: vec![Seq(0); targets.len()],
+        };
+        for row in self.rows_found(query).await? {
+            let index = self.database.index_of(&row)?;
+            found.decode(&self.database, (index, &targets[index], &accounts[index]), &row)?;
+        }
+        Ok(found)
+    }
+}
+
+impl MemberRows {
+    fn decode(
+        &mut self,
+        database: &Database,
+        (index, target, accounts): (usize, &Target<'_>, &[RowKey; 2]),
+        row: &QueryResult,
+    ) -> Result<(), StoreError> {
+        let sealed = |column: usize| {
+            row.try_get_by_index::<Option<Vec<u8>>>(column)
+                .map_err(|error| database.error(error))
+        };
+        for (side, account) in accounts.iter().enumerate() {
+            if let Some(state) = sealed(1 + side)? {
+                self.states[index][side] = database.member_state(&target.key, account, state)?.1;
+            }
+        }
+        if sealed(5)?.is_none() {
+            return Ok(());
+        }
+        let member = database.member(&target.key, &accounts[0], row, 4)?;
+        if !is_room(target) {
+            self.hidden_until[index] = member.windows.floor();
+        } else if let Some(room) = sealed(3)?
+            && (member.standing.is_member() || member.standing.is_invited())
+        {
+            let room = database.room(&target.key, room)?;
+            self.memberships[index] = (!room.cancelled).then_some((room, member));
+        }
+        Ok(())
+    }
+}
