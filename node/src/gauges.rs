@@ -68,6 +68,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
     observe_u64(&names::PARTITION_EPOCH_METRIC, of(epochs));
     observe_u64(&names::DATABASE_REACHABLE, of(reachable));
+    observe_u64(&names::JOURNAL_LAG, of(journal_lag));
     observe_u64(
         &names::DRAIN_SESSION_REMAINING,
         of(|node| {
@@ -206,6 +207,12 @@ fn retention_scans(node: &Layers) -> Readings {
         (at, vec![database])
     });
     reading.collect()
+}
+
+fn journal_lag(node: &Layers) -> Readings {
+    let lags = node.journal.lag_seconds().into_iter();
+    lags.map(|(name, lag)| (lag, vec![attribute(&names::DATABASE_NAME, name.to_string())]))
+        .collect()
 }
 
 fn reachable(node: &Layers) -> Readings {

@@ -17,7 +17,7 @@ use tim_node_service::Service;
 use tim_node_service::accounts::{blocks, deletion, online};
 use tim_node_service::presence::feed::PresenceChange;
 use tim_peer::online::{OnlinePart, list_reply};
-use tim_peer::{changes, passwords, presence, relays};
+use tim_peer::{passwords, presence, relays};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::delivery_server::{Delivery, DeliveryServer};
 use tim_proto::peer::v1::exchange_request::Request as Exchanged;
@@ -370,16 +370,6 @@ impl Delivery for Services {
         };
         let sessions = u32::try_from(ended).unwrap_or(u32::MAX);
         Ok(Response::new(peer::EndAccountReply { sessions }))
-    }
-
-    async fn read_changes(
-        &self,
-        request: Request<peer::ReadChangesRequest>,
-    ) -> Result<Response<peer::ReadChangesReply>, Status> {
-        caller(&request)?;
-        let store = self.service.runtime.databases.store();
-        let page = store.read_changes(changes::position(request.into_inner()));
-        Ok(Response::new(changes::reply(page)))
     }
 
     async fn keep_trace(

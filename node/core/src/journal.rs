@@ -3,6 +3,7 @@
 //! Every node follows the journal of every database. That keeps its caches exact and reveals lost deliveries, whatever happens
 //! to the other nodes.
 
+mod index;
 mod reader;
 mod record;
 
@@ -11,6 +12,7 @@ use smallvec::SmallVec;
 
 use crate::id::{ConversationId, Seq, Slot};
 
+pub use index::{Index, Stamp, member_key};
 pub use reader::{PAGE_ROWS, Query, RETENTION_MS, Reader, Row, START_ROWS};
 
 /// The rows that a [`Mark`] stands for.

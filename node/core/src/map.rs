@@ -146,6 +146,15 @@ impl PartitionMap {
             .filter(move |range| range.database == *database)
     }
 
+    /// Returns whether a database holds a slot that has moved since the `previous` map, even if it has moved back.
+    #[must_use]
+    pub fn has_new_slots(&self, database: &DatabaseName, previous: &Self) -> bool {
+        self.ranges().iter().chain(previous.ranges()).any(|start| {
+            let (new, old) = (self.range_of(start.from), previous.range_of(start.from));
+            new.database == *database && (old.database != *database || old.epoch != new.epoch)
+        })
+    }
+
     /// Returns the distinct databases, in the order of their first range.
     #[must_use]
     pub fn databases(&self) -> Vec<&DatabaseName> {

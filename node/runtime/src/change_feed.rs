@@ -1,34 +1,41 @@
-//! The caches that the nodes' [change logs](tim_core::change_log) keep current.
+//! The caches that the databases' [journals](tim_core::journal) keep current.
 
 use crate::expiring::ExpiringCache;
 use parking_lot::RwLock;
 use std::hash::Hash;
 use std::time::Duration;
-use tim_core::change_log::{ChangeIndex, Mark, Stamp};
+use tim_core::journal::{Index, Kind, Stamp};
+use tim_core::placement;
 
-/// No row is cached for longer, so that a change from outside the cluster shows eventually.
+/// A cached value is evicted this long after it was stored.
 pub const CACHED_FOR: Duration = Duration::from_mins(20);
 
 /// What one request knows about the changes that were committed before it began. The default knows nothing, and bypasses all caches.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Changes<'a>(pub(crate) Option<(&'a RwLock<ChangeIndex>, Stamp)>);
+pub struct Changes<'a>(
+    /// With the stamps of the request's start, and of the end of its journal reads.
+    pub(crate) Option<(&'a RwLock<Index>, Stamp, Stamp)>,
+);
 
 impl Changes<'_> {
     /// Returns the stamp for the rows that the request reads from now on, if they may be cached.
     pub fn stamp(&self) -> Option<Stamp> {
-        self.0.map(|(_, stamp)| stamp)
+        self.0.map(|(_, _, stamp)| stamp)
     }
 
-    /// Returns whether the rows of all these marks are as they were at `since`.
-    pub fn are_unchanged(&self, marks: &[Mark], since: Stamp) -> bool {
-        self.0.is_some_and(|(index, _)| {
-            let index = index.read();
-            marks.iter().all(|mark| index.is_unchanged(*mark, since))
-        })
+    /// See [`Index::has_changed`].
+    pub fn has_changed(&self, kind: Kind, key: u64, since: Stamp) -> Option<bool> {
+        let (index, request, _) = self.0?;
+        index.read().has_changed(kind, key, since, request)
+    }
+
+    /// Returns whether the [`Kind::Membership`] rows of a conversation or an account are as they were at `since`.
+    pub fn has_same_membership(&self, id: &[u8], since: Stamp) -> bool {
+        self.has_changed(Kind::Membership, placement::hash(id), since) == Some(false)
     }
 }
 
-/// A bounded cache of rows, each of which one mark invalidates.
+/// A bounded cache of rows, each of which the membership mark of one ID invalidates.
 #[derive(Debug)]
 pub(crate) struct RowCache<K, V>(ExpiringCache<K, (Stamp, u32, V)>);
 
@@ -39,10 +46,10 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Row
         }))
     }
 
-    pub(crate) fn get(&self, changes: Changes<'_>, key: &K, mark: Mark) -> Option<V> {
+    pub(crate) fn get(&self, changes: Changes<'_>, key: &K, id: &[u8]) -> Option<V> {
         changes.stamp()?;
         let (stamp, _, value) = self.0.get(key)?;
-        changes.are_unchanged(&[mark], stamp).then_some(value)
+        changes.has_same_membership(id, stamp).then_some(value)
     }
 
     /// Caches a value that was read after `changes` were, and that holds `bytes` besides its own size.

@@ -16,6 +16,7 @@ pub mod engine_task;
 pub mod expiring;
 pub mod foreign_sessions;
 pub mod health;
+pub mod journal;
 pub mod listener;
 pub mod log_limit;
 pub mod metrics;

@@ -33,6 +33,8 @@ pub struct Metrics {
     accounts_deleted: Counter,
     client_events: Counter,
     client_syncs: Counter,
+    conversation_reads: Counter,
+    journal_reads: Counter,
     webhook_events: Counter,
     webhook_duration: Histogram,
     push_wakes: Counter,
@@ -82,6 +84,8 @@ impl Default for Metrics {
             accounts_deleted: counter(&names::ACCOUNT_DELETED),
             client_events: counter(&names::CLIENT_EVENTS),
             client_syncs: counter(&names::CLIENT_SYNCS),
+            conversation_reads: counter(&names::CONVERSATION_READS),
+            journal_reads: counter(&names::JOURNAL_READS),
             webhook_events: counter(&names::WEBHOOK_EVENTS),
             webhook_duration: histogram(&names::WEBHOOK_DURATION),
             push_wakes: counter(&names::PUSH_NOTIFICATIONS),
@@ -195,6 +199,17 @@ impl Metrics {
     /// Counts a request for a conversation list.
     pub fn list_synced(&self, scope: &'static str) {
         self.client_syncs.add(1, &[attribute(&names::SYNC_SCOPE, scope)]);
+    }
+
+    /// Counts the conversations that a sync or a search for undelivered messages reads.
+    pub fn conversations_read(&self, cause: &'static str, count: usize) {
+        self.conversation_reads
+            .add(count as u64, &[attribute(&names::READ_CAUSE, cause)]);
+    }
+
+    pub(crate) fn journal_read(&self, outcome: &'static str) {
+        self.journal_reads
+            .add(1, &[attribute(&names::JOURNAL_OUTCOME, outcome)]);
     }
 
     /// Counts webhook events that were delivered or dropped.

@@ -13,13 +13,12 @@ use crate::datacenters::DataCenters;
 use crate::engine::Engine;
 use crate::foreign_sessions::ForeignSessions;
 use crate::health::HealthRegistry;
-
+use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::peers::{Peers, ToPeer};
 use crate::session::{Input, LocalAccounts, SessionTable};
 use crate::streams::Streams;
 use arc_swap::ArcSwap;
-use changes::ChangeFeed;
 use lookups::SharedLookups;
 use std::borrow::Borrow;
 
@@ -88,7 +87,7 @@ pub struct Handles {
     pub data_centers: Option<Arc<DataCenters>>,
     pub foreign_sessions: ForeignSessions,
     pub streams: Streams,
-    pub change_feed: ChangeFeed,
+    pub journal: Arc<Journal>,
     pub shared_lookups: SharedLookups,
     pub members: watch::Receiver<Arc<Members>>,
     pub view: ArcSwap<View>,

@@ -12,11 +12,18 @@ use crate::principal::Principal;
 use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::MemberStateId;
+
+/// Whether a check waits for a busy node's next [cycle](tim_core::cycle). Its result is exact either way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pace {
+    Now,
+    InCycle,
+}
 
 /// Decides what a principal may read and write.
 #[derive(Debug)]
@@ -113,55 +120,95 @@ impl AccessControl {
 
     /// Fails like [`Self::readable`], for an operation that reads no entry.
     pub(crate) async fn require_readable(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
-        match chat {
-            Chat::Room(room) => {
-                let (room, changes) = self.open_room(room).await?;
-                let room = room.ok_or(Refusal::NotAMember)?;
-                self.member(changes, &room, account).await.map(drop)
-            }
-            Chat::Peer(_) => Ok(()),
+        self.require_readable_at(Pace::Now, account, chat).await
+    }
+
+    pub(crate) async fn require_readable_at(
+        &self,
+        pace: Pace,
+        account: &AccountId,
+        chat: &Chat,
+    ) -> Result<(), Error> {
+        if let Chat::Room(room) = chat {
+            let (room, changes) = self.open_room(pace, room).await?;
+            let room = room.ok_or(Refusal::NotAMember)?;
+            self.member(changes, &room, account).await?;
+        } else if pace == Pace::InCycle && self.runtime.databases.request_load.is_busy() {
+            // There is nothing to check, but the request then shares a batch with those in rooms.
+            self.changes(pace, chat.conversation(account)).await;
         }
+        Ok(())
     }
 
     /// Applies the checks that a message would have to pass, for an operation that stores no entry.
     pub async fn require_writable(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
+        self.require_writable_at(Pace::Now, principal, chat).await
+    }
+
+    /// [`Self::require_writable`] in the node's next cycle.
+    pub(crate) async fn require_writable_in_cycle(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+    ) -> Result<(), Error> {
+        self.require_writable_at(Pace::InCycle, principal, chat).await
+    }
+
+    async fn require_writable_at(&self, pace: Pace, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         match chat {
-            Chat::Room(room) => self.writable_room(room, &principal.account).await.map(drop),
+            Chat::Room(room) => self
+                .writable_room_at(pace, room, &principal.account)
+                .await
+                .map(drop),
             Chat::Peer(peer) if *peer == principal.account => Ok(()),
             Chat::Peer(peer) => {
                 let vouched = self.authorise(principal, peer, None, None).await?;
-                self.check_relations(&principal.account, peer, vouched).await
+                self.check_relations_at(pace, &principal.account, peer, vouched)
+                    .await
             }
         }
     }
 
     /// Returns a room if it is open and the account is a member that is not muted.
     pub(crate) async fn writable_room(&self, room: &RoomId, account: &AccountId) -> Result<Arc<Room>, Error> {
-        Ok(self.writable_room_with_changes(room, account).await?.0)
+        Ok(self.writable_room_at(Pace::Now, room, account).await?.0)
     }
 
-    /// Also returns the changes for further reads from the cache.
+    /// [`Self::writable_room`] in the node's next cycle. Also returns the changes for further reads from the cache.
     pub(crate) async fn writable_room_with_changes(
         &self,
         room: &RoomId,
         account: &AccountId,
     ) -> Result<(Arc<Room>, Changes<'_>), Error> {
-        let (room, changes) = self.open_room(room).await?;
+        self.writable_room_at(Pace::InCycle, room, account).await
+    }
+
+    async fn writable_room_at(
+        &self,
+        pace: Pace,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<(Arc<Room>, Changes<'_>), Error> {
+        let (room, changes) = self.open_room(pace, room).await?;
         let room = room.ok_or(Error::NoSuchRoom(None))?;
         room.may_speak(&self.member(changes, &room, account).await?, clock::wall_ms())?;
         Ok((room, changes))
     }
 
     /// [`Self::room`] from the cache, and the changes for further reads. Aligning an external room may commit, so it comes first.
-    async fn open_room(&self, room: &RoomId) -> Result<(Option<Arc<Room>>, Changes<'_>), Error> {
+    async fn open_room(&self, pace: Pace, room: &RoomId) -> Result<(Option<Arc<Room>>, Changes<'_>), Error> {
         let exists = self.accounts.align_room(room).await?;
-        let changes = self.runtime.changes().await;
-        let state = self
-            .runtime
-            .databases
-            .membership(changes, placement::room_conversation(room))
-            .await?;
+        let conversation = placement::room_conversation(room);
+        let changes = self.changes(pace, conversation).await;
+        let state = self.runtime.databases.membership(changes, conversation).await?;
         Ok((state.room.filter(|room| exists && !room.cancelled), changes))
+    }
+
+    async fn changes(&self, pace: Pace, conversation: ConversationId) -> Changes<'_> {
+        match pace {
+            Pace::Now => self.runtime.changes_now([&conversation.0[..]]).await,
+            Pace::InCycle => self.runtime.changes([&conversation.0[..]]).await,
+        }
     }
 
     async fn member(

@@ -1,6 +1,7 @@
 //! The conversation list. [`tim_core::inbox`] explains its paging.
 
 mod page;
+mod sync;
 mod sync_points;
 mod view;
 
@@ -11,20 +12,18 @@ use crate::content::edit::merge_edit;
 use crate::content::mentions::{drop_blocked, is_mention};
 use crate::error::Error;
 use crate::principal::Principal;
-use crate::principal::local_store::LocalStore;
 use page::Page;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
-use sync_points::{SyncPoint, SyncPoints};
-use tim_core::change_log::Mark;
-use tim_core::id::{AccountId, ConversationId, RoomId};
+use sync_points::SyncPoints;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, RoomId};
 use tim_core::inbox::{Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
-use tim_node_runtime::databases::Previews;
+use tim_node_runtime::databases::{Previews, Urgency};
 use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
-use tim_wire::complete::TimResponse;
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
@@ -38,12 +37,28 @@ const PREVIEWS: Previews = Previews {
     is_mention,
 };
 
+/// A request for one page of the list.
+#[derive(Debug, Clone, Copy)]
+pub struct Query<'a> {
+    pub token: Option<&'a str>,
+    pub limit: u32,
+    /// The largest response.
+    pub bytes_max: usize,
+    pub with_hidden: bool,
+    /// Whether the conversations of a failed database are skipped. Otherwise the request fails.
+    pub allows_partial: bool,
+}
+
+type Conversation = (InboxKey, ListedConversation);
+
 /// A conversation that is listed, unless its details show that it is empty.
 struct Candidate<'a> {
     listed: &'a ListedConversation,
     summary: Summary,
     /// `None` for a room.
     contact: Option<Contact>,
+    /// Set if they were read with the summary.
+    details: Option<Box<InboxDetails<TimMessage>>>,
 }
 
 impl Candidate<'_> {
@@ -94,82 +109,12 @@ impl Lists {
         }
     }
 
-    /// Returns the top conversations that `token` does not cover, in a response of at most `bytes_max` bytes.
-    #[crate::boxed]
-    pub async fn conversations(
-        &self,
-        principal: &Principal,
-        token: Option<&str>,
-        limit: u32,
-        bytes_max: usize,
-        with_hidden: bool,
-    ) -> Result<TimResponse, Error> {
-        let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
-        let mut page = Page::new(account, token, bytes_max)?;
-        self.access.require_administered(principal).await?;
-        let (databases, metrics) = (&self.runtime.databases, &self.runtime.metrics);
-        databases.request_load.count(account);
-        let external = Box::pin(self.external(account)).await?;
-        let changes = self.runtime.changes().await;
-        let owner = (account.clone(), salt);
-        let point = token.and_then(|token| self.sync_points.get(changes, &owner, token));
-        if point
-            .as_ref()
-            .is_some_and(|point| changes.are_unchanged(&point.marks, point.stamp))
-        {
-            metrics.list_synced("none");
-            return page.finish(account, false);
-        }
-        let list = match point
-            .as_ref()
-            .and_then(|_| databases.cached_inbox_list(changes, account))
-        {
-            Some(list) => list,
-            None => databases.inbox_list(changes, account).await?,
-        };
-        let all = list.conversations();
-        // In a longer list, one conversation can push another out.
-        let point = point.filter(|_| all.len() <= MAX_CONVERSATIONS);
-        metrics.list_synced(if point.is_some() { "changed" } else { "all" });
-        let is_covered = |key: &InboxKey| {
-            point
-                .as_ref()
-                .is_some_and(|point| changes.are_unchanged(&[Mark::activity(key.slot)], point.stamp))
-        };
-        let wanted: Vec<_> = all.iter().filter(|(key, _)| !is_covered(key)).collect();
-        let candidates = Box::pin(self.candidates(account, &wanted, &external)).await?;
-        let items: Vec<Item> = candidates.iter().map(|candidate| candidate.item(salt)).collect();
-        let difference = match point {
-            Some(_) => page
-                .token
-                .reconcile_part(wanted.iter().map(|(key, _)| key.key()), &items),
-            None => page.token.reconcile(&items),
-        };
-        page.removed = difference.removed;
-        let pending = (&candidates[..], &items[..], &difference.pending[..]);
-        let more = Box::pin(self.fill(&mut page, principal, pending, (limit, with_hidden))).await?;
-        let response = page.finish(account, more)?;
-        // No node sees the changes to an external user database.
-        let is_tracked = !more && external.friends.is_none() && external.rooms.is_none();
-        if let (true, Some(stamp), Some(token)) = (is_tracked, changes.stamp(), &response.token) {
-            let point = match point {
-                Some(point) => point.advanced_to(stamp),
-                None => SyncPoint::new(
-                    stamp,
-                    all.iter().map(|(key, _)| Mark::activity(key.slot)).collect(),
-                ),
-            };
-            self.sync_points.insert(owner, token, point);
-        }
-        Ok(response)
-    }
-
     /// Adds the top of the `pending` indexes to a page, and returns whether any remain.
     async fn fill(
         &self,
         page: &mut Page,
         principal: &Principal,
-        (candidates, items, mut pending): (&[Candidate<'_>], &[Item], &[usize]),
+        (candidates, items, mut pending): (&mut [Candidate<'_>], &[Item], &[usize]),
         (limit, with_hidden): (u32, bool),
     ) -> Result<bool, Error> {
         let limit = limit.clamp(1, PAGE_MAX) as usize;
@@ -180,11 +125,15 @@ impl Lists {
                 break;
             }
             let wanted = &pending[..pending.len().min(needed + spare)];
-            let queries: Vec<InboxQuery> = wanted
-                .iter()
-                .map(|index| candidates[*index].query(principal))
-                .collect();
-            let details = Box::pin(self.inbox_details(&principal.account, &queries)).await?;
+            let mut details = Vec::from_iter(
+                wanted
+                    .iter()
+                    .map_while(|index| Some(*candidates[*index].details.take()?)),
+            );
+            if details.is_empty() {
+                let queries = Vec::from_iter(wanted.iter().map(|index| candidates[*index].query(principal)));
+                details = Box::pin(self.inbox_details(&principal.account, &queries)).await?;
+            }
             let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
             pending = &pending[details.len()..];
             for (index, mut details) in wanted.iter().zip(details) {
@@ -212,11 +161,9 @@ impl Lists {
             .databases
             .inbox_list(Changes::default(), account)
             .await?;
-        let (all, external) = (
-            Vec::from_iter(list.conversations()),
-            Box::pin(self.external(account)).await?,
-        );
-        let mut candidates = self.candidates(account, &all, &external).await?;
+        let (all, external) = (list.conversations(), Box::pin(self.external(account)).await?);
+        let (active, _) = self.active(account, &all, false).await?;
+        let mut candidates = self.candidates(account, &active, &external, Urgency::Now).await?;
         candidates.retain(|Candidate { summary, .. }| {
             let is_invited =
                 matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
@@ -246,21 +193,41 @@ impl Lists {
         })
     }
 
+    /// Returns the conversations that are not suspended. For a partial list, it also returns the keys of those whose tenant cannot be read.
+    async fn active<'a>(
+        &self,
+        account: &AccountId,
+        conversations: &'a [Conversation],
+        allows_partial: bool,
+    ) -> Result<(Vec<&'a Conversation>, Vec<Key>), Report> {
+        if !self.access.has_tenants() {
+            return Ok((conversations.iter().collect(), Vec::new()));
+        }
+        let entries = Vec::from_iter(conversations.iter().map(|(_, listed)| (account, listed)));
+        let found = self.runtime.databases.are_active(&entries).await;
+        let (mut active, mut unknown) = (Vec::new(), Vec::new());
+        for (conversation, is_active) in conversations.iter().zip(found) {
+            match is_active {
+                Err(_) if allows_partial => unknown.push(conversation.0.key()),
+                is_active => active.extend(is_active?.then_some(conversation)),
+            }
+        }
+        Ok((active, unknown))
+    }
+
     async fn candidates<'a>(
         &self,
         account: &AccountId,
-        conversations: &[&'a (InboxKey, ListedConversation)],
+        conversations: &[&'a Conversation],
         External { friends, rooms }: &External,
-    ) -> Result<Vec<Candidate<'a>>, Error> {
-        let mut conversations = conversations.to_vec();
-        if self.access.has_tenants() {
-            let listed = conversations.iter().map(|(_, listed)| listed.clone()).collect();
-            let active = self.runtime.databases.active_in_list(account, listed).await?;
-            let active: HashSet<ConversationId> = active.iter().map(|listed| listed.conversation).collect();
-            conversations.retain(|(_, listed)| active.contains(&listed.conversation));
-        }
+        urgency: Urgency,
+    ) -> Result<Vec<Candidate<'a>>, Report> {
         let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
-        let summaries = self.runtime.databases.inbox_summaries(account, &keys).await?;
+        let summaries = self
+            .runtime
+            .databases
+            .inbox_summaries(account, &keys, urgency)
+            .await?;
         let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
             let summary = summary?;
             let contact = match (&listed.what, summary.relationship) {
@@ -286,28 +253,11 @@ impl Lists {
                 listed,
                 summary,
                 contact,
+                details: None,
             })
         };
-        let listed = conversations.into_iter().map(|(_, listed)| listed);
+        let listed = conversations.iter().copied().map(|(_, listed)| listed);
         Ok(listed.zip(summaries).filter_map(candidate).collect())
-    }
-
-    /// Treats the messages to an earlier owner of the account's ID as expired, so that they are no previews and not unread.
-    async fn without_hidden(
-        &self,
-        account: &AccountId,
-        queries: &[InboxQuery],
-    ) -> Result<Vec<InboxQuery>, Error> {
-        let mut queries = queries.to_vec();
-        let is_direct =
-            |query: &&mut InboxQuery| matches!(query.summary.relationship, Relationship::Direct(_));
-        let direct: Vec<&mut InboxQuery> = queries.iter_mut().filter(is_direct).collect();
-        let ids: Vec<ConversationId> = direct.iter().map(|query| query.conversation).collect();
-        let hidden = self.runtime.databases.hidden_until(account, &ids).await?;
-        for (query, hidden) in direct.into_iter().zip(hidden) {
-            query.summary.trimmed = query.summary.trimmed.max(hidden);
-        }
-        Ok(queries)
     }
 
     /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.
@@ -315,14 +265,16 @@ impl Lists {
         &self,
         account: &AccountId,
         queries: &[InboxQuery],
-    ) -> Result<Vec<InboxDetails<TimMessage>>, Error> {
+    ) -> Result<Vec<InboxDetails<TimMessage>>, Report> {
         let databases = &self.runtime.databases;
-        let queries = &self.without_hidden(account, queries).await?;
         let mut details = databases.inbox_details(queries, PREVIEWS).await?;
         Box::pin(drop_blocked(databases, account, &mut details)).await;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
-            if let Some(preview) = &details.preview {
+            // An edit is a later entry, unless it has overtaken its message on the way from another cluster.
+            if let Some(preview) = &details.preview
+                && (preview.seq != query.summary.head || query.summary.is_replicated)
+            {
                 indexes.push(index);
                 messages.push((query.conversation, preview.seq));
             }

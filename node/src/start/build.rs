@@ -32,6 +32,7 @@ use tim_node_runtime::capacity::{Cgroups, DescriptorBudget};
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::{DataCenters, Phase};
 use tim_node_runtime::health::HealthRegistry;
+use tim_node_runtime::journal::Journal;
 use tim_node_runtime::listener::ListenersTls;
 use tim_node_runtime::metrics::Metrics;
 use tim_node_runtime::peers::Peers;
@@ -200,11 +201,11 @@ fn runtime(
         addresses,
         ids: id_scheme(&config, databases.store().login_names_key()),
         session_cursors: cursor_sets(&config.sessions),
+        journal: Journal::new(&databases, &metrics),
         metrics,
         descriptors,
         local_accounts: LocalAccounts::default(),
         foreign_sessions: Default::default(),
-        change_feed: Default::default(),
         shared_lookups: Default::default(),
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),

@@ -43,6 +43,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         None => Box::pin(link::check_unconfigured(&node.runtime)).await?,
     }
     Box::pin(crate::federation::activate(node)).await?;
+    node.journal.catch_up().await;
     say(node, "joining the cluster");
     let mut members = node.members.clone();
     let _ = node.membership.set_state(MemberState::Serving).await;

@@ -84,6 +84,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         "map",
         databases::follow(Arc::clone(&node.databases), node.engine.clone()),
     );
+    supervisor.run("journals", Arc::clone(&node.journal).run());
     supervisor.run("control", watchers::control(Arc::clone(node)));
     supervisor.run("marks", rewind::exchange_marks(Arc::clone(node)));
     supervisor.run("rewinds", rewind::follow(Arc::clone(node)));

@@ -12,13 +12,13 @@ use tokio::time::sleep;
 
 /// The values of `tim.sync.scope`.
 pub const SCOPES: [&str; 3] = ["none", "changed", "all"];
-/// A node bypasses its caches for at least this long after a start or a view change.
-pub const UNTRUSTED_FOR: Duration = Duration::from_secs(30);
+/// Within this time, a node has read the marks of all earlier commits.
+pub const JOURNALS_READ_WITHIN: Duration = Duration::from_millis(1_100);
 
 /// A conversation list and its sync token.
 #[derive(Debug, Clone, Default)]
 pub struct SyncedList {
-    token: Option<String>,
+    pub token: Option<String>,
     /// Pinned ones first, and then the newest first.
     pub conversations: Vec<TimConversation>,
 }
@@ -45,6 +45,19 @@ impl SyncedList {
         }
     }
 
+    /// Requests and applies one page that may be partial, and returns whether it is.
+    pub async fn sync_partially(&mut self, client: &mut Raw) -> bool {
+        let sync = TimRequest {
+            token: self.token.clone(),
+            allow_partial: Some(true),
+            ..request(op::CONVERSATIONS)
+        };
+        let page = Box::pin(client.call(sync)).await;
+        let is_partial = page.partial == Some(true);
+        self.apply(page);
+        is_partial
+    }
+
     pub fn apply(&mut self, page: TimResponse) {
         let changed = page.conversations.unwrap_or_default();
         let mut outdated = page.removed.unwrap_or_default();
@@ -69,11 +82,19 @@ pub async fn sync_counts(admin_port: u16) -> [u64; 3] {
     })
 }
 
-/// Waits until nodes that have just started, or whose view has just changed, answer a sync from their caches. Each node is given
+/// Returns the sum of a node's counters whose line contains all `parts`.
+pub async fn counted(admin_port: u16, parts: &[&str]) -> u64 {
+    let (_, metrics) = Box::pin(http::get(admin_port, "/metrics")).await.unwrap();
+    let fits = |line: &&str| !line.starts_with('#') && parts.iter().all(|part| line.contains(part));
+    let value = |line: &str| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
+    metrics.lines().filter(fits).map(value).sum()
+}
+
+/// Waits until nodes have read their journals and answer a sync from their caches. Each node is given
 /// by its client port and its admin port, and gets a new account.
 pub async fn await_trusted(nodes: &[(u16, u16)]) {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
-    sleep(UNTRUSTED_FOR).await;
+    sleep(JOURNALS_READ_WITHIN).await;
     let mut wait = Wait::start();
     for &(client_port, admin_port) in nodes {
         let name = format!("probe{}", NEXT.fetch_add(1, Ordering::Relaxed));

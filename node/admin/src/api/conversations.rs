@@ -253,10 +253,14 @@ pub(super) async fn list(
     let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
     let work = async move {
         service.access.require_messenger()?;
-        Ok(service
-            .lists
-            .conversations(&actor, query.token.as_deref(), limit, usize::MAX, false)
-            .await?)
+        let query = lists::Query {
+            token: query.token.as_deref(),
+            limit,
+            bytes_max: usize::MAX,
+            with_hidden: false,
+            allows_partial: false,
+        };
+        Ok(service.lists.conversations(&actor, query).await?)
     };
     // Previews are message content, so the audit log records the read.
     let page = caller.change("list_conversations", concerned, work).await?;

@@ -6,7 +6,6 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
-pub mod changes;
 pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;

@@ -61,13 +61,6 @@ impl Delivery for Sessions {
         Ok(Response::new(peer::ListOnlineReply::default()))
     }
 
-    async fn read_changes(
-        &self,
-        _: Request<peer::ReadChangesRequest>,
-    ) -> Result<Response<peer::ReadChangesReply>, Status> {
-        Ok(Response::new(peer::ReadChangesReply::default()))
-    }
-
     async fn keep_trace(
         &self,
         _: Request<peer::KeepTraceRequest>,

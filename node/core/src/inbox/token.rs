@@ -100,12 +100,18 @@ impl Token {
         }
     }
 
-    /// [`Self::reconcile`] for the conversations with these keys. The token must be current for all others.
-    pub fn reconcile_part(&mut self, keys: impl Iterator<Item = Key>, items: &[Item]) -> Changes {
-        let mut part = Self(keys.filter_map(|key| self.0.remove_entry(&key)).collect());
-        let changes = part.reconcile(items);
-        self.0.extend(part.0);
+    /// [`Self::reconcile`] for all conversations but the `kept` ones, whose fingerprints stay as they are.
+    pub fn reconcile_except(&mut self, kept: &[Key], items: &[Item]) -> Changes {
+        let kept = Vec::from_iter(kept.iter().filter_map(|key| self.0.remove_entry(key)));
+        let changes = self.reconcile(items);
+        self.0.extend(kept);
         changes
+    }
+
+    /// Returns whether the client has an item in its present state.
+    #[must_use]
+    pub fn covers(&self, item: &Item) -> bool {
+        self.0.get(&item.key) == Some(&item.fingerprint)
     }
 
     /// Records that the client has an item in its present state. Returns whether it had an earlier one.
@@ -226,17 +232,17 @@ mod tests {
                     whole.cover(&with(known));
                 }
                 items.extend(present.map(with));
-                if known != present || is_extra {
+                if known == present && !is_extra {
                     keys.push(with(0).key);
                 }
             }
             let (mut part, mut some) = (whole.clone(), items.clone());
-            some.retain(|item| keys.contains(&item.key));
+            some.retain(|item| !keys.contains(&item.key));
             let resolve = |Changes { removed, pending }, items: &[Item]| {
                 (removed, Vec::from_iter(pending.into_iter().map(|index| items[index])))
             };
             let expected = resolve(whole.reconcile(&items), &items);
-            let found = resolve(part.reconcile_part(keys.into_iter(), &some), &some);
+            let found = resolve(part.reconcile_except(&keys, &some), &some);
             prop_assert_eq!((found, part), (expected, whole));
         }
 

@@ -1,6 +1,6 @@
 //! Measures the rate of cursor updates. A busy node saves each cursor less often.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use tim_core::time::Moment;
 
 const WINDOW_MS: u64 = 1_000;
@@ -8,10 +8,8 @@ const WINDOW_MS: u64 = 1_000;
 const BUSY_ABOVE: usize = 500;
 /// Updates that keep it busy. A busy node makes far fewer for the same traffic.
 const STILL_BUSY_ABOVE: usize = 100;
-/// The thresholds are for this many nodes. More nodes send more transactions for the same traffic, so they become busy sooner.
-const NODES_PER_STEP: usize = 3;
-/// The most by which the thresholds are divided.
-const STEPS_MAX: usize = 4;
+/// The thresholds are divided by the number of databases, up to this one, because each needs its own transactions.
+const DATABASES_MAX: usize = 8;
 
 /// Counts the cursor updates of all databases.
 #[derive(Debug, Default)]
@@ -19,16 +17,10 @@ pub(super) struct CursorLoad {
     /// The start of the window, and its updates.
     window: parking_lot::Mutex<(Moment, usize)>,
     busy_until: AtomicU64,
-    nodes: AtomicUsize,
 }
 
 impl CursorLoad {
-    pub(super) fn set_nodes(&self, nodes: usize) {
-        self.nodes.store(nodes, Ordering::Relaxed);
-    }
-
-    pub(super) fn record(&self, now: Moment, updates: usize) {
-        let steps = self.nodes.load(Ordering::Relaxed).div_ceil(NODES_PER_STEP);
+    pub(super) fn record(&self, now: Moment, updates: usize, databases: usize) {
         let mut window = self.window.lock();
         if now.since_ms(window.0) >= WINDOW_MS {
             *window = (now, 0);
@@ -39,7 +31,7 @@ impl CursorLoad {
         } else {
             BUSY_ABOVE
         };
-        if window.1 > threshold / steps.clamp(1, STEPS_MAX) {
+        if window.1 > threshold / databases.clamp(1, DATABASES_MAX) {
             self.busy_until
                 .store(now.plus_ms(2 * WINDOW_MS).0, Ordering::Relaxed);
         }
@@ -61,7 +53,7 @@ mod tests {
         let mut is_busy_after = |per_second: usize| {
             for _ in 0..40 {
                 now = now.plus_ms(100);
-                load.record(now, per_second / 10);
+                load.record(now, per_second / 10, 1);
             }
             load.is_busy(now)
         };
@@ -72,14 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn larger_cluster_becomes_busy_at_a_lower_rate_per_node() {
-        for (nodes, threshold) in [(3, 500), (6, 250), (64, 125)] {
+    fn node_with_more_databases_becomes_busy_at_a_lower_rate() {
+        for (databases, threshold) in [(1, 500), (4, 125), (64, 62)] {
             let load = CursorLoad::default();
-            load.set_nodes(nodes);
-            load.record(Moment(0), threshold);
-            assert!(!load.is_busy(Moment(0)), "{nodes} nodes");
-            load.record(Moment(0), 1);
-            assert!(load.is_busy(Moment(0)), "{nodes} nodes");
+            load.record(Moment(0), threshold, databases);
+            assert!(!load.is_busy(Moment(0)), "{databases} databases");
+            load.record(Moment(0), 1, databases);
+            assert!(load.is_busy(Moment(0)), "{databases} databases");
         }
     }
 }

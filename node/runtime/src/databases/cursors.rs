@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::session::Event;
-use tim_store::{Advanced, CursorAdvance, PositionQuery};
+use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError};
 use tokio::time::Instant;
 
 /// How long confirmations are batched. A device that disconnects within this time gets its last messages again, and
 /// deduplicates them by ID.
 const GATHER: Duration = Duration::from_millis(50);
-/// [`GATHER`] on a busy node. It is longer because every node sends these transactions to every database.
+/// [`GATHER`] on a busy node, for each database of the cluster. The node thus has a constant budget of transactions.
 const BUSY_GATHER: Duration = Duration::from_millis(250);
-/// How long a busy node withholds the results of updates. A session has one update in flight per conversation, so its next
-/// one covers all confirmations of this period. A crash redelivers them; a session that ends saves them without this delay.
-/// Two gatherings and delays fit into the default `drain.confirmation_wait_millis`.
-const BUSY_DELAY: Duration = Duration::from_millis(600);
+/// The longest gathering. A node that is busy with cursors withholds the results of updates for the rest of this period. A session has one
+/// update in flight per conversation, so its next one covers all confirmations since. A crash redelivers them; a session that ends saves
+/// them without this delay. Two periods fit into the default `drain.confirmation_wait_millis`.
+const BUSY_PERIOD: Duration = Duration::from_millis(850);
 /// Most cursors in one transaction.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
 /// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
@@ -88,17 +88,15 @@ impl Databases {
         queue.add(job, self.gather(last), CURSORS_PER_TRANSACTION, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
-                Box::pin(databases.move_cursors(&name, jobs)).await;
+                let is_full = jobs.len() == CURSORS_PER_TRANSACTION;
+                Priority::Cursor
+                    .scope(Box::pin(databases.move_cursors(&name, jobs)))
+                    .await;
                 // Lets confirmations accumulate for the next transaction.
-                tokio::time::sleep(databases.gather(last)).await;
+                let pause = databases.gather(last);
+                tokio::time::sleep(if is_full { pause.min(BUSY_GATHER) } else { pause }).await;
             }
         });
-    }
-
-    /// Sets the size of the cluster, on which pacing depends.
-    pub(crate) fn set_nodes(&self, nodes: usize) {
-        self.cursor_load.set_nodes(nodes);
-        self.request_load.set_nodes(nodes);
     }
 
     /// Returns whether the node saves cursors less often because of its load.
@@ -108,8 +106,8 @@ impl Databases {
 
     /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at once.
     fn gather(&self, last: bool) -> Duration {
-        if !last && self.is_busy_with_cursors() {
-            BUSY_GATHER
+        if !last && (self.is_busy_with_cursors() || self.request_load.is_busy()) {
+            (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)
         } else {
             GATHER
         }
@@ -166,11 +164,11 @@ impl Databases {
             Ok(database) => {
                 let result = database.advance_cursors_as_of(rewind_epoch, &advances).await;
                 self.note(name, &result, true);
-                result.ok()
+                result
             }
-            Err(_) => None,
+            Err(error) => Err(error),
         };
-        if answers.is_none() {
+        if !matches!(answers, Ok(_) | Err(StoreError::Overloaded { .. })) {
             self.queues(name).cursor_failure.record();
         }
         let mut answers = answers.into_iter().flatten();
@@ -204,8 +202,12 @@ impl Databases {
             };
             notify(&job.mailbox, event);
         }
-        self.cursor_load.record(crate::clock::now(), moved.len());
-        report_moved(moved, self.is_busy_with_cursors());
+        self.cursor_load
+            .record(crate::clock::now(), moved.len(), self.count());
+        let delay = self
+            .is_busy_with_cursors()
+            .then(|| BUSY_PERIOD - self.gather(false));
+        report_moved(moved, delay);
     }
 
     /// Retries a session's last update from the current cursor.
@@ -223,16 +225,16 @@ impl Databases {
     }
 }
 
-/// Notifies sessions that their cursors are durable: at once, or after [`BUSY_DELAY`] on a busy node.
-fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, is_busy: bool) {
+/// Notifies sessions that their cursors are durable, at once or after a delay.
+fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, delay: Option<Duration>) {
     let report = move || {
         for (mailbox, conversation, cursor) in moved {
             notify(&mailbox, Event::CursorMoved { conversation, cursor });
         }
     };
-    if is_busy {
+    if let Some(delay) = delay {
         tokio::spawn(async move {
-            tokio::time::sleep(BUSY_DELAY).await;
+            tokio::time::sleep(delay).await;
             report();
         });
     } else {
@@ -249,16 +251,16 @@ mod tests {
     async fn results_are_delayed_only_on_a_busy_node() {
         let mailbox = Arc::new(Mailbox::default());
         let moved = |count| vec![(Arc::clone(&mailbox), ConversationId([1; 16]), Seq(1)); count];
-        report_moved(moved(2), false);
+        report_moved(moved(2), None);
         assert_eq!(mailbox.length(), 2);
         let mut inputs = Vec::new();
         poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
 
         let start = Instant::now();
-        report_moved(moved(3), true);
+        report_moved(moved(3), Some(GATHER));
         inputs.clear();
         poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
         assert_eq!(inputs.len(), 3);
-        assert!(start.elapsed() >= BUSY_DELAY);
+        assert!(start.elapsed() >= GATHER);
     }
 }

@@ -97,7 +97,6 @@ pub(super) struct DatabaseHealth {
     failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
-    last_failure_ms: AtomicU64,
     /// Reads and writes that succeeded, by database.
     answers: RwLock<HashMap<DatabaseName, [AtomicU64; 2]>>,
 }
@@ -108,7 +107,6 @@ impl DatabaseHealth {
             registry,
             failures: Mutex::default(),
             count: AtomicUsize::new(0),
-            last_failure_ms: AtomicU64::new(0),
             answers: RwLock::default(),
         }
     }
@@ -118,9 +116,11 @@ impl DatabaseHealth {
         self.count.load(Ordering::Relaxed) == 0
     }
 
-    pub(super) fn healthy_since(&self) -> Option<Moment> {
-        self.is_healthy()
-            .then(|| Moment(self.last_failure_ms.load(Ordering::Relaxed)))
+    /// Returns whether a database has failed and not responded since.
+    pub(super) fn is_unresponsive(&self, database: &DatabaseName) -> bool {
+        let fails_reads =
+            |failure: &Failure| matches!(failure.evidence, Evidence::Certain | Evidence::Transient);
+        !self.is_healthy() && self.failures.lock().get(database).is_some_and(fails_reads)
     }
 
     /// Records a failed operation.
@@ -224,7 +224,6 @@ impl DatabaseHealth {
             last_probe: now,
         };
         failures.insert(database.clone(), failure);
-        self.last_failure_ms.fetch_max(now.0, Ordering::Relaxed);
         self.count.store(failures.len(), Ordering::Relaxed);
         self.registry
             .raise(Component::Database(database.as_str().to_owned()), effect, report);

@@ -1,23 +1,19 @@
 //! The reads of the conversation list, sent to all databases at once.
 
+mod lists;
+
+pub(super) use lists::{ListCache, ListLoad};
+
 use super::Databases;
 use super::shared_read::SharedRead;
-use crate::change_feed::Changes;
 use futures::future::try_join_all;
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::Report;
-use tim_core::change_log::{Mark, Stamp};
+use tim_catalogue::{Report, Severity};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::inbox::{Mentions, Summary};
-use tim_store::{
-    Admitted, Annotated, Database, InboxDetails, InboxKey, InboxList, InboxQuery, Priority, StoreError,
-};
+use tim_store::{Admitted, Annotated, Database, InboxDetails, InboxKey, InboxQuery, Priority, StoreError};
 use tim_wire::TimMessage;
 
 /// Conversations per statement.
@@ -27,22 +23,10 @@ const CONNECTIONS_MAX: usize = 2;
 /// A request with more conversations in one database has statements of its own.
 const SHARED_SUMMARIES_MAX: usize = 64;
 const SHARED_DETAILS_MAX: usize = 16;
-/// The pause between the shared syncs of a busy node.
-const PAUSE_MS_PER_NODE: u64 = 50;
 /// Bytes per read of edits.
 const EDIT_BYTES_MAX: usize = 1 << 20;
-/// Rows in all cached lists, which then take about 30 MB.
-const CACHED_ROWS_MAX: u64 = 200_000;
-/// The fixed size of a cached list, counted in rows.
-const LIST_OVERHEAD: usize = 4;
-/// A list that is not used for this long is evicted.
-const CACHE_IDLE: Duration = Duration::from_secs(600);
-
-/// The decrypted lists of recent accounts. The database confirms each use, unless the change logs do.
-pub(super) struct ListCache(Cache<AccountId, CachedList>);
-
-/// A list, and when the database last confirmed it.
-type CachedList = (Arc<InboxList>, Option<Stamp>);
+/// How often a read for a partial list checks whether its database has been found to hang.
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Turns entries into the content of a list. A node uses one value for all requests.
 #[derive(Debug, Clone, Copy)]
@@ -51,10 +35,20 @@ pub struct Previews {
     pub is_mention: Mentions,
 }
 
+/// The batch that a read of summaries joins.
+#[derive(Debug, Clone, Copy)]
+pub enum Urgency {
+    Now,
+    InCycle,
+    FullSync,
+}
+
 /// The shared reads of one database.
 #[derive(Debug)]
 pub(super) struct Reads {
     summaries: SharedRead<(AccountId, InboxKey), Option<Summary>>,
+    /// Those at [`Priority::Login`].
+    full_summaries: SharedRead<(AccountId, InboxKey), Option<Summary>>,
     details: SharedRead<InboxQuery, Option<InboxDetails<TimMessage>>>,
     edits: SharedRead<(ConversationId, Seq), Option<Annotated>>,
 }
@@ -62,65 +56,34 @@ pub(super) struct Reads {
 impl Default for Reads {
     fn default() -> Self {
         Self {
-            summaries: SharedRead::new(SHARED_SUMMARIES_MAX, PAUSE_MS_PER_NODE),
-            details: SharedRead::new(SHARED_DETAILS_MAX, 0),
-            edits: SharedRead::new(SHARED_DETAILS_MAX, 0),
+            summaries: SharedRead::new(SHARED_SUMMARIES_MAX),
+            full_summaries: SharedRead::new(SHARED_SUMMARIES_MAX),
+            details: SharedRead::new(SHARED_DETAILS_MAX),
+            edits: SharedRead::new(SHARED_DETAILS_MAX),
         }
-    }
-}
-
-impl Default for ListCache {
-    fn default() -> Self {
-        let weight = |_: &AccountId, (list, _): &CachedList| {
-            u32::try_from(list.row_count() + LIST_OVERHEAD).unwrap_or(u32::MAX)
-        };
-        let cache = Cache::builder()
-            .max_capacity(CACHED_ROWS_MAX)
-            .weigher(weight)
-            // The default policy would reject a long list in favour of many short ones.
-            .eviction_policy(EvictionPolicy::lru())
-            .time_to_idle(CACHE_IDLE);
-        Self(cache.build())
-    }
-}
-
-impl fmt::Debug for ListCache {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "ListCache({} accounts)", self.0.entry_count())
     }
 }
 
 impl Databases {
-    /// Returns an account's conversations if they are cached and unchanged.
-    pub fn cached_inbox_list(&self, changes: Changes<'_>, account: &AccountId) -> Option<Arc<InboxList>> {
-        let (list, stamp) = self.lists.0.get(account)?;
-        changes
-            .are_unchanged(&[Mark::membership_of(account.as_bytes())], stamp?)
-            .then_some(list)
-    }
-
-    /// Reads an account's conversations, and caches them. See [`Database::inbox_list`].
-    #[crate::boxed]
-    pub async fn inbox_list(
+    /// Runs a read on the database that holds `id`. Returns `None` if that is down, hangs or is overloaded.
+    pub async fn unless_failing<T>(
         &self,
-        changes: Changes<'_>,
-        account: &AccountId,
-    ) -> Result<Arc<InboxList>, Report> {
-        let cached = self.lists.0.get(account);
-        let known = cached.as_ref().map(|(list, _)| list);
-        let list = self
-            .at(account.as_bytes(), false, |database, epoch| async move {
-                Priority::Interactive
-                    .at_most(database.inbox_list(epoch, account, known))
-                    .await
-            })
-            .await?;
-        if changes.stamp().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
-            self.lists
-                .0
-                .insert(account.clone(), (Arc::clone(&list), changes.stamp()));
+        id: &[u8],
+        mut read: impl Future<Output = Result<T, Report>> + Unpin,
+    ) -> Result<Option<T>, Report> {
+        let (name, _) = self.place(id);
+        while !self.health.is_unresponsive(&name) {
+            match tokio::time::timeout(HEALTH_INTERVAL, &mut read).await {
+                Ok(Err(report))
+                    if report.cause().severity == Severity::Retried || self.error_at(&name).is_some() =>
+                {
+                    break;
+                }
+                Ok(result) => return result.map(Some),
+                Err(_) => {}
+            }
         }
-        Ok(list)
+        Ok(None)
     }
 
     /// Returns a summary for each of an account's conversations. See [`Database::inbox_summaries`].
@@ -129,23 +92,23 @@ impl Databases {
         &self,
         account: &AccountId,
         keys: &[InboxKey],
+        urgency: Urgency,
     ) -> Result<Vec<Option<Summary>>, Report> {
         let read = |database: Database, keys: Vec<(InboxKey, Epoch)>| async move {
-            let shared = &self.queues(database.name()).inbox.summaries;
+            let reads = &self.queues(database.name()).inbox;
+            let (shared, priority, gather) = match urgency {
+                Urgency::Now => (&reads.summaries, Priority::Interactive, self.next_gather()),
+                Urgency::InCycle => (&reads.summaries, Priority::Interactive, self.first_gather()),
+                Urgency::FullSync => (&reads.full_summaries, Priority::Login, self.first_gather()),
+            };
             if !shared.takes(keys.len()) {
-                return Priority::Interactive
-                    .at_most(database.inbox_summaries(account, &keys))
-                    .await;
+                return priority.at_most(database.inbox_summaries(account, &keys)).await;
             }
             let keys = keys
                 .into_iter()
                 .map(|(key, epoch)| ((account.clone(), key), epoch));
-            let read = shared.run(&self.request_load, database, keys.collect(), |database, keys| {
-                Box::pin(async move {
-                    Priority::Interactive
-                        .at_most(database.mixed_summaries(&keys))
-                        .await
-                })
+            let read = shared.run(gather, database, keys.collect(), move |database, keys| {
+                Box::pin(async move { priority.at_most(database.mixed_summaries(&keys)).await })
             });
             read.await
         };
@@ -166,7 +129,7 @@ impl Databases {
             |database, keys| async move {
                 let shared = &self.queues(database.name()).inbox.details;
                 shared
-                    .run_limited(&self.request_load, database, keys, move |database, keys| {
+                    .run_limited(self.next_gather(), database, keys, move |database, keys| {
                         Box::pin(async move {
                             Priority::Interactive
                                 .at_most(database.inbox_details(&keys, reduce, is_mention))
@@ -188,7 +151,7 @@ impl Databases {
             |database, keys| async move {
                 let shared = &self.queues(database.name()).inbox.edits;
                 shared
-                    .run_limited(&self.request_load, database, keys, |database, keys| {
+                    .run_limited(self.next_gather(), database, keys, |database, keys| {
                         Box::pin(async move {
                             Priority::Interactive
                                 .at_most(database.annotations(&keys, EDIT_BYTES_MAX))

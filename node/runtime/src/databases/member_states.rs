@@ -3,7 +3,6 @@
 use super::Databases;
 use super::forward::forward;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{MemberState, MemberStateChange};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
@@ -12,9 +11,6 @@ use tokio::sync::oneshot;
 
 /// The most changes in one transaction.
 const CHANGES_PER_TRANSACTION: usize = super::SESSIONS_PER_QUERY_MAX;
-
-/// The pause between the transactions of a busy node.
-const PAUSE_MS_PER_NODE: u64 = 40;
 
 /// A change that waits for its database.
 #[derive(Debug)]
@@ -62,14 +58,12 @@ impl Databases {
         };
         let databases = Arc::clone(self);
         let queue = Arc::clone(&self.queues(&name).member_states);
-        queue.add(job, Duration::ZERO, CHANGES_PER_TRANSACTION, move |jobs| {
+        queue.add(job, self.first_gather(), CHANGES_PER_TRANSACTION, move |jobs| {
             let databases = Arc::clone(&databases);
             async move {
-                let is_full = jobs.len() == CHANGES_PER_TRANSACTION;
-                Box::pin(databases.commit_member_states(jobs)).await;
-                if !is_full {
-                    databases.request_load.pause(PAUSE_MS_PER_NODE).await;
-                }
+                Priority::Cursor
+                    .scope(Box::pin(databases.commit_member_states(jobs)))
+                    .await
             }
         });
         let stopped = || {

@@ -7,14 +7,13 @@ use super::shared_read::SharedRead;
 use crate::change_feed::{Changes, RowCache};
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::change_log::Mark;
 use tim_core::conversation::{ConversationState, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_store::{Database, StandingQuery};
 
 /// The size of each cache.
-const CACHE_BYTES_MAX: u64 = 32 << 20;
+const CACHE_BYTES_MAX: u64 = 64 << 20;
 /// The memory of an account ID in a cached row.
 const ACCOUNT_BYTES: usize = 64;
 /// Larger requests are read alone.
@@ -49,8 +48,8 @@ pub(super) struct Reads {
 impl Default for Reads {
     fn default() -> Self {
         Self {
-            states: SharedRead::new(SHARED_KEYS_MAX, 0),
-            rows: SharedRead::new(SHARED_KEYS_MAX, 0),
+            states: SharedRead::new(SHARED_KEYS_MAX),
+            rows: SharedRead::new(SHARED_KEYS_MAX),
         }
     }
 }
@@ -64,7 +63,7 @@ impl Databases {
         conversation: ConversationId,
     ) -> Result<ConversationState, Report> {
         let cache = &self.memberships.states;
-        if let Some(state) = cache.get(changes, &conversation, Mark::membership_of(&conversation.0)) {
+        if let Some(state) = cache.get(changes, &conversation, &conversation.0) {
             return Ok(state);
         }
         let read = |database: Database, keys| async move {
@@ -72,7 +71,7 @@ impl Databases {
             let read = queues
                 .memberships
                 .states
-                .run(&self.request_load, database, keys, |database, keys| {
+                .run(self.next_gather(), database, keys, |database, keys| {
                     Box::pin(async move { database.open_conversations(&keys).await })
                 });
             read.await
@@ -98,7 +97,7 @@ impl Databases {
             &self.memberships.rows,
             (placement::room_conversation(room), account.clone()),
         );
-        if let Some(row) = cache.get(changes, &key, Mark::membership_of(&key.0.0)) {
+        if let Some(row) = cache.get(changes, &key, &key.0.0) {
             return Ok(row);
         }
         let row = self.member_rows(vec![key.clone()]).await?.pop().flatten();
@@ -120,7 +119,7 @@ impl Databases {
     #[crate::boxed]
     async fn stored_members(&self, changes: Changes<'_>, room: &RoomId) -> Result<Arc<[AccountId]>, Report> {
         let (cache, key) = (&self.memberships.lists, placement::room_conversation(room));
-        if let Some(members) = cache.get(changes, &key, Mark::membership_of(&key.0)) {
+        if let Some(members) = cache.get(changes, &key, &key.0) {
             return Ok(members);
         }
         let members: Arc<[AccountId]> = self.stored_room_accounts(room, &[Standing::MEMBER]).await?.into();
@@ -135,7 +134,7 @@ impl Databases {
             let read = queues
                 .memberships
                 .rows
-                .run(&self.request_load, database, keys, |database, keys| {
+                .run(self.next_gather(), database, keys, |database, keys| {
                     let query = |((conversation, account), epoch)| StandingQuery {
                         conversation,
                         epoch,

@@ -15,6 +15,7 @@ mod attachments;
 mod blocks;
 mod bot_webhooks;
 mod budget;
+mod caching;
 mod changes;
 mod cursor_load;
 mod cursors;
@@ -58,7 +59,7 @@ mod undelivered;
 mod waiting;
 
 pub use bot_webhooks::{BotWebhook, BotWebhooks};
-pub use inbox::Previews;
+pub use inbox::{Previews, Urgency};
 pub use map::follow;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
@@ -81,6 +82,7 @@ use std::sync::atomic::AtomicU64;
 use tim_catalogue::Report;
 use tim_core::change::Change;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq, Slot};
+use tim_core::journal::Index;
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
 use tokio::sync::{Notify, Semaphore};
@@ -123,6 +125,7 @@ pub struct Databases {
     /// The disk quotas for other clusters.
     pub remote_storage: RemoteStorage,
     pub request_load: Arc<RequestLoad>,
+    pub(crate) index: parking_lot::RwLock<Index>,
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
@@ -175,6 +178,7 @@ impl Databases {
     pub fn new(store: Store, map: Arc<PartitionMap>, registry: Arc<HealthRegistry>) -> Self {
         Self {
             store,
+            index: Index::new(Arc::clone(&map)).into(),
             map: ArcSwap::new(map),
             missing: parking_lot::Mutex::default(),
             need_map: Arc::default(),
@@ -254,11 +258,6 @@ impl Databases {
     /// Returns whether the database that holds `id` is known to be down.
     pub fn is_down(&self, id: &[u8]) -> bool {
         !self.health.is_healthy() && self.health.refuses_reads(&self.place(id).0, crate::clock::now())
-    }
-
-    /// Returns when a database last failed, or `None` if one still does. A failover may have lost commits.
-    pub(crate) fn healthy_since(&self) -> Option<tim_core::time::Moment> {
-        self.health.healthy_since()
     }
 
     /// Returns the current error of a database, if any.

@@ -1,7 +1,6 @@
 //! Lets the small reads of many requests share their statements.
 
 use crate::batcher::Batcher;
-use crate::request_load::RequestLoad;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +12,6 @@ use tokio::sync::oneshot;
 const REQUESTS_MAX: usize = 128;
 /// A second statement starts while one is running only if a whole batch is waiting.
 const WORKERS: usize = 2;
-/// On a busy node, the time for the requests that one statement has answered to reach their next read together.
-const GATHER: Duration = Duration::from_millis(1);
 
 pub(super) type Rows<T> = Result<Vec<Admitted<T>>, StoreError>;
 
@@ -40,8 +37,6 @@ pub(super) struct SharedRead<K, T> {
     queue: Arc<Batcher<Request<K, T>>>,
     /// A request with more keys is read alone.
     keys_max: usize,
-    /// See [`RequestLoad::pause`]. Only the first read of a request pauses.
-    pause_ms_per_node: u64,
 }
 
 impl<K, T> std::fmt::Debug for SharedRead<K, T> {
@@ -51,11 +46,10 @@ impl<K, T> std::fmt::Debug for SharedRead<K, T> {
 }
 
 impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, T> {
-    pub(super) fn new(keys_max: usize, pause_ms_per_node: u64) -> Self {
+    pub(super) fn new(keys_max: usize) -> Self {
         Self {
             queue: Arc::new(Batcher::new(WORKERS)),
             keys_max,
-            pause_ms_per_node,
         }
     }
 
@@ -64,10 +58,10 @@ impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, T> {
         keys <= self.keys_max
     }
 
-    /// Reads `keys` in a statement that starts after this call. Every call must pass the same `read`.
+    /// Reads `keys` in a statement that starts after this call, and waits `gather` for others. Every call must pass the same `read`.
     pub(super) async fn run(
         &self,
-        load: &Arc<RequestLoad>,
+        gather: Duration,
         database: Database,
         keys: Vec<(K, Epoch)>,
         read: impl Read<K, T>,
@@ -79,20 +73,8 @@ impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, T> {
                 keys: keys.clone(),
                 reply,
             };
-            let (load, pause_ms) = (Arc::clone(load), self.pause_ms_per_node);
-            let delay = if pause_ms == 0 && load.is_busy() {
-                GATHER
-            } else {
-                Duration::ZERO
-            };
-            self.queue.add(request, delay, REQUESTS_MAX, move |requests| {
-                let (load, pauses) = (Arc::clone(&load), pause_ms > 0 && requests.len() < REQUESTS_MAX);
-                async move {
-                    read_together(requests, read).await;
-                    if pauses {
-                        load.pause(pause_ms).await;
-                    }
-                }
+            self.queue.add(request, gather, REQUESTS_MAX, move |requests| {
+                read_together(requests, read)
             });
             if let Ok(rows) = rows.await {
                 return rows;
@@ -106,13 +88,13 @@ impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, Option<T>> {
     /// [`Self::run`] for a read that returns `None` beyond a size limit. If other requests may have used that up, it reads again alone.
     pub(super) async fn run_limited(
         &self,
-        load: &Arc<RequestLoad>,
+        gather: Duration,
         database: Database,
         keys: Vec<(K, Epoch)>,
         read: impl Read<K, Option<T>>,
     ) -> Rows<Option<T>> {
         if self.takes(keys.len()) {
-            let rows = self.run(load, database.clone(), keys.clone(), read).await?;
+            let rows = self.run(gather, database.clone(), keys.clone(), read).await?;
             if !rows.iter().any(|row| matches!(row, Ok(None))) {
                 return Ok(rows);
             }
@@ -150,7 +132,6 @@ async fn read_together<K, T>(mut requests: Vec<Request<K, T>>, read: impl Read<K
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request_load::tests::busy_load;
     use futures::FutureExt as _;
     use futures::future::{join, join_all, join3};
     use tim_core::id::DatabaseName;
@@ -193,13 +174,13 @@ mod tests {
 
     struct Reader {
         shared: SharedRead<u32, Row>,
-        load: Arc<RequestLoad>,
+        gather: Duration,
         /// It never connects.
         database: Database,
     }
 
     impl Reader {
-        fn new(load: RequestLoad, pause_ms_per_node: u64) -> Self {
+        fn new(gather: Duration) -> Self {
             let store = Store::new(StoreConfig {
                 cluster: "chat".to_owned(),
                 keys: StorageKeys::single([7; 32].into()).unwrap(),
@@ -208,14 +189,14 @@ mod tests {
             let dsn = format!("sqlite:{}", directory.path().join("d0.db").display());
             let name = DatabaseName::new("d0").unwrap();
             Self {
-                shared: SharedRead::new(KEYS_MAX, pause_ms_per_node),
-                load: Arc::new(load),
+                shared: SharedRead::new(KEYS_MAX),
+                gather,
                 database: store.add(name, &dsn, Limits::default()).unwrap(),
             }
         }
 
         fn idle() -> Self {
-            Self::new(RequestLoad::default(), 0)
+            Self::new(Duration::ZERO)
         }
 
         /// Returns the rows within the size limit, or none after an error.
@@ -223,7 +204,7 @@ mod tests {
             let (database, keys) = (self.database.clone(), keys.iter().map(|key| (*key, Epoch(1))));
             let rows = self
                 .shared
-                .run_limited(&self.load, database, keys.collect(), statement);
+                .run_limited(self.gather, database, keys.collect(), statement);
             let rows = Box::pin(rows).await.unwrap_or_default();
             rows.into_iter().filter_map(|row| row.unwrap()).collect()
         }
@@ -293,12 +274,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn busy_node_pauses_between_statements_but_not_before_a_response() {
-        let (reader, began) = (Reader::new(busy_load(), 50), Instant::now());
-        reader.read(&[1]).await;
-        assert_eq!(began.elapsed(), STATEMENT);
+    async fn requests_share_a_statement_while_it_gathers() {
+        let reader = Reader::new(2 * STATEMENT);
         let rows = join(reader.read(&[2]), reader.read_later(STATEMENT, &[3])).await;
         assert_eq!(rows, (vec![(2, 2)], vec![(3, 2)]));
-        assert_eq!(began.elapsed(), 2 * STATEMENT + Duration::from_millis(50));
     }
 }

@@ -214,7 +214,7 @@ impl Databases {
 
     /// Returns whether each entry of an account's list is in force. A database's outage fails only the entries that depend on it.
     #[crate::boxed]
-    pub(super) async fn are_active(
+    pub async fn are_active(
         &self,
         entries: &[(&AccountId, &ListedConversation)],
     ) -> Vec<Result<bool, Report>> {

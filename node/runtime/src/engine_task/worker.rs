@@ -55,7 +55,6 @@ pub(super) async fn run(
     mut shard: Shard,
     mut queue: mpsc::UnboundedReceiver<Command>,
 ) {
-    parts.databases.set_nodes(parts.view.nodes().len());
     let mut worker = Worker {
         engine,
         parts,
@@ -170,9 +169,8 @@ impl Worker {
                 }
             }
             Input::Imported(opened, _) => self.parts.departures.imported(opened),
-            Input::View(view) if shard.has_registrar() => {
+            Input::View(_) if shard.has_registrar() => {
                 self.repairing = Some(Instant::now());
-                self.parts.databases.set_nodes(view.nodes().len());
             }
             _ => {}
         }

@@ -22,13 +22,12 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tim_cluster::links::Links;
-use tim_core::change_log::{Page, Position};
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId, ViewHash};
 use tim_core::presence::{Lookup, Registration};
 use tim_peer::online::{self, OnlinePart};
 use tim_peer::passwords::{self, TagBytes};
-use tim_peer::{changes, presence};
+use tim_peer::presence;
 use tim_proto::peer::v1 as peer;
 use tokio::sync::mpsc;
 
@@ -197,14 +196,6 @@ impl Peers {
         let request = presence::lookup_request(view, accounts);
         let reply = link.presence().lookup(request).await.ok()?;
         Some(presence::lookups(reply.into_inner()))
-    }
-
-    /// Reads another node's change log. Returns `None` if the call fails or is not implemented.
-    #[crate::boxed]
-    pub async fn read_changes(&self, to: &NodeName, from: Position) -> Option<Page> {
-        let link = self.links.link(to).await.ok()?;
-        let reply = link.delivery().read_changes(changes::request(from)).await.ok()?;
-        Some(changes::page(reply.into_inner()))
     }
 
     /// Returns whether another node has a password in its cache. Returns false if the call fails or is not implemented.

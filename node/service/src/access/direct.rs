@@ -1,6 +1,6 @@
 //! Whether one account may send to another.
 
-use super::AccessControl;
+use super::{AccessControl, Pace};
 use crate::error::Error;
 use crate::listing::list_both;
 use crate::principal::Principal;
@@ -94,8 +94,18 @@ impl AccessControl {
         to: &AccountId,
         vouched: bool,
     ) -> Result<(), Error> {
+        self.check_relations_at(Pace::Now, from, to, vouched).await
+    }
+
+    pub(super) async fn check_relations_at(
+        &self,
+        pace: Pace,
+        from: &AccountId,
+        to: &AccountId,
+        vouched: bool,
+    ) -> Result<(), Error> {
         let conversation = placement::direct_conversation(from, to);
-        let changes = self.runtime.changes().await;
+        let changes = self.changes(pace, conversation).await;
         let state = self.runtime.databases.membership(changes, conversation).await?;
         if vouched {
             return Ok(conversation::may_send_preauthorised(&state, from, to)?);

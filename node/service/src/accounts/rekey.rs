@@ -19,6 +19,7 @@ use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
 use tim_federation::Address;
 use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::databases::Urgency;
 use tim_node_runtime::{Runtime, random};
 use tim_store::{Hosting, HostingState, Listed, ListedConversation};
 
@@ -53,12 +54,15 @@ pub(crate) async fn rekey(
         }
     }
     // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
-    let list = databases.inbox_list(Changes::default(), account).await?;
-    let keys = Vec::from_iter(list.conversations().iter().map(|(key, _)| *key));
-    let summaries = databases.inbox_summaries(account, &keys).await?;
+    let list = databases
+        .inbox_list(Changes::default(), account)
+        .await?
+        .conversations();
+    let keys = Vec::from_iter(list.iter().map(|(key, _)| *key));
+    let summaries = databases.inbox_summaries(account, &keys, Urgency::Now).await?;
     let principal = Principal::administered(account.clone(), None);
     let mut drafts = Vec::new();
-    for ((_, listed), summary) in list.conversations().iter().zip(summaries) {
+    for ((_, listed), summary) in list.iter().zip(summaries) {
         if summary.is_some_and(|summary| needs_rekey(&summary)) {
             drafts.push(draft(&principal, listed.clone()));
         }

@@ -1,46 +1,72 @@
-//! The sync tokens that this node has recently issued for a complete list, so that the next sync reads only what has changed since.
+//! The sync tokens that this node has recently issued, so that the next sync reads only what has changed since.
 
 use std::sync::Arc;
-use tim_core::change_log::{Mark, Stamp};
 use tim_core::id::AccountId;
+use tim_core::inbox::Key;
+use tim_core::journal::{Kind, Stamp, member_key};
 use tim_core::placement;
 use tim_core::time::Moment;
 use tim_node_runtime::change_feed::{CACHED_FOR, Changes};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::{clock, random};
+use tim_store::{InboxKey, InboxList};
 
-const CACHE_BYTES_MAX: u64 = 64 << 20;
-/// The memory of a token without its marks, with its share of the cache's own.
-const POINT_BYTES: usize = 256;
+/// Enough for 60,000 accounts with 100 conversations each.
+const CACHE_BYTES_MAX: u64 = 320 << 20;
+/// The cache's own memory per owner.
+const ENTRY_BYTES: usize = 384;
 /// Tokens per account and salt. Devices without a local store mostly have the same one.
 const TOKENS_MAX: usize = 4;
+/// The whole list is read at least this often, so that a change from outside the cluster shows eventually.
+const FULL_CHECK_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The state of the databases that a token is known to match.
 #[derive(Debug, Clone)]
 pub(super) struct SyncPoint {
     pub(super) stamp: Stamp,
-    /// The activity marks of all conversations in the account's list.
-    pub(super) marks: Arc<[Mark]>,
+    pub(super) list: Arc<InboxList>,
+    /// Whether `list` was current at `stamp`. If its database failed, it is older.
+    pub(super) is_list_current: bool,
+    /// The sorted conversations that were skipped, or left for the next page.
+    pub(super) missing: Box<[Key]>,
+    /// Whether a next page follows.
+    pub(super) is_paging: bool,
     /// When the whole list is read again anyway.
-    expires: Moment,
+    pub(super) expires: Moment,
+}
+
+/// Returns [`SyncPoint::expires`] after a full sync. It varies, so that clients that logged in together do not read together.
+pub(super) fn next_full_check() -> Moment {
+    clock::now().plus_ms(FULL_CHECK_MS - random::number() % (FULL_CHECK_MS / 4))
 }
 
 impl SyncPoint {
-    /// Returns the point of a sync that has read all these conversations. Points expire at different times, so that clients that logged
-    /// in together do not keep reading together.
-    pub(super) fn new(stamp: Stamp, marks: Arc<[Mark]>) -> Self {
-        let lifetime_ms = CACHED_FOR.as_millis() as u64;
-        let expires = clock::now().plus_ms(lifetime_ms - random::number() % (lifetime_ms / 4));
-        Self {
-            stamp,
-            marks,
-            expires,
-        }
+    /// Returns the IDs whose databases a sync depends on.
+    pub(super) fn ids<'a>(&'a self, account: &'a AccountId) -> impl Iterator<Item = &'a [u8]> {
+        std::iter::once(account.as_bytes()).chain(self.list.ids().map(|id| &id.0[..]))
     }
 
-    /// Returns the point of a sync that has read the conversations that changed since this one.
-    pub(super) fn advanced_to(self, stamp: Stamp) -> Self {
-        Self { stamp, ..self }
+    /// Returns whether the changes in an ID's database are known since this point.
+    pub(super) fn is_tracked(&self, changes: Changes<'_>, id: &[u8]) -> bool {
+        changes
+            .has_changed(Kind::Activity, placement::hash(id), self.stamp)
+            .is_some()
+    }
+
+    /// Returns whether the token is current for a conversation of the account's present `list`.
+    pub(super) fn covers(
+        &self,
+        changes: Changes<'_>,
+        account: &AccountId,
+        list: &Arc<InboxList>,
+        key: &InboxKey,
+    ) -> bool {
+        let conversation = placement::hash(&key.conversation.0);
+        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.stamp) == Some(false);
+        (Arc::ptr_eq(list, &self.list) || self.list.contains(key))
+            && self.missing.binary_search(&key.key()).is_err()
+            && is_unchanged(conversation)
+            && is_unchanged(member_key(conversation, placement::hash(account.as_bytes())))
     }
 }
 
@@ -54,30 +80,38 @@ pub(super) struct SyncPoints(ExpiringCache<Owner, Arc<[(u64, SyncPoint)]>>);
 impl Default for SyncPoints {
     fn default() -> Self {
         Self(ExpiringCache::weighted(CACHE_BYTES_MAX, CACHED_FOR, |points| {
-            let bytes = points
-                .iter()
-                .map(|(_, point)| POINT_BYTES + size_of_val(&*point.marks));
-            u32::try_from(bytes.sum::<usize>()).unwrap_or(u32::MAX)
+            u32::try_from(memory_bytes(points)).unwrap_or(u32::MAX)
         }))
     }
 }
 
+fn memory_bytes(points: &[(u64, SyncPoint)]) -> usize {
+    let mut bytes = ENTRY_BYTES + size_of_val(points);
+    for (index, (_, point)) in points.iter().enumerate() {
+        bytes += size_of_val(&*point.missing);
+        if !points[..index]
+            .iter()
+            .any(|(_, other)| Arc::ptr_eq(&other.list, &point.list))
+        {
+            bytes += point.list.memory_bytes();
+        }
+    }
+    bytes
+}
+
 impl SyncPoints {
-    /// Returns a token's point, unless the account may have gained or lost a conversation since.
-    pub(super) fn get(&self, changes: Changes<'_>, owner: &Owner, token: &str) -> Option<SyncPoint> {
+    pub(super) fn get(&self, owner: &Owner, token: &str) -> Option<SyncPoint> {
         let (points, hash) = (self.0.get(owner)?, placement::hash(token.as_bytes()));
         let (_, point) = points.iter().find(|(known, _)| *known == hash)?;
-        let list = [Mark::membership_of(owner.0.as_bytes())];
-        (clock::now() < point.expires && changes.are_unchanged(&list, point.stamp)).then(|| point.clone())
+        (clock::now() < point.expires).then(|| point.clone())
     }
 
-    pub(super) fn insert(&self, owner: Owner, token: &str, point: SyncPoint) {
-        let (known, hash) = (
-            self.0.get(&owner).unwrap_or_default(),
-            placement::hash(token.as_bytes()),
-        );
-        let mut points = Vec::from_iter(known.iter().filter(|(known, _)| *known != hash).cloned());
-        points.push((hash, point));
+    /// Adds the point of a response's token. That of the request goes if it was only a step towards the whole list.
+    pub(super) fn insert(&self, owner: Owner, [request, response]: [&str; 2], point: SyncPoint) {
+        let [request, response] = [request, response].map(|token| placement::hash(token.as_bytes()));
+        let mut points = self.0.get(&owner).unwrap_or_default().to_vec();
+        points.retain(|(hash, point)| *hash != response && (*hash != request || !point.is_paging));
+        points.push((response, point));
         points.drain(..points.len().saturating_sub(TOKENS_MAX));
         self.0.insert(owner, points.into());
     }

@@ -1,6 +1,7 @@
 //! The `conversations` operation. [`crate::lists`] implements it.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::lists::Query;
 use crate::policy::{Background, BotsToo, Fetchable, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -10,6 +11,7 @@ pub(super) struct Request {
     token: Option<String>,
     limit: u32,
     with_hidden: bool,
+    allows_partial: bool,
 }
 
 impl Handler for Request {
@@ -20,15 +22,19 @@ impl Handler for Request {
                     token: fields.token.clone(),
                     limit: fields.limit()?,
                     with_hidden: fields.include_hidden == Some(true),
+                    allows_partial: fields.allow_partial == Some(true),
                 })
             }),
         ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
-        let token = self.token.as_deref();
-        let page = service
-            .lists
-            .conversations(principal, token, self.limit, bytes_max, self.with_hidden);
-        page.await
+        let query = Query {
+            token: self.token.as_deref(),
+            limit: self.limit,
+            bytes_max,
+            with_hidden: self.with_hidden,
+            allows_partial: self.allows_partial,
+        };
+        service.lists.conversations(principal, query).await
     }
 }

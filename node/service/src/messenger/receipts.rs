@@ -1,6 +1,7 @@
 //! An account's own state in a conversation: its read position and receipts, preferences, hiding and clearing.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::access::Pace;
 use crate::chat::Chat;
 use crate::error::Error;
 use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoFetch, NotAMember};
@@ -77,7 +78,6 @@ impl Service {
     /// Advances the account's read position. An earlier `mid` changes nothing.
     #[crate::boxed]
     pub async fn mark_read(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
-        self.runtime.databases.request_load.count(&principal.account);
         let change = MemberStateChange {
             read: Some(mid),
             ..MemberStateChange::default()
@@ -215,7 +215,14 @@ impl Service {
     ) -> Result<(bool, Option<Mid>), Error> {
         self.access.require_administered(principal).await?;
         self.access.admit_chat(principal, chat).await?;
-        self.access.require_readable(&principal.account, chat).await?;
+        let mut pace = Pace::Now;
+        if change.read.is_some() && !principal.is_administered {
+            self.runtime.databases.request_load.count(&principal.account);
+            pace = Pace::InCycle;
+        }
+        self.access
+            .require_readable_at(pace, &principal.account, chat)
+            .await?;
         let id = MemberStateId {
             conversation: chat.conversation(&principal.account),
             account: principal.account.clone(),

@@ -4,15 +4,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use sea_orm::{QueryResult, Value};
-use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::id::{AccountId, ConversationId, Epoch, MAX_NAME_BYTES, RoomId, Slot};
 use tim_core::inbox::Key;
 use tim_core::placement;
 
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::roster::{CONVERSATION, ListedConversation};
-use crate::schema::{ACCOUNT_CONVERSATION, KEY_BYTES};
+use crate::roster::{CONVERSATION, Listed, ListedConversation};
+use crate::schema::ACCOUNT_CONVERSATION;
 use crate::seal::Place;
 use crate::sql::packed::{Packed, Unpacked, take, take_key};
 use crate::store::Database;
@@ -44,25 +44,108 @@ impl InboxKey {
     }
 }
 
-/// The decrypted list of an account. A row's key determines its content, so equal keys mean an equal list.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
+struct Row {
+    conversation: ConversationId,
+    row: RowKey,
+    is_room: bool,
+    /// The length of the peer's or the room's ID.
+    name_bytes: u8,
+}
+
+const _: () = assert!(MAX_NAME_BYTES <= u8::MAX as usize);
+
+/// The decrypted list of an account, packed because a node keeps one for each session that syncs.
+#[derive(Debug, PartialEq, Eq)]
 pub struct InboxList {
-    /// The keys of all rows, as they were read.
-    stored: Vec<u8>,
-    conversations: Vec<(InboxKey, ListedConversation)>,
+    /// The hash of the keys of all stored rows, if it is known. A row's key determines its content.
+    stored: Option<u64>,
+    /// In the order of the conversations' rows, so that reading those visits each index page once.
+    rows: Box<[Row]>,
+    /// The IDs of the rows' peers and rooms, concatenated.
+    names: Box<str>,
 }
 
 impl InboxList {
-    /// Returns the conversations in the order of their rows, so that reading those visits each index page once.
-    #[must_use]
-    pub fn conversations(&self) -> &[(InboxKey, ListedConversation)] {
-        &self.conversations
+    fn new(stored: Option<u64>, mut conversations: Vec<(InboxKey, ListedConversation)>) -> Self {
+        conversations.sort_unstable_by_key(|(key, _)| (key.slot, key.row));
+        let (mut rows, mut names) = (Vec::with_capacity(conversations.len()), String::new());
+        for (key, listed) in &conversations {
+            let (is_room, name) = match &listed.what {
+                Listed::Direct(peer) => (false, peer.as_str()),
+                Listed::Room(room) => (true, room.as_str()),
+            };
+            names.push_str(name);
+            rows.push(Row {
+                conversation: key.conversation,
+                row: key.row,
+                is_room,
+                name_bytes: name.len() as u8,
+            });
+        }
+        Self {
+            stored,
+            rows: rows.into(),
+            names: names.as_str().into(),
+        }
     }
 
-    /// Returns the number of stored rows, including those of devices. The list's memory is proportional to it.
+    /// Returns the IDs of the conversations.
+    pub fn ids(&self) -> impl ExactSizeIterator<Item = &ConversationId> {
+        self.rows.iter().map(|row| &row.conversation)
+    }
+
+    /// Returns whether a conversation is in the list.
     #[must_use]
-    pub fn row_count(&self) -> usize {
-        self.stored.len() / KEY_BYTES
+    pub fn contains(&self, key: &InboxKey) -> bool {
+        let order = |row: &Row| (placement::slot(&row.conversation.0), row.row);
+        self.rows
+            .binary_search_by_key(&(key.slot, key.row), order)
+            .is_ok()
+    }
+
+    /// Unpacks all conversations.
+    #[must_use]
+    pub fn conversations(&self) -> Vec<(InboxKey, ListedConversation)> {
+        self.select(&mut |_| true)
+    }
+
+    /// Unpacks some conversations.
+    pub fn select(
+        &self,
+        is_wanted: &mut dyn FnMut(&InboxKey) -> bool,
+    ) -> Vec<(InboxKey, ListedConversation)> {
+        let (mut selected, mut names) = (Vec::new(), &*self.names);
+        for &Row {
+            conversation,
+            row,
+            is_room,
+            name_bytes,
+        } in &self.rows
+        {
+            let (name, rest) = names.split_at(name_bytes.into());
+            names = rest;
+            let key = InboxKey {
+                conversation,
+                slot: placement::slot(&conversation.0),
+                row,
+            };
+            if is_wanted(&key) {
+                // Each name was valid when it was packed.
+                let what = match is_room {
+                    true => RoomId::new(name).map(Listed::Room),
+                    false => AccountId::new(name).map(Listed::Direct),
+                };
+                selected.extend(what.map(|what| (key, ListedConversation { conversation, what })));
+            }
+        }
+        selected
+    }
+
+    /// Returns the memory that the list takes.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.rows) + self.names.len()
     }
 }
 
@@ -75,6 +158,13 @@ impl Database {
             slot: placement::slot(&conversation.0),
             row: self.keys().conversation(&conversation),
         }
+    }
+
+    /// Packs a list that another query has read.
+    #[must_use]
+    pub fn to_inbox_list(&self, conversations: &[ListedConversation]) -> InboxList {
+        let keyed = |listed: &ListedConversation| (self.inbox_key(listed.conversation), listed.clone());
+        InboxList::new(None, conversations.iter().map(keyed).collect())
     }
 
     /// Returns an account's current list. `known` is an earlier result for that account, from any database. It is returned if
@@ -91,17 +181,19 @@ impl Database {
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
             let engine = self.engine();
-            if let Some(known) = known {
+            if let Some(known) = known
+                && known.stored.is_some()
+            {
                 let rows = transaction.list_rows(account, &KEYS.list(engine)).await?;
                 let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
-                if stored == known.stored {
+                if Some(placement::hash(&stored)) == known.stored {
                     return Ok(Arc::clone(known));
                 }
             }
             let rows = transaction.list_rows(account, &ROWS.list(engine)).await?;
             let rows = ROWS.read(engine, &rows).map_err(error)?;
             let known = known.map(|known| known.conversations()).unwrap_or_default();
-            let list = self.decrypt_list(account, rows, known)?;
+            let list = self.decrypt_list(account, rows, &known)?;
             Ok(Arc::new(list))
         })
         .await
@@ -133,11 +225,7 @@ impl Database {
                 conversations.push((self.inbox_key(listed.conversation), listed));
             }
         }
-        conversations.sort_unstable_by_key(|(key, _)| (key.slot, key.row));
-        Ok(InboxList {
-            stored,
-            conversations,
-        })
+        Ok(InboxList::new(Some(placement::hash(&stored)), conversations))
     }
 }
 

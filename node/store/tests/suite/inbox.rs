@@ -75,7 +75,11 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
         found.sort();
         let stored = database.lists_of(&[(me.clone(), EPOCH)]).await;
         let stored = stored.unwrap().remove(0).unwrap();
-        assert_eq!(list.row_count(), found.len() + stored.classes.len());
+        assert_eq!(
+            database.to_inbox_list(&found).conversations(),
+            list.conversations()
+        );
+        assert!(list.conversations().iter().all(|(key, _)| list.contains(key)));
         assert_eq!(stored.conversations, found);
     }
     let unchanged = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();

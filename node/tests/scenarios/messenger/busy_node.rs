@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
-use crate::support::caches::SyncedList;
+use crate::support::caches::{SyncedList, counted};
 use crate::support::messenger::{in_room, with_peer};
 use crate::support::people::OPEN;
 use crate::support::person::Person;
@@ -84,7 +84,7 @@ impl Room {
         }
     }
 
-    /// Makes node 0 busy for a second, with requests that have no other effect.
+    /// Makes node 0 busy for some seconds, with requests that have no other effect.
     async fn make_busy(&mut self) {
         // The node's counting window may end during the first round.
         for _ in 0..2 {
@@ -141,6 +141,43 @@ impl Room {
         receiver.skip_to_text("typed").await.mid.unwrap()
     }
 
+    /// The syncs arrive one by one, and would each read the journals on an idle node.
+    async fn syncs_share_cycles_that_an_interactive_request_does_not_wait_for(&mut self, admin_port: u16) {
+        const CYCLE: Duration = Duration::from_millis(100);
+        let mut lists = join_all(
+            self.members
+                .iter_mut()
+                .map(|member| SyncedList::load(&mut member.raw)),
+        )
+        .await;
+        self.founder.send_text_in(&self.id, "four").await;
+        self.make_busy().await;
+        let reads = async || counted(admin_port, &["tim_journal_reads"]).await;
+        let (before, mut syncs) = (reads().await, Vec::new());
+        for (number, (member, list)) in (0..).zip(self.members.iter_mut().zip(&mut lists)) {
+            syncs.push(async move {
+                tokio::time::sleep(number * CYCLE / 10).await;
+                let began = Instant::now();
+                list.sync(member).await;
+                assert!(began.elapsed() < 2 * CYCLE, "{:?}", began.elapsed());
+            });
+        }
+        join_all(syncs).await;
+        let reads = reads().await - before;
+        assert!(reads <= 2 * 5, "{reads} reads of two journals");
+
+        let (member, mut took) = (&mut self.members[0], Vec::new());
+        for next in [read(&self.id, self.mids[0]), in_room(op::RECEIPTS, &self.id)] {
+            let began = Instant::now();
+            for _ in 0..5 {
+                member.send_request(read(&self.id, self.mids[0])).await;
+                member.call(next.clone()).await;
+            }
+            took.push(began.elapsed());
+        }
+        assert!(took[0] >= 4 * CYCLE && took[1] < 3 * CYCLE, "{took:?}");
+    }
+
     /// The node has cached the members for the earlier events.
     async fn removed_member_gets_and_causes_no_events(&mut self, mid: i64) {
         let (removed, typist) = (self.members[1].id.clone(), self.members[2].id.clone());
@@ -177,5 +214,7 @@ async fn lists_and_events_are_correct_on_a_busy_node() {
     room.typing_event_is_deferred_but_arrives().await;
     room.each_member_gets_its_own_list_and_all_read_events().await;
     let mid = room.typing_event_precedes_its_message().await;
+    let admin_port = cluster.nodes[0].admin_port;
+    Box::pin(room.syncs_share_cycles_that_an_interactive_request_does_not_wait_for(admin_port)).await;
     Box::pin(room.removed_member_gets_and_causes_no_events(mid)).await;
 }

@@ -3,17 +3,20 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::caches::{SCOPES, SyncedList, UNTRUSTED_FOR, sync_counts};
+use crate::support::caches::{JOURNALS_READ_WITHIN, SCOPES, SyncedList, counted, sync_counts};
+use crate::support::database::{Kind, Server};
 use crate::support::databases::Databases;
-use crate::support::messenger::{in_room, with_peer};
-use crate::support::older_node::OlderNode;
+use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, eventually, virtual_time};
+use crate::support::repartition::{self, await_control_group, split_request, until_phase};
+use crate::support::{TestCluster, eventually, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
+use tim_proto::control::v1::RepartitionPhase;
+use tim_test_support::Proxy;
 use tim_wire::Encoding;
 use tim_wire::complete::{TimConversation, TimRequest, op};
 use tim_wire::structs::business;
@@ -48,6 +51,22 @@ impl Device {
         assert_eq!(self.list.conversations, loaded.conversations);
         let scope = before.iter().zip(&after).position(|(old, new)| old < new);
         SCOPES[scope.unwrap()]
+    }
+
+    /// Syncs, and returns the conversations that the node has read and the items that it has sent to peers, apart from its heartbeats.
+    async fn cost_of_sync(&mut self) -> [u64; 2] {
+        let port = self.admin_port;
+        let totals = async || {
+            let mut items = 0;
+            for kind in ["submission", "delivery", "lookup", "transient"] {
+                items += counted(port, &["tim_peer_items", kind]).await;
+            }
+            [counted(port, &["tim_conversation_reads", "sync"]).await, items]
+        };
+        let before = totals().await;
+        self.list.sync(&mut self.session).await;
+        let after = totals().await;
+        [after[0] - before[0], after[1] - before[1]]
     }
 
     /// Returns the list's only direct conversation.
@@ -118,8 +137,6 @@ async fn next_sync_shows_messages_reads_retention_and_deletion() {
         has_expired(&SyncedList::load(session).await)
     })
     .await;
-    // A commit is visible in the database a moment before its node logs it.
-    virtual_time::settle();
     for device in &mut alice {
         assert_eq!(device.sync().await, "changed");
         assert!(has_expired(&device.list));
@@ -148,8 +165,8 @@ struct Scene {
 }
 
 impl Scene {
-    async fn start(nodes: usize) -> Self {
-        let cluster = TestCluster::start_with(nodes, &["d0", "d1"], SESSIONS).await;
+    async fn start(nodes: usize, sections: &str) -> Self {
+        let cluster = TestCluster::start_with(nodes, &["d0", "d1"], &format!("{SESSIONS}{sections}")).await;
         let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
         let mut alice = Device::log_in(&cluster, 0, "alice").await;
         let mut bob = Device::log_in(&cluster, 1, "bob").await;
@@ -157,7 +174,6 @@ impl Scene {
         alice.session.notice(business::PULL_ROOM).await;
         let mid = alice.session.send_text(&bob_id, "hello").await.mid;
         bob.session.skip_to_text("hello").await;
-        cluster.await_trusted_caches().await;
         assert_eq!(alice.typing_error(in_room(op::TYPING, &room)).await, None);
         assert_eq!(alice.sync().await, "all");
         assert_eq!(alice.sync().await, "none");
@@ -192,12 +208,12 @@ impl Scene {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn changes_behind_a_cut_show_during_and_after_it() {
-    let mut scene = Box::pin(Scene::start(3)).await;
+    let mut scene = Box::pin(Scene::start(3, "")).await;
     scene.cluster.cut(0, 1);
     scene.cluster.cut(0, 2);
     // No node has noticed the cut yet.
     scene.bob.read(&scene.alice_id, scene.mid).await;
-    assert_eq!(scene.alice.sync().await, "all");
+    assert_eq!(scene.alice.sync().await, "changed");
     assert_eq!(scene.alice.direct().unwrap().peer_read_mid, scene.mid);
 
     for (node, view_size) in [(0, 1), (1, 2), (2, 2)] {
@@ -209,46 +225,176 @@ async fn changes_behind_a_cut_show_during_and_after_it() {
     scene.cluster.heal(0, 1);
     scene.cluster.heal(0, 2);
     scene.cluster.see_each_other(3).await;
-    scene.cluster.await_trusted_caches().await;
     scene.assert_current().await;
     assert_eq!(scene.alice.sync().await, "none");
 }
 
-/// Alice sends no request between the changes and the crash, so her node never reads them from the lost log.
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn changes_of_a_crashed_node_show_before_and_after_its_restart() {
-    let mut scene = Box::pin(Scene::start(2)).await;
+async fn sync_reads_only_its_own_changes_whatever_happens_to_other_nodes() {
+    let mut scene = Box::pin(Scene::start(2, "")).await;
+    let Scene {
+        cluster,
+        alice,
+        bob,
+        room,
+        ..
+    } = &mut scene;
+    let mid = bob.session.send_text_in(room, "news").await.mid;
+    assert_eq!(alice.cost_of_sync().await[0], 1);
+    let read = TimRequest {
+        mid,
+        ..in_room(op::READ, room)
+    };
+    bob.session.call(read.clone()).await;
+    assert_eq!(alice.cost_of_sync().await[0], 0, "another member's position");
+    alice.session.call(read).await;
+    assert_eq!(alice.cost_of_sync().await[0], 1, "her own");
+    let other = alice.session.new_room(OPEN, &[]).await;
+    assert_eq!(alice.cost_of_sync().await[0], 1, "a new conversation");
+    assert_eq!(alice.list.conversations.len(), 3);
+    alice.session.performs(business::CANCEL_ROOM, &other, None).await;
+    cluster.advance(JOURNALS_READ_WITHIN).await;
+    assert_eq!(alice.sync().await, "changed");
+
+    cluster.pause(1);
+    assert_eq!(alice.cost_of_sync().await, [0, 0], "a node is slow");
+    cluster.resume(1);
+
+    // Alice sends no request between the changes and the crash.
     scene.remove_alice().await;
     scene.bob.read(&scene.alice_id, scene.mid).await;
     scene.cluster.kill(1);
     scene.assert_current().await;
-
+    scene.cluster.see_each_other_at(0, 1).await;
+    assert_eq!(scene.alice.cost_of_sync().await, [0, 0], "a node is missing");
     scene.cluster.run(1).await;
     scene.cluster.see_each_other(2).await;
-    scene.assert_current().await;
-    scene.cluster.await_trusted_caches().await;
+    assert_eq!(scene.alice.cost_of_sync().await, [0, 0], "a node has joined");
+}
+
+/// Alice's node is cut off, so only the databases can report the cutover to it.
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn node_with_the_old_map_shows_the_changes_after_a_cutover() {
+    let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    let mut scene = Box::pin(Scene::start(3, layout)).await;
+    await_control_group(&scene.cluster).await;
+    let mut control = operator::connect(&scene.cluster, 1).await;
+    let split = split_request("split", 1, 10_000);
+    assert_eq!(repartition::start(&mut control, split).await, None);
+    scene.cluster.cut(0, 1);
+    scene.cluster.cut(0, 2);
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    scene.bob.read(&scene.alice_id, scene.mid).await;
+    scene.alice.sync().await;
+    assert_eq!(scene.alice.direct().unwrap().peer_read_mid, scene.mid);
+    scene.cluster.see_each_other_at(1, 2).await;
+    scene.remove_alice().await;
     scene.assert_current().await;
     assert_eq!(scene.alice.sync().await, "none");
 }
 
+/// Returns Alice, and her room in each of the two databases.
+async fn alice_with_rooms(cluster: &TestCluster) -> (Device, [String; 2]) {
+    cluster.register(0, "alice").await;
+    let mut alice = Device::log_in(cluster, 0, "alice").await;
+    let mut rooms = [String::new(), String::new()];
+    while rooms.contains(&String::new()) {
+        let room = alice.session.new_room(OPEN, &[]).await;
+        let slot = placement::slot(&placement::room_conversation(&RoomId::new(&room).unwrap()).0);
+        rooms[usize::from(slot.0 >= placement::SLOT_COUNT / 2)] = room;
+    }
+    alice.sync().await;
+    (alice, rooms)
+}
+
+fn shows(list: &SyncedList, room: &str, mid: Option<i64>) -> bool {
+    let item = list
+        .conversations
+        .iter()
+        .find(|item| item.room.as_deref() == Some(room));
+    item.unwrap()
+        .preview
+        .as_ref()
+        .is_some_and(|preview| preview.mid == mid)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn partial_list_skips_a_database_that_hangs() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let (proxy, name) = (
+        Proxy::start(server.port()).unwrap(),
+        server.create_database().unwrap(),
+    );
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.use_server(&server);
+    let dsn = format!("postgres://postgres@127.0.0.1:{}/{name}", proxy.port());
+    replace_file(&cluster.directory.path().join("dsn/d1"), &dsn);
+    cluster.run_all().await;
+    let (mut alice, rooms) = Box::pin(alice_with_rooms(&cluster)).await;
+    let shown = alice.session.send_text_in(&rooms[0], "shown").await.mid;
+    let skipped = alice.session.send_text_in(&rooms[1], "skipped").await.mid;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.switch_to(silent.local_addr().unwrap().port());
+    proxy.silence();
+    assert!(alice.list.sync_partially(&mut alice.session).await);
+    assert!(shows(&alice.list, &rooms[0], shown) && !shows(&alice.list, &rooms[1], skipped));
+    alice.session.call(in_room(op::TYPING, &rooms[0])).await;
+
+    proxy.switch_to(server.port());
+    proxy.cut();
+    eventually("a complete list", async || {
+        !alice.list.sync_partially(&mut alice.session).await
+    })
+    .await;
+    assert!(shows(&alice.list, &rooms[1], skipped));
+    eventually("the caches are on again", async || {
+        alice.cost_of_sync().await[0] == 0
+    })
+    .await;
+}
+
 #[tim_macros::scenario]
-#[ignore = "slow"]
-async fn caches_are_bypassed_while_an_older_node_is_a_member() {
-    let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.run(0).await;
+async fn partial_list_skips_a_failed_database_until_it_is_back() {
+    let cluster = TestCluster::start(1, &["d0", "d1"]).await;
+    let (mut alice, rooms) = Box::pin(alice_with_rooms(&cluster)).await;
+    // One of the two also holds Alice's list.
+    for (failed, other) in [(0, 1), (1, 0)] {
+        let skipped = alice.session.send_text_in(&rooms[failed], "skipped").await.mid;
+        let shown = alice.session.send_text_in(&rooms[other], "shown").await.mid;
+        let file = cluster.directory.path().join(format!("dsn/d{failed}"));
+        let dsn = std::fs::read_to_string(&file).unwrap();
+        replace_file(&file, &format!("sqlite:{}/unusable.db", file.display()));
+        cluster.until_text(0, "/status", "unusable.db").await;
+        let exact = TimRequest {
+            token: alice.list.token.clone(),
+            ..request(op::CONVERSATIONS)
+        };
+        assert!(alice.session.try_call(exact).await.error.is_some());
+        assert!(alice.list.sync_partially(&mut alice.session).await);
+        assert!(shows(&alice.list, &rooms[other], shown) && !shows(&alice.list, &rooms[failed], skipped));
+
+        replace_file(&file, &dsn);
+        eventually("a complete list", async || {
+            !alice.list.sync_partially(&mut alice.session).await
+        })
+        .await;
+        assert!(shows(&alice.list, &rooms[failed], skipped));
+    }
+}
+
+#[tim_macros::scenario]
+async fn caches_are_bypassed_below_feature_level_4() {
+    let cluster = TestCluster::start_with(1, &["d0"], "[upgrade]\nhold_feature_level = 3\n").await;
     let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
     let mut alice = Device::log_in(&cluster, 0, "alice").await;
-    let _older = OlderNode::join(&cluster, 1).await;
-    cluster.see_each_other_at(0, 2).await;
-    cluster.advance(2 * UNTRUSTED_FOR).await;
     assert_eq!(alice.typing_error(with_peer(op::TYPING, &bob_id)).await, None);
     for _ in 0..2 {
         assert_eq!(alice.sync().await, "all");
     }
     assert!(alice.direct().is_some());
 
-    // Like a commit of the older node, this one is in no node's change log.
     let [one, other] = [&alice_id, &bob_id].map(|id| AccountId::new(id).unwrap());
     let conversation = placement::direct_conversation(&one, &other);
     let (database, epoch) = Databases::of(&cluster).await.at(&conversation.0);
@@ -257,4 +403,6 @@ async fn caches_are_bypassed_while_an_older_node_is_a_member() {
     assert_eq!(alice.direct(), None);
     let error = alice.typing_error(with_peer(op::TYPING, &bob_id)).await;
     assert_eq!(error, Some(PERMISSION_DENIED));
+    assert_eq!(counted(alice.admin_port, &["tim_journal_reads"]).await, 0);
+    assert!(counted(alice.admin_port, &["tim_journal_lag_seconds"]).await > 1);
 }

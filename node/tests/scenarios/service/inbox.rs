@@ -1,17 +1,20 @@
 //! The budgets and limits of search, how hiding and clearing show in the list, and the cost of an unchanged list.
 
 use super::{create_room, membership, roster, start_with, user};
-use crate::support::caches::UNTRUSTED_FOR;
+use crate::support::caches::SyncedList;
 use crate::support::eventually;
+use crate::support::people::OPEN;
+use crate::support::raw::Raw;
 use futures::future::join_all;
 use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::id::AccountId;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Error, Outcome, Principal, Service, tim};
 use tim_wire::complete::{TimConversation, TimRequest, TimResponse, op};
 use tim_wire::extension::message::{EDIT, MENTIONS};
 use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::NORMAL;
-use tim_wire::{Tid, TimMessage};
+use tim_wire::{Encoding, Tid, TimMessage};
 
 fn text(chat: &Chat, text: &str) -> TimMessage {
     let (ms_type, to_tid, room_tid) = match chat {
@@ -207,7 +210,7 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
 }
 
 #[tim_macros::scenario]
-async fn unchanged_list_and_permissions_need_no_statement() {
+async fn unchanged_list_and_permissions_read_only_the_journal() {
     let (service, _node) = start_with(|_| {}).await;
     let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
     roster(&service, &alice, &bob, Operation::AddFriend).await;
@@ -216,7 +219,6 @@ async fn unchanged_list_and_permissions_need_no_statement() {
         Chat::Peer(bob.account.clone()),
         Chat::Room(create_room(&service, &alice).await),
     ];
-    tokio::time::sleep(UNTRUSTED_FOR).await;
     let store = service.runtime.databases.store();
     let database = store.database(&store.databases()[0]).unwrap();
     let before = database.statements_sent();
@@ -224,7 +226,7 @@ async fn unchanged_list_and_permissions_need_no_statement() {
     assert!(database.statements_sent() > before);
 
     let mut token: Option<String> = None;
-    eventually("a sync and two checks without a statement", async || {
+    eventually("a sync and two checks with one statement each", async || {
         let before = database.statements_sent();
         let sync = TimRequest {
             token: token.take(),
@@ -236,7 +238,27 @@ async fn unchanged_list_and_permissions_need_no_statement() {
                 .await
                 .unwrap();
         }
-        database.statements_sent() == before
+        database.statements_sent() == before + 3
     })
     .await;
+}
+
+#[tim_macros::scenario]
+async fn first_sync_reuses_the_list_that_its_login_has_read() {
+    let (service, (_node, cluster)) = start_with(|_| {}).await;
+    let account = AccountId::new(cluster.register(0, "alice").await).unwrap();
+    let log_in = || Box::pin(Raw::online(cluster.port(0), "alice", None, Encoding::Thrift));
+    let mut alice = log_in().await;
+    for _ in 0..8 {
+        alice.new_room(OPEN, &[]).await;
+    }
+    service.runtime.journal.catch_up().await;
+    let mut alice = log_in().await;
+    let databases = &service.runtime.databases;
+    let of_login = databases.recent_inbox_list(&account).await;
+    assert_eq!(SyncedList::load(&mut alice).await.conversations.len(), 8);
+    // Another read would have renewed its stamp.
+    assert!(of_login.is_some() && databases.recent_inbox_list(&account).await == of_login);
+    alice.new_room(OPEN, &[]).await;
+    assert_eq!(SyncedList::load(&mut alice).await.conversations.len(), 9);
 }

@@ -182,6 +182,14 @@ attributes! {
         description: "what the node read from the databases: `none`, the `changed` conversations, or `all`",
     }
 
+    READ_CAUSE = "tim.read.cause" {
+        description: "`sync` (the conversation has changed), `full_sync` (the node cannot tell), or the `login`, `repair` or periodic `check` of a session",
+    }
+
+    JOURNAL_OUTCOME = "tim.journal.outcome" {
+        description: "`unchanged`, `changed`, `reset` (anything may have changed) or `failed`",
+    }
+
     WEBHOOK_OUTCOME =  "tim.webhook.outcome" {
         description: "`accepted`, `failed` (the request is retried), `dropped` (the event is discarded), `content_omitted` (accepted without its content; also counted as `accepted`)",
     }

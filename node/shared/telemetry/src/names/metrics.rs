@@ -361,6 +361,24 @@ metrics! {
         attributes: [SYNC_SCOPE],
     }
 
+    CONVERSATION_READS: Counter = "tim.conversation.reads" {
+        unit: "{conversation}",
+        description: "conversations read from the databases for list syncs and searches for undelivered messages",
+        attributes: [READ_CAUSE],
+    }
+
+    JOURNAL_READS: Counter = "tim.journal.reads" {
+        unit: "{read}",
+        description: "reads of the databases' change journals",
+        attributes: [JOURNAL_OUTCOME],
+    }
+
+    JOURNAL_LAG: Gauge = "tim.journal.lag" {
+        unit: "s",
+        description: "time since this node last read a database's change journal; it also grows below feature level 4, where the caches are off",
+        attributes: [DATABASE_NAME],
+    }
+
     WEBHOOK_EVENTS: Counter = "tim.webhook.events" {
         unit: "{event}",
         description: "webhook events delivered, or dropped because the queue was full",

@@ -105,6 +105,8 @@ wire_struct! {
     since "0.5.0" {
         /// `configureRoom`: who may mention everyone, `members` or `leaders`.
         optional 45 "mentionEveryone" mention_everyone: String,
+        /// `conversations`: whether to skip the conversations of a failed database instead of failing.
+        optional 46 "allowPartial" allow_partial: bool,
     }
 }
 

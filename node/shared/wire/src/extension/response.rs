@@ -78,6 +78,8 @@ wire_struct! {
         optional 31 "invitations" invitations: Vec<TimInvitation>,
         /// `previewLink`: the room.
         optional 32 "linkPreview" link_preview: TimLinkPreview,
+        /// `conversations` with `allowPartial`: some conversations were skipped, so sync again later.
+        optional 33 "partial" partial: bool,
     }
 }
 

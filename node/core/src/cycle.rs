@@ -1,0 +1,116 @@
+//! Gives a busy node a constant budget of batches for `typing`, `read` and list syncs.
+//!
+//! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle grows with the number
+//! of databases, so batches are as large as with one.
+
+use crate::time::Moment;
+
+const WINDOW_MS: u64 = 2_000;
+/// The node is busy after this many accounts have sent a request within one window. A few clients that each await their
+/// response would only be slowed down.
+const BUSY_ACCOUNTS: usize = 24;
+/// It outlasts one quiet window.
+const BUSY_MS: u64 = 3 * WINDOW_MS;
+const MS_PER_DATABASE: u64 = 50;
+const LENGTH_MAX_MS: u64 = 1_000;
+
+/// A node's recent requests, and the start of its latest cycle.
+#[derive(Debug, Default)]
+pub struct Cycle {
+    window: u64,
+    /// The hashes of the window's accounts.
+    accounts: Vec<u64>,
+    busy_until: Moment,
+    start: Moment,
+}
+
+impl Cycle {
+    /// Counts a request of the account with this hash.
+    pub fn count(&mut self, now: Moment, account: u64) {
+        if std::mem::replace(&mut self.window, now.0 / WINDOW_MS) != self.window {
+            self.accounts.clear();
+        }
+        if self.accounts.len() < BUSY_ACCOUNTS && !self.accounts.contains(&account) {
+            self.accounts.push(account);
+            if self.accounts.len() == BUSY_ACCOUNTS {
+                self.busy_until = now.plus_ms(BUSY_MS);
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn is_busy(&self, now: Moment) -> bool {
+        now < self.busy_until
+    }
+
+    /// Returns the shortest time between two cycles, which is 0 unless the node is busy.
+    #[must_use]
+    pub fn length_ms(&self, now: Moment, databases: usize) -> u64 {
+        match self.is_busy(now) {
+            true => (MS_PER_DATABASE * databases as u64).min(LENGTH_MAX_MS),
+            false => 0,
+        }
+    }
+
+    /// Returns when a request that arrives now may run.
+    pub fn join(&mut self, now: Moment, databases: usize) -> Moment {
+        if self.start <= now {
+            self.start = now.max(self.start.plus_ms(self.length_ms(now, databases)));
+        }
+        self.start
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::placement;
+    use std::collections::BTreeSet;
+
+    /// Returns the times and accounts of a minute of random requests.
+    fn requests(accounts: u64, per_second: u64) -> impl Iterator<Item = (Moment, u64)> {
+        (0..60_000_u64).filter_map(move |ms| {
+            let random = placement::hash(&ms.to_be_bytes());
+            (random % 1_000 < per_second).then_some((Moment(ms), (random >> 32) % accounts))
+        })
+    }
+
+    #[test]
+    fn few_accounts_or_few_requests_never_wait() {
+        for (accounts, per_second) in [(BUSY_ACCOUNTS as u64 - 1, 500), (10_000, 3)] {
+            let mut cycle = Cycle::default();
+            for (now, account) in requests(accounts, per_second) {
+                cycle.count(now, account);
+                assert_eq!(cycle.join(now, 4), now);
+            }
+        }
+    }
+
+    /// The second case is idle sessions that sync once a minute.
+    #[test]
+    fn node_stays_busy_while_its_load_lasts() {
+        for (accounts, per_second) in [(256, 40), (1_000, 17)] {
+            let mut cycle = Cycle::default();
+            for (now, account) in requests(accounts, per_second) {
+                cycle.count(now, account);
+                assert!(now.0 < BUSY_MS || cycle.is_busy(now), "{now:?}");
+            }
+            assert!(!cycle.is_busy(Moment(60_000 + BUSY_MS)));
+        }
+    }
+
+    #[test]
+    fn batches_per_second_do_not_grow_with_the_databases() {
+        for databases in [1, 4, 16, 64] {
+            let (mut cycle, mut starts) = (Cycle::default(), BTreeSet::new());
+            for (now, account) in requests(256, 400) {
+                cycle.count(now, account);
+                let start = cycle.join(now, databases);
+                assert!(start.since_ms(now) <= (50 * databases as u64).min(1_000));
+                starts.insert(start);
+            }
+            let batches = starts.range(Moment(10_000)..Moment(50_000)).count() * databases;
+            assert!(batches <= 40 * databases.max(20), "{batches} with {databases}");
+        }
+    }
+}

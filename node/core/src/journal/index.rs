@@ -1,0 +1,165 @@
+//! Lets a node use cached rows without ever seeing stale ones.
+//!
+//! A cached value carries a [`Stamp`] from before it was read. It is current for a request if a read of its database's journal
+//! has begun after the request did, and no mark of the value has arrived since the stamp.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use super::{Kind, Target, Update};
+use crate::id::{DatabaseName, Slot};
+use crate::map::PartitionMap;
+use crate::placement::{self, SLOT_COUNT};
+
+/// The bits of a hash below those of its slot.
+const SLOT_SHIFT: u32 = u64::BITS - SLOT_COUNT.ilog2();
+/// Distinct marks in each of a kind's two generations, which then takes 18 MB.
+const GENERATION_MARKS: usize = 900_000;
+
+/// Returns the key for changes in a conversation that only one account's summary covers. It is in the conversation's slot.
+#[must_use]
+pub fn member_key(conversation: u64, account: u64) -> u64 {
+    conversation ^ (account & ((1 << SLOT_SHIFT) - 1))
+}
+
+fn slot_of(key: u64) -> Slot {
+    Slot((key >> SLOT_SHIFT) as u32)
+}
+
+/// A point in the history of one [`Index`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp(u64);
+
+#[derive(Debug, Default)]
+struct Generation {
+    keys: HashMap<u64, Stamp>,
+    slots: HashMap<u32, Stamp>,
+    newest: Stamp,
+}
+
+/// When the recent marks of one kind last arrived.
+#[derive(Debug, Default)]
+struct Marks {
+    young: Generation,
+    old: Generation,
+    /// The newest mark that has been evicted.
+    floor: Stamp,
+}
+
+impl Marks {
+    fn insert(&mut self, target: Target, stamp: Stamp, generation_marks: usize) {
+        if self.young.keys.len() + self.young.slots.len() >= generation_marks {
+            self.floor = self.old.newest;
+            self.old = std::mem::take(&mut self.young);
+        }
+        self.young.newest = stamp;
+        match target {
+            Target::Key(key) => self.young.keys.insert(key, stamp),
+            Target::Slot(slot) => self.young.slots.insert(slot.0, stamp),
+        };
+    }
+
+    fn has_arrived(&self, key: u64, since: Stamp) -> bool {
+        [&self.young, &self.old].into_iter().any(|marks| {
+            marks.newest > since && marks.keys.get(&key).max(marks.slots.get(&slot_of(key).0)) > Some(&since)
+        })
+    }
+}
+
+/// The state of one database's journal.
+#[derive(Debug, Default)]
+struct Source {
+    /// When the last successful read began.
+    read: Stamp,
+    /// When anything may last have changed.
+    reset: Stamp,
+}
+
+/// What a node has learnt from the journals, for [`Kind::Activity`] and [`Kind::Membership`].
+#[derive(Debug)]
+pub struct Index {
+    now: Stamp,
+    map: Arc<PartitionMap>,
+    rewind_epoch: u64,
+    sources: BTreeMap<DatabaseName, Source>,
+    activity: Marks,
+    membership: Marks,
+    generation_marks: usize,
+}
+
+impl Index {
+    #[must_use]
+    pub fn new(map: Arc<PartitionMap>) -> Self {
+        Self {
+            now: Stamp::default(),
+            map,
+            rewind_epoch: 0,
+            sources: BTreeMap::new(),
+            activity: Marks::default(),
+            membership: Marks::default(),
+            generation_marks: GENERATION_MARKS,
+        }
+    }
+
+    /// Returns the stamp for a request that begins now, or for rows that are read from now on with this map or a later one.
+    pub fn stamp(&mut self, map: &Arc<PartitionMap>, rewind_epoch: u64) -> Stamp {
+        let is_rewound = rewind_epoch != self.rewind_epoch;
+        if is_rewound || !Arc::ptr_eq(map, &self.map) {
+            self.now.0 += 1;
+            for (database, source) in &mut self.sources {
+                // The last marks of the slots that it has gained are in another journal.
+                if is_rewound || map.has_new_slots(database, &self.map) {
+                    source.reset = self.now;
+                }
+            }
+            (self.map, self.rewind_epoch) = (Arc::clone(map), rewind_epoch);
+        }
+        self.now
+    }
+
+    /// Call it before reading a journal, and pass the result to [`Self::apply`].
+    pub fn begin_read(&mut self) -> Stamp {
+        self.now.0 += 1;
+        self.now
+    }
+
+    /// Records the result of a read. Reads of one journal must not overlap.
+    pub fn apply(&mut self, database: &DatabaseName, began: Stamp, update: &Update) {
+        self.now.0 += 1;
+        let source = self.sources.entry(database.clone()).or_default();
+        source.read = began;
+        let Update::Changed(record) = update else {
+            source.reset = self.now;
+            return;
+        };
+        for head in &record.heads {
+            let target = Target::Key(placement::hash(&head.conversation.0));
+            self.activity.insert(target, self.now, self.generation_marks);
+        }
+        for mark in &record.marks {
+            let marks = match mark.kind {
+                Kind::Activity | Kind::Entries => &mut self.activity,
+                Kind::Membership => &mut self.membership,
+                _ => continue,
+            };
+            marks.insert(mark.target, self.now, self.generation_marks);
+        }
+    }
+
+    /// Returns whether a key's rows have changed between `since` and the start of a `request`, or `None` if that is unknown.
+    /// Later changes may count too.
+    #[must_use]
+    pub fn has_changed(&self, kind: Kind, key: u64, since: Stamp, request: Stamp) -> Option<bool> {
+        let marks = match kind {
+            Kind::Activity => &self.activity,
+            Kind::Membership => &self.membership,
+            _ => return None,
+        };
+        let source = self.sources.get(&self.map.range_of(slot_of(key)).database)?;
+        let is_known = source.read > request && source.reset.max(marks.floor) <= since;
+        is_known.then(|| marks.has_arrived(key, since))
+    }
+}

@@ -1,0 +1,69 @@
+//! The stamps of cached rows, and the timing of a busy node's batches.
+
+use super::Databases;
+use crate::change_feed::Changes;
+use std::time::Duration;
+use tim_core::feature::Feature;
+use tim_core::id::DatabaseName;
+use tim_core::journal::Stamp;
+
+/// Expedited requests also wait for a batch to gather.
+const GATHER_MAX: Duration = Duration::from_millis(25);
+
+impl Databases {
+    /// Returns the stamp for rows that are read from now on, or `None` while the caches are off.
+    pub(crate) fn stamp(&self) -> Option<Stamp> {
+        self.store.features().enables(Feature::Journal).then(|| {
+            // Locked first, so that the index never goes back to an older map.
+            let mut index = self.index.write();
+            index.stamp(&self.map(), self.rewind_epoch())
+        })
+    }
+
+    /// Returns what the journals have shown since a request began.
+    pub(crate) fn changes_before(&self, request: Option<Stamp>) -> Changes<'_> {
+        let stamps = request.zip(self.stamp());
+        Changes(stamps.map(|(request, stamp)| (&self.index, request, stamp)))
+    }
+
+    /// Returns the changes for a request that fills caches, but reads no journal to use them.
+    pub fn unread_changes(&self) -> Changes<'_> {
+        self.changes_before(self.stamp())
+    }
+
+    /// Returns the databases that hold any of these IDs.
+    pub(crate) fn holding(&self, ids: &mut dyn Iterator<Item = &[u8]>) -> Vec<DatabaseName> {
+        let (map, mut names) = (self.map.load(), Vec::new());
+        for id in ids {
+            let name = &map.range_of_id(id).database;
+            if !names.contains(name) {
+                names.push(name.clone());
+            }
+        }
+        names
+    }
+
+    pub(crate) fn refuses_reads(&self, name: &DatabaseName) -> bool {
+        self.health.refuses_reads(name, crate::clock::now())
+    }
+
+    /// Returns the number of databases in the map.
+    pub(crate) fn count(&self) -> usize {
+        self.map.load().databases().len()
+    }
+
+    /// Returns the length of a [cycle](tim_core::cycle), which is zero unless the node is busy.
+    pub fn cycle(&self) -> Duration {
+        self.request_load.cycle(self.count())
+    }
+
+    /// Returns how long the first batch of a cycle waits for the requests that need another journal or a cache miss.
+    pub(super) fn first_gather(&self) -> Duration {
+        (self.cycle() / 8).min(GATHER_MAX)
+    }
+
+    /// Returns the time for the requests that one statement has answered to reach their next read together.
+    pub(super) fn next_gather(&self) -> Duration {
+        Duration::from_millis(self.request_load.is_busy().into())
+    }
+}

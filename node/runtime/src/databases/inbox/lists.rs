@@ -1,0 +1,147 @@
+//! Reads and caches accounts' lists of conversations. A login's search shares its list with the session's first sync.
+
+use crate::change_feed::Changes;
+use crate::databases::Databases;
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::fmt;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::id::AccountId;
+use tim_core::journal::Stamp;
+use tim_store::{InboxList, ListedConversation, Priority};
+use tokio_util::sync::CancellationToken;
+
+/// Sync points keep the lists of connected clients, so this only has to cover logins and searches.
+const CACHE_BYTES_MAX: u64 = 32 << 20;
+/// The cache's own memory per list.
+const ENTRY_BYTES: usize = 384;
+/// A list that is not used for this long is evicted.
+const CACHE_IDLE: Duration = Duration::from_secs(600);
+/// A login does not cache a shorter list, which costs no more to read than the journal.
+const SHARED_CONVERSATIONS_MIN: usize = 8;
+/// A sync waits this long for the list of a login's search.
+const LOAD_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// A list, and when the database last confirmed it.
+type CachedList = (Arc<InboxList>, Option<Stamp>);
+
+/// The decrypted lists of recent accounts. The database confirms each use, unless its journal does.
+pub(crate) struct ListCache {
+    lists: Cache<AccountId, CachedList>,
+    /// Each is cancelled at the end of its [`ListLoad`].
+    loading: Mutex<HashMap<AccountId, CancellationToken>>,
+}
+
+impl Default for ListCache {
+    fn default() -> Self {
+        let weight = |_: &AccountId, (list, _): &CachedList| {
+            u32::try_from(ENTRY_BYTES + list.memory_bytes()).unwrap_or(u32::MAX)
+        };
+        let lists = Cache::builder()
+            .max_capacity(CACHE_BYTES_MAX)
+            .weigher(weight)
+            // The default policy would reject a long list in favour of many short ones.
+            .eviction_policy(EvictionPolicy::lru())
+            .time_to_idle(CACHE_IDLE);
+        Self {
+            lists: lists.build(),
+            loading: Mutex::default(),
+        }
+    }
+}
+
+impl fmt::Debug for ListCache {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "ListCache({} accounts)", self.lists.entry_count())
+    }
+}
+
+/// A login's pending read of its account's list.
+#[derive(Debug)]
+pub(crate) struct ListLoad {
+    databases: Weak<Databases>,
+    account: AccountId,
+    stamp: Stamp,
+}
+
+impl ListLoad {
+    /// Caches the list, which must include its suspended conversations.
+    pub(crate) fn finish(self, conversations: &[ListedConversation]) {
+        if conversations.len() >= SHARED_CONVERSATIONS_MIN
+            && let Some(databases) = self.databases.upgrade()
+            && let Ok(database) = databases.database(&databases.place(self.account.as_bytes()).0)
+        {
+            let list = Arc::new(database.to_inbox_list(conversations));
+            databases
+                .lists
+                .lists
+                .insert(self.account.clone(), (list, Some(self.stamp)));
+        }
+    }
+}
+
+impl Drop for ListLoad {
+    fn drop(&mut self) {
+        if let Some(databases) = self.databases.upgrade()
+            && let Some(loading) = databases.lists.loading.lock().remove(&self.account)
+        {
+            loading.cancel();
+        }
+    }
+}
+
+impl Databases {
+    /// Announces a read of an account's list. Returns `None` if one is pending, or the caches are off.
+    pub(crate) fn begin_list_load(self: &Arc<Self>, account: &AccountId) -> Option<ListLoad> {
+        let stamp = self.stamp()?;
+        match self.lists.loading.lock().entry(account.clone()) {
+            Entry::Occupied(_) => return None,
+            Entry::Vacant(entry) => entry.insert(CancellationToken::new()),
+        };
+        Some(ListLoad {
+            databases: Arc::downgrade(self),
+            account: account.clone(),
+            stamp,
+        })
+    }
+
+    /// Returns an account's cached list, which may have changed since its stamp. Waits for a login that is about to read it.
+    #[crate::boxed]
+    pub async fn recent_inbox_list(&self, account: &AccountId) -> Option<(Arc<InboxList>, Stamp)> {
+        let loading = self.lists.loading.lock().get(account).cloned();
+        if let Some(loading) = loading {
+            let _ = tokio::time::timeout(LOAD_WAIT_MAX, loading.cancelled()).await;
+        }
+        let (list, stamp) = self.lists.lists.get(account)?;
+        Some((list, stamp?))
+    }
+
+    /// Reads an account's conversations, and caches them. See [`tim_store::Database::inbox_list`].
+    #[crate::boxed]
+    pub async fn inbox_list(
+        &self,
+        changes: Changes<'_>,
+        account: &AccountId,
+    ) -> Result<Arc<InboxList>, Report> {
+        let cached = self.lists.lists.get(account);
+        let known = cached.as_ref().map(|(list, _)| list);
+        let list = self
+            .at(account.as_bytes(), false, |database, epoch| async move {
+                Priority::Interactive
+                    .at_most(database.inbox_list(epoch, account, known))
+                    .await
+            })
+            .await?;
+        if changes.stamp().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
+            self.lists
+                .lists
+                .insert(account.clone(), (Arc::clone(&list), changes.stamp()));
+        }
+        Ok(list)
+    }
+}

@@ -1,0 +1,270 @@
+//! Answers one request for the list, and reads only the conversations that its token may not cover.
+
+use super::page::Page;
+use super::sync_points::{SyncPoint, next_full_check};
+use super::{Candidate, Conversation, External, Lists, PAGE_MAX, Query};
+use crate::error::Error;
+use crate::principal::Principal;
+use crate::principal::local_store::LocalStore;
+use futures::future::try_join_all;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};
+use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::databases::Urgency;
+use tim_store::{InboxList, Priority};
+use tim_wire::complete::TimResponse;
+
+struct ListSync<'a> {
+    lists: &'a Lists,
+    principal: &'a Principal,
+    query: Query<'a>,
+    salt: u32,
+    external: External,
+    changes: Changes<'a>,
+    /// Without one, the sync reads all conversations.
+    point: Option<SyncPoint>,
+}
+
+/// What a page leaves out.
+#[derive(Default)]
+struct Remainder {
+    /// See [`SyncPoint::missing`].
+    missing: Vec<Key>,
+    more: bool,
+    is_partial: bool,
+}
+
+impl Lists {
+    /// Returns the top conversations that the query's token does not cover.
+    #[crate::boxed]
+    pub async fn conversations(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
+        let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
+        let page = Page::new(account, query.token, query.bytes_max)?;
+        self.access.require_administered(principal).await?;
+        if !principal.is_administered {
+            self.runtime.databases.request_load.count(account);
+        }
+        let external = Box::pin(self.external(account)).await?;
+        let point = query
+            .token
+            .and_then(|token| self.sync_points.get(&(account.clone(), salt), token));
+        let changes = match &point {
+            None => self.runtime.databases.unread_changes(),
+            Some(point) => {
+                let changes = match point.is_paging || principal.is_administered {
+                    true => self.runtime.changes_now(point.ids(account)),
+                    false => self.runtime.changes(point.ids(account)),
+                };
+                changes.await
+            }
+        };
+        let point = point.filter(|point| point.ids(account).any(|id| point.is_tracked(changes, id)));
+        let priority = match &point {
+            Some(point) if !point.is_paging => Priority::Interactive,
+            _ => Priority::Login,
+        };
+        let sync = ListSync {
+            lists: self,
+            principal,
+            query,
+            salt,
+            external,
+            changes,
+            point,
+        };
+        priority.scope(Box::pin(sync.run(page))).await
+    }
+}
+
+impl ListSync<'_> {
+    async fn run(mut self, mut page: Page) -> Result<TimResponse, Error> {
+        let account = &self.principal.account;
+        let (list, is_list_current) = self.list().await?;
+        let (mut covered, point) = (Vec::new(), self.point.as_ref());
+        let mut wanted = list.select(&mut |key| {
+            let is_covered = point.is_some_and(|point| point.covers(self.changes, account, &list, key));
+            covered.extend(is_covered.then(|| key.key()));
+            !is_covered
+        });
+        let is_unchanged = wanted.is_empty() && point.is_some_and(|point| Arc::ptr_eq(&point.list, &list));
+        // In a longer list, one conversation can push another out.
+        let longest = point
+            .map_or(0, |point| point.list.ids().len())
+            .max(list.ids().len());
+        if !is_unchanged && longest > MAX_CONVERSATIONS {
+            (self.point, self.query.allows_partial) = (None, false);
+            (covered, wanted) = (Vec::new(), list.conversations());
+        }
+        self.lists.runtime.metrics.list_synced(match self.point {
+            Some(_) if is_unchanged => "none",
+            Some(_) => "changed",
+            None => "all",
+        });
+        let remainder = match is_unchanged {
+            true => Remainder::default(),
+            false => Box::pin(self.fill(&mut page, &wanted, covered)).await?,
+        };
+        let mut response = page.finish(account, remainder.more)?;
+        response.partial = (remainder.is_partial || !is_list_current).then_some(true);
+        // No journal has the changes to an external user database.
+        let is_tracked = self.external.friends.is_none() && self.external.rooms.is_none();
+        if let (true, Some(stamp), Some(token)) = (is_tracked, self.changes.stamp(), &response.token) {
+            let point = SyncPoint {
+                stamp,
+                list,
+                is_list_current,
+                missing: remainder.missing.into(),
+                is_paging: remainder.more,
+                expires: self.point.map_or_else(next_full_check, |point| point.expires),
+            };
+            let tokens = [self.query.token.unwrap_or_default(), token.as_str()];
+            self.lists
+                .sync_points
+                .insert((account.clone(), self.salt), tokens, point);
+        }
+        Ok(response)
+    }
+
+    /// Returns the account's list, and whether it is current.
+    async fn list(&self) -> Result<(Arc<InboxList>, bool), Report> {
+        let (runtime, account) = (&self.lists.runtime, &self.principal.account);
+        let (databases, id) = (&runtime.databases, account.as_bytes());
+        match &self.point {
+            Some(point) if point.is_list_current && self.changes.has_same_membership(id, point.stamp) => {
+                return Ok((Arc::clone(&point.list), true));
+            }
+            Some(point) if self.query.allows_partial => {
+                let list = databases.unless_failing(id, databases.inbox_list(self.changes, account));
+                return Ok(match list.await? {
+                    Some(list) => (list, true),
+                    None => (Arc::clone(&point.list), false),
+                });
+            }
+            Some(_) => {}
+            None => {
+                if let Some((list, stamp)) = databases.recent_inbox_list(account).await
+                    && runtime.changes_now([id]).await.has_same_membership(id, stamp)
+                {
+                    return Ok((list, true));
+                }
+            }
+        }
+        Ok((databases.inbox_list(self.changes, account).await?, true))
+    }
+
+    /// Reads the `wanted` conversations, and puts the top of those that differ from the token on the page.
+    async fn fill(
+        &self,
+        page: &mut Page,
+        wanted: &[Conversation],
+        mut kept: Vec<Key>,
+    ) -> Result<Remainder, Error> {
+        let (lists, query) = (self.lists, self.query);
+        let (active, mut missing) = lists
+            .active(&self.principal.account, wanted, query.allows_partial)
+            .await?;
+        let fits_page = active.len() <= query.limit.min(PAGE_MAX) as usize;
+        let (map, mut parts) = (lists.runtime.databases.map(), BTreeMap::<_, Vec<_>>::new());
+        for conversation in active {
+            parts
+                .entry(&map.range_of(conversation.0.slot).database)
+                .or_default()
+                .push(conversation);
+        }
+        let mut reads = Vec::with_capacity(parts.len());
+        for (database, part) in &parts {
+            reads.push(self.read_or_skip(database, part, fits_page.then_some(&page.token)));
+        }
+        let (found, mut candidates) = (try_join_all(reads).await?, Vec::new());
+        for (part, found) in parts.values().zip(found) {
+            match found {
+                Some(found) => candidates.extend(found),
+                None => missing.extend(part.iter().map(|(key, _)| key.key())),
+            }
+        }
+        let is_partial = !missing.is_empty();
+        kept.extend(&missing);
+        let items: Vec<Item> = candidates
+            .iter()
+            .map(|candidate| candidate.item(self.salt))
+            .collect();
+        let difference = page.token.reconcile_except(&kept, &items);
+        page.removed = difference.removed;
+        let pending = (&mut candidates[..], &items[..], &difference.pending[..]);
+        let more =
+            Box::pin(lists.fill(page, self.principal, pending, (query.limit, query.with_hidden))).await?;
+        let pending = difference.pending.iter().map(|index| &items[*index]);
+        missing.extend(
+            pending
+                .filter(|item| !page.token.covers(item))
+                .map(|item| item.key),
+        );
+        missing.sort_unstable();
+        Ok(Remainder {
+            missing,
+            more,
+            is_partial,
+        })
+    }
+
+    /// [`Self::read`], or `None` if the database fails and the list may be partial.
+    async fn read_or_skip<'c>(
+        &self,
+        database: &DatabaseName,
+        part: &[&'c Conversation],
+        token: Option<&Token>,
+    ) -> Result<Option<Vec<Candidate<'c>>>, Report> {
+        let read = Box::pin(self.read(database, part, token));
+        match self.query.allows_partial {
+            true => {
+                self.lists
+                    .runtime
+                    .databases
+                    .unless_failing(&part[0].0.conversation.0, read)
+                    .await
+            }
+            false => read.await.map(Some),
+        }
+    }
+
+    /// Reads the summaries of one database's conversations. With a `token`, the details of those that it does not cover follow at once.
+    /// The syncs of a cycle then stay in one batch, whichever other databases they wait for.
+    async fn read<'c>(
+        &self,
+        database: &DatabaseName,
+        part: &[&'c Conversation],
+        token: Option<&Token>,
+    ) -> Result<Vec<Candidate<'c>>, Report> {
+        let (lists, account, id) = (self.lists, &self.principal.account, &part[0].0.conversation.0);
+        let is_tracked = |point: &SyncPoint| !point.is_paging && point.is_tracked(self.changes, id);
+        let (cause, urgency, _permit) = match self.point.as_ref().is_some_and(is_tracked) {
+            true => ("sync", Urgency::InCycle, None),
+            false => {
+                let permit = lists
+                    .runtime
+                    .databases
+                    .admit(database, Priority::Login, part.len());
+                ("full_sync", Urgency::FullSync, Some(permit.await?))
+            }
+        };
+        lists.runtime.metrics.conversations_read(cause, part.len());
+        let mut candidates = lists.candidates(account, part, &self.external, urgency).await?;
+        let (mut changed, mut queries) = (Vec::new(), Vec::new());
+        for candidate in &mut candidates {
+            if token.is_some_and(|token| !token.covers(&candidate.item(self.salt))) {
+                queries.push(candidate.query(self.principal));
+                changed.push(candidate);
+            }
+        }
+        if !queries.is_empty() {
+            let details = lists.inbox_details(account, &queries).await?;
+            for (candidate, details) in changed.into_iter().zip(details) {
+                candidate.details = Some(Box::new(details));
+            }
+        }
+        Ok(candidates)
+    }
+}
