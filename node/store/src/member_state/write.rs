@@ -6,9 +6,12 @@ use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
 use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
+use tim_core::journal::{Kind, Mark, Target, member_key};
+use tim_core::placement;
 
 use super::MemberStateId;
-use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::admit::{Admitted, BY_CONVERSATION, BY_MEMBER, Wanted};
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -45,6 +48,7 @@ struct Newest {
     head: Seq,
     timestamp_ns: i64,
     is_replicated: bool,
+    is_room: bool,
 }
 
 impl Newest {
@@ -53,6 +57,7 @@ impl Newest {
             head: Seq(read::number(row, 1)?),
             timestamp_ns: row.try_get_by_index(2)?,
             is_replicated: read::is_replicated(row, 3)?,
+            is_room: read::decode_relations(row.try_get_by_index(3)?)?.is_none(),
         };
         Ok((read::place(row, 0)?, newest))
     }
@@ -111,6 +116,20 @@ struct Item<'a> {
     id: &'a MemberStateId,
     wanted: Wanted<2>,
     update: Update,
+}
+
+impl Item<'_> {
+    /// In a room, no other member's summary covers the state.
+    fn mark(&self, newest: Option<Newest>) -> Mark {
+        let mut key = placement::hash(&self.id.conversation.0);
+        if newest.is_some_and(|newest| newest.is_room) {
+            key = member_key(key, placement::hash(self.id.account.as_bytes()));
+        }
+        Mark {
+            kind: Kind::Activity,
+            target: Target::Key(key),
+        }
+    }
 }
 
 /// A state and its stored version, which is 0 without a row.
@@ -189,10 +208,16 @@ impl Transaction {
         let newest = conversations.iter().map(Newest::decode);
         let newest: HashMap<usize, Newest> = newest.collect::<Result<_, _>>().map_err(error)?;
         let mut held: HashMap<[RowKey; 2], Held> = HashMap::new();
-        for row in &states {
-            let keys = items[self.database.index_of(row)?].wanted.keys;
-            let (_, state) = self.database.member_state_at(&keys, row, 1)?;
-            held.insert(keys, (state, row.try_get_by_index(2).map_err(error)?));
+        let (states, sealed) = match self.reads_together(items) {
+            true => (&conversations, 4),
+            false => (&states, 1),
+        };
+        for row in states {
+            if let Some(version) = row.try_get_by_index::<Option<i64>>(sealed + 1).map_err(error)? {
+                let keys = items[self.database.index_of(row)?].wanted.keys;
+                let (_, state) = self.database.member_state_at(&keys, row, sealed)?;
+                held.insert(keys, (state, version));
+            }
         }
         let replicas = self.replicas_for(items, &admitted).await?;
         let mut changed = BTreeMap::new();
@@ -210,6 +235,10 @@ impl Transaction {
                 && before != after
             {
                 *state = *after;
+                self.written
+                    .report(&[Kind::Activity])
+                    .marks
+                    .push(item.mark(newest));
                 changed.insert(item.wanted.keys, (item, (*after, *version)));
                 if receipt.is_some() {
                     let position = self.read_position(&item.wanted.keys[0], after, replica).await?;
@@ -234,20 +263,39 @@ impl Transaction {
         self.replicas_of(&wanted.collect::<Vec<_>>()).await
     }
 
-    /// Returns the queries that lock the states in key order, and that read the conversations of local changes.
+    /// Returns whether the states are further columns of the conversations. Only PostgreSQL can lock them alone in such a join, and a
+    /// foreign state may precede its conversation.
+    fn reads_together(&self, items: &[Item<'_>]) -> bool {
+        self.engine() == Engine::Postgres && items.iter().all(|item| matches!(item.update, Update::Local(..)))
+    }
+
+    /// Returns the queries that lock the states in key order, and that read their conversations.
     fn update_queries(&self, items: &[Item<'_>], is_read: &dyn Fn(usize) -> bool) -> [Option<Query>; 2] {
         let mut order: Vec<usize> = (0..items.len()).filter(|index| is_read(*index)).collect();
         order.sort_unstable_by_key(|index| (items[*index].wanted.slot, items[*index].wanted.keys));
         let (mut states, mut conversations) = (KeyRows::new(), KeyRows::new());
         for index in order {
-            let Item { wanted, update, .. } = &items[index];
+            let wanted = &items[index].wanted;
             let (slot, [conversation, account]) = (i64::from(wanted.slot.0), &wanted.keys);
             let row = states.row().number(index as i64).number(slot);
             row.bytes(conversation).bytes(account);
-            if let Update::Local(..) = update {
-                let row = conversations.row().number(index as i64).number(slot);
-                row.bytes(conversation);
-            }
+            let row = conversations.row().number(index as i64).number(slot);
+            row.bytes(conversation);
+        }
+        if self.reads_together(items) {
+            let text = || {
+                format!(
+                    "SELECT k.place, c.head, c.last_timestamp_ns, c.relations, s.sealed, s.version FROM {keys} \
+                     JOIN tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
+                     LEFT JOIN LATERAL (SELECT s.sealed, s.version FROM tim_member_state s WHERE s.slot = k.slot \
+                     AND s.conversation = k.conversation AND s.account = k.account LIMIT 1 FOR UPDATE) s ON true",
+                    keys = key_rows(self.engine(), &BY_MEMBER),
+                )
+            };
+            return [
+                None,
+                Query::over(states, summary("SELECT", MEMBER_STATE.name), text),
+            ];
         }
         let conversations = Query::over(conversations, summary("SELECT", CONVERSATION.name), || {
             format!(
