@@ -166,6 +166,8 @@ export interface Response {
   mid?: number;
   ice?: IceServers;
   invitations?: { account: string; invitedBy?: string; timestamp: Int64 }[];
+  /** With `allowPartial`: the list has skipped the conversations of a failed database. */
+  partial?: boolean;
   linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 

@@ -57,6 +57,8 @@ export interface ClientOptions extends SessionOptions {
 }
 
 export class Messenger extends Session {
+  /** Whether a sync that fails because of one database still updates the conversations of the others. */
+  protected readonly allowsPartialLists?: true;
   #hasExtensions: boolean;
   #fetch?: Fetch;
   #synchronizer: Synchronizer;
@@ -73,7 +75,8 @@ export class Messenger extends Session {
     this.#fetch = options.fetch;
     this.#synchronizer = new Synchronizer(
       {
-        fetch: (token) => this.request("conversations", { token, limit: PAGE_SIZE }),
+        fetch: (token) =>
+          this.request("conversations", { token, limit: PAGE_SIZE, allowPartial: this.allowsPartialLists }),
         changed: (items) => this.notify(["conversations", items]),
         failed: (error) => this.notify(["error", error]),
       },

@@ -16,6 +16,7 @@ const DELAY_MS = {
 } as const;
 const BACKOFF_FIRST_MS = 5000;
 const PAGES_MAX = 1000;
+const PARTIAL = "a database is unavailable, so some conversations were not synced; retry later";
 
 interface Host {
   fetch(token: string | undefined): Promise<Response>;
@@ -119,8 +120,9 @@ export class Synchronizer {
         if (rewinds !== this.#rewinds) continue;
         more = response.more ?? false;
         this.list.apply(response);
-        if (!more) this.list.completeSync();
+        if (!more && !response.partial) this.list.completeSync();
         this.#publish();
+        if (!more && response.partial) throw new TimError("rejected", PARTIAL, { code: Code.Database });
       }
       this.#failures = this.#backoffUntil = 0;
       this.#schedule(DELAY_MS[this.list.accuracy]);

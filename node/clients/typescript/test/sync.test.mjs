@@ -56,6 +56,18 @@ test("pages are merged and sorted, and later syncs start from the last token", a
   assert.equal(tokens.length, 3);
 });
 
+test("a partial list is shown, keeps the predictions, and is synced again from its token", async (context) => {
+  const { respond, advance, shown, tokens, errors, sync, nextSyncIn } = await setUp(context);
+  await respond({ conversations: [item("a", 3)], token: "1" });
+  sync.message(message("a", 4), "me");
+  await advance(60_000);
+  await respond({ conversations: [item("b", 2)], token: "2", partial: true });
+  assert.deepEqual([shown(), errors.map(({ temporary }) => temporary)], ["a1,b0", [true]]);
+  assert.ok(nextSyncIn() <= 5000);
+  await advance(5000);
+  assert.deepEqual(tokens, [undefined, "1", "2"]);
+});
+
 test("a busy chat updates the list at once, and causes only the periodic sync", async (context) => {
   const { respond, advance, shown, tokens, sync } = await setUp(context);
   await respond({ conversations: [item("a", 2), item("b", 1)], token: "1" });

@@ -65,6 +65,7 @@ impl Link {
                 op,
                 token,
                 limit,
+                allow_partial: Some(true),
                 ..TimRequest::default()
             };
             let page = match self.client().call_complete(request).await.map_err(Error::from) {
@@ -74,10 +75,14 @@ impl Link {
                 }
                 page => page?,
             };
-            let more = page.more == Some(true);
+            let (more, is_partial) = (page.more == Some(true), page.partial == Some(true));
             self.shared.write(|state| apply_page(state, page)).await?;
-            if !more {
-                return Ok(());
+            match (more, is_partial) {
+                (true, _) => {}
+                (false, true) => {
+                    return Err(Error::unavailable("a database is down, so the list is partial"));
+                }
+                (false, false) => return Ok(()),
             }
         }
     }
@@ -208,7 +213,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
     for id in state
         .server_conversations()
         .iter()
-        .filter(|_| page.more != Some(true))
+        .filter(|_| page.more != Some(true) && page.partial != Some(true))
     {
         if key(state, id) == Some("") && !state.delivered_since_sync.contains(id) {
             unlist(state, id)?;
@@ -267,6 +272,27 @@ mod tests {
     use super::*;
     use crate::Item;
     use crate::timeline_state::Message;
+
+    #[test]
+    fn only_a_complete_list_removes_a_conversation_that_it_never_had() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let id = ConversationId::Room {
+            room: "room".to_owned(),
+        };
+        state.edit(&id).unwrap().listed = Some(Listed::default());
+        for partial in [Some(true), None] {
+            apply_page(
+                &mut state,
+                TimResponse {
+                    partial,
+                    ..TimResponse::default()
+                },
+            )
+            .unwrap();
+            assert_eq!(key(&state, &id).is_some(), partial.is_some());
+        }
+    }
 
     #[test]
     fn markers_delete_expired_messages_and_start_a_reload() {

@@ -21,6 +21,7 @@ export type Change = "edit" | "reaction" | "revocation";
 
 export class AppClient extends Client {
   onOwnChange: (event: Event) => Promise<void> = async () => {};
+  protected override readonly allowsPartialLists = true;
   #isSuspended = false;
 
   get isSuspended(): boolean {
