@@ -73,6 +73,15 @@ groups:
       description: '{{ $value | humanizePercentage }} of the sessions on {{ $labels.namespace }}/{{ $labels.pod }} are not registered.'
       runbook: docs/how-to/alerts.md#timsessionsunregistered
 
+  - alert: TimJournalUnread
+    expr: max by (namespace, timcluster) (tim_journal_lag_seconds{job="tim-node"}) > 60
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: Caches are off, because a change journal is not read.
+      description: 'A node of {{ $labels.namespace }}/{{ $labels.timcluster }} has not read a journal for {{ $value | humanizeDuration }}.'
+      runbook: docs/how-to/alerts.md#timjournalunread
+
   - alert: TimPresenceRedisFallback
     expr: count by (namespace, timcluster) (tim_presence_redis_connected_ratio{job="tim-node"} == 0) > 0
     for: 5m

@@ -103,6 +103,19 @@ tests:
     - {labels: '{alertname="TimSessionsNearLimit", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
     - {labels: '{alertname="TimSessionsUnregistered", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
 
+- name: an unread journal, but not an upgrade
+  interval: 1m
+  input_series:
+  - series: 'tim_journal_lag_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0+60x35
+  - series: 'tim_journal_lag_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 0x14 0+60x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 35m
+    exp_samples:
+    - {labels: '{alertname="TimJournalUnread", namespace="n", timcluster="chat"}', value: 1}
+
 - name: login errors, but not wrong passwords
   interval: 1m
   input_series:
