@@ -1,7 +1,7 @@
 //! Command 98: the messenger's requests. Each gets exactly one response with its `id`, even if it fails.
 
 use super::{frame_id, pieces, streamed};
-use crate::connection::Connection;
+use crate::connection::{Connection, background};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::frames;
@@ -38,7 +38,13 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let Some(live) = &mut connection.live else { return };
     live.learn(&connection.edge, frame);
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
-    let kind = (frame.payload.len(), request.op == op::READ);
+    let kind = match (call.policy.ordering, call.policy.name) {
+        (Ordering::Immediate, _) => background::Kind::Immediate,
+        (_, op::READ) => background::Kind::Read,
+        (_, op::CONVERSATIONS) => background::Kind::Sync,
+        _ => background::Kind::Interactive,
+    };
+    let frame_bytes = frame.payload.len();
     super::after_outcomes(connection, move |connection| {
         let Some(live) = &connection.live else { return };
         let ordering = call.policy.ordering;
@@ -54,14 +60,9 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                 .map_err(Refusal::from)
         };
         let work = Priority::Interactive.scope_for(&live.account, work);
-        match ordering {
-            Ordering::Background => {
-                connection.in_background(kind, work, |connection, result| call.respond(connection, result))
-            }
-            _ => connection.wait(work, |connection, result| {
-                call.respond_in_order(connection, result)
-            }),
-        }
+        connection.in_background((frame_bytes, kind), work, |connection, result| {
+            call.respond(connection, result)
+        });
     });
 }
 
