@@ -122,7 +122,7 @@ impl Room {
         left.end_mandate(account);
         if was_member {
             left.members = left.members.saturating_sub(1);
-            left.members_since = head;
+            left.members_since = self.members_since.max(head);
         }
         if self.founder == *account {
             match successor.filter(|_| !self.cancelled) {

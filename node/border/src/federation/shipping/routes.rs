@@ -104,6 +104,7 @@ impl Routes {
     }
 }
 
-fn members_since(state: &ConversationState) -> Option<Seq> {
-    state.room.as_ref().map(|room| room.members_since)
+/// Includes the number of members, because an import or a deletion changes them without an entry.
+fn members_since(state: &ConversationState) -> Option<(Seq, u32)> {
+    state.room.as_ref().map(|room| (room.members_since, room.members))
 }

@@ -152,11 +152,12 @@ impl Decider {
             (false, true) => {
                 let after = last_sent_here.max(row.windows.last_shown(state.head));
                 row.windows.open(after);
-                (room.members, room.members_since) = (room.members + 1, state.head);
+                (room.members, room.members_since) = (room.members + 1, room.members_since.max(state.head));
             }
             (true, false) => {
                 row.windows.close(state.head);
-                (room.members, room.members_since) = (room.members.saturating_sub(1), state.head);
+                // No entry records this removal, so having been a member at the head must not count as being one.
+                (room.members, room.members_since) = (room.members.saturating_sub(1), state.head.next());
             }
             _ => {}
         }
