@@ -9,7 +9,6 @@ use tim_cluster::links::MESSAGE_BYTES_MAX;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId, ViewHash};
 use tim_node_runtime::engine::{Engine, Input};
-use tim_node_runtime::engine_task::hand_over;
 use tim_node_runtime::peers::{LOOKUPS_MAX, Peers, caller, convert, malformed};
 use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
@@ -114,7 +113,7 @@ impl Services {
     ) -> Option<BoxFuture<'static, peer::ExchangeReply>> {
         let id = request.id;
         let is_valid = match request.request {
-            Some(Exchanged::Deliver(request)) => self.receive_deliveries(from, request).is_some(),
+            Some(Exchanged::Deliver(request)) => self.receive_deliveries(request).is_some(),
             Some(Exchanged::Relay(request)) => self.receive_relayed(request).is_some(),
             Some(Exchanged::EndSessions(request)) => {
                 self.log_out(request);
@@ -135,18 +134,10 @@ impl Services {
         None
     }
 
-    /// Returns the sessions that are not on this node.
-    fn receive_deliveries(&self, from: &NodeName, request: peer::DeliverRequest) -> Option<Vec<u64>> {
-        let (mut pushes, traces) = convert::pushes(request)?;
-        self.engine.record_pushes(from, &mut pushes);
-        let mut gone_sessions = Vec::new();
-        for push in pushes {
-            let session = push.session;
-            if !hand_over(&self.sessions, push, &traces) {
-                gone_sessions.push(session.0);
-            }
-        }
-        Some(gone_sessions)
+    fn receive_deliveries(&self, request: peer::DeliverRequest) -> Option<()> {
+        let (pushes, traces) = convert::pushes(request)?;
+        self.sessions.deliver(pushes, &traces);
+        Some(())
     }
 
     /// Returns the sessions that are not on this node.
@@ -313,10 +304,12 @@ impl Delivery for Services {
         &self,
         request: Request<peer::DeliverRequest>,
     ) -> Result<Response<peer::DeliverReply>, Status> {
-        let from = caller(&request)?;
-        let gone_sessions = self
-            .receive_deliveries(&from, request.into_inner())
-            .ok_or_else(malformed)?;
+        caller(&request)?;
+        let request = request.into_inner();
+        let addressed = request.pushes.iter().filter(|push| push.fan_out.is_none());
+        let mut gone_sessions: Vec<u64> = addressed.map(|push| push.session).collect();
+        gone_sessions.retain(|session| !self.sessions.contains(SessionId(*session)));
+        self.receive_deliveries(request).ok_or_else(malformed)?;
         Ok(Response::new(peer::DeliverReply {
             gone_sessions,
             overloaded: false,

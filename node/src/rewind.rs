@@ -8,6 +8,7 @@ use tim_catalogue::storage::REWOUND;
 use tim_core::control::{Command, ControlState};
 use tim_core::id::DatabaseName;
 use tim_core::rewind::{Cause, Mark, Summary};
+use tim_core::slots::Slots;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
 use tim_store::Store;
@@ -70,7 +71,7 @@ pub(crate) async fn follow(node: Arc<Layers>) {
                 node.databases.probe_now();
                 node.databases.need_map.notify_one();
                 node.engine.post(Input::Rewound);
-                crate::watchers::search_again(&node);
+                node.sessions.dispatcher.lock().reset(&Slots::all());
             }
             // An epoch from the control group alone may have been repaired long ago.
             if !summary.repair.is_pending() {
@@ -83,7 +84,7 @@ pub(crate) async fn follow(node: Arc<Layers>) {
         }
         node.health.clear(&Component::Rewind);
         // The lists have regained conversations.
-        crate::watchers::search_again(&node);
+        node.sessions.dispatcher.lock().search(&Slots::all());
     }
 }
 

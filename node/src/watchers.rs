@@ -9,11 +9,11 @@ use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::feature::{Feature, FeatureLevel};
-use tim_core::session;
+use tim_core::journal::Update;
+use tim_core::slots::Slots;
 use tim_node_runtime::clock::JumpDetector;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
-use tim_node_runtime::session::Input as SessionInput;
 use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
 
@@ -25,10 +25,6 @@ const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Interval between sweeps of expired login tokens and blocks. Jitter staggers the nodes.
 const SWEEP_INTERVAL_MS: u64 = 60_000;
-/// After a view change, this many sessions per millisecond check for undelivered messages.
-const CHECKS_PER_MS: u64 = 10;
-/// Delay before the first check, so that sessions can register again first.
-const CHECK_AFTER_MS: u64 = 200;
 /// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
 /// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
@@ -40,6 +36,7 @@ pub(crate) async fn members(node: Arc<Layers>) {
         let present = members.borrow_and_update().clone();
         let level = node.databases.store().features().level();
         view_of(&node, &present, level);
+        node.engine.post(Input::Level(level));
         tokio::select! {
             changed = members.changed() => if changed.is_err() {
                 return;
@@ -72,18 +69,21 @@ fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
         return;
     }
     node.streams.view_changed(view);
-    search_again(node);
+    if !node.journal.is_active() {
+        node.sessions.dispatcher.lock().search(&Slots::all());
+    }
 }
 
-/// Makes every session search for undelivered messages.
-pub(crate) fn search_again(node: &Layers) {
-    for (place, session) in (0_u64..).zip(node.sessions.ids()) {
-        let event = session::Event::ViewChanged {
-            check_after_ms: CHECK_AFTER_MS + place / CHECKS_PER_MS,
-        };
-        // The session may have ended.
-        let _ = node.sessions.post(session, SessionInput::Core(Box::new(event)));
-    }
+/// Passes the journals' updates to the repair of lost deliveries.
+pub(crate) fn journals(node: &Layers) {
+    let (sessions, databases) = (Arc::clone(&node.sessions), Arc::clone(&node.databases));
+    node.journal.listen(move |database, update| {
+        let mut dispatcher = sessions.dispatcher.lock();
+        match update {
+            Update::Changed(record) => dispatcher.changed(record),
+            Update::Reset => dispatcher.reset(&Slots::of_database(&databases.map(), database)),
+        }
+    });
 }
 
 /// Releases this node's ownerships and rejoins when peers have marked it as failed or the process was suspended.
@@ -167,8 +167,6 @@ pub(crate) async fn environment(node: Arc<Layers>) {
         node.health
             .observe(Component::Trust, Effect::Told, expired(&node));
         let control = node.control.status().borrow().clone();
-        let roster = control.voters.iter().chain(&control.learners);
-        node.engine.set_roster(roster.cloned().collect());
         node.health
             .observe(Component::Control, Effect::Told, outages.observe(&control, now));
         apart = cluster_secret(&node, apart, control.leader.is_some()).await;

@@ -2,12 +2,13 @@
 //!
 //! The home commits and then looks up; a session registers and then searches for undelivered messages. Both use the
 //! same copy of the presence shard, so at least one of them sees the other. An offline result is never cached. An
-//! unknown result is retried for a while, and then left to the sessions' own search, which the [`Ledger`] triggers.
+//! unknown result is retried for a while, and then left to the [repair](crate::dispatch).
 //!
 //! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a
 //! later batch, and serves any other session.
+//!
+//! Most rooms need no lookup: every node gets one copy, and finds the sessions itself.
 
-pub(crate) mod ledger;
 mod locations;
 mod machine;
 #[cfg(test)]
@@ -16,16 +17,15 @@ mod tests;
 use std::sync::Arc;
 
 use imbl::OrdSet;
-use serde::{Deserialize, Serialize};
 
 use crate::conversation::{Entry, MemberCursor};
 use crate::cursor_sets::CursorSets;
+use crate::feature::FeatureLevel;
 use crate::id::{AccountId, ConversationId, NodeName, Seq, SessionId, ViewHash};
 use crate::mutation::Mutations;
 use crate::presence::Lookup;
 use crate::view::View;
 
-pub use ledger::{Ledger, SharedLedger};
 pub use locations::LocationConfig;
 pub use machine::Delivery;
 
@@ -35,6 +35,8 @@ pub struct Committed {
     pub conversation: ConversationId,
     /// The room's members, shared with the home because there may be very many. Empty in other conversations.
     pub members: OrdSet<AccountId>,
+    /// Set if the entries are for all members of a room.
+    pub removals: Option<Arc<Removals>>,
     /// Further recipients: both sides of a direct conversation, or the audience of a room notice.
     pub others: Vec<AccountId>,
     /// The entries in order, each with the session that submitted it. That session gets the entry in its
@@ -46,17 +48,46 @@ pub struct Committed {
     pub cursors: Vec<MemberCursor>,
 }
 
-/// Entries for one session, as sent to its node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Shows who may receive a room's entries without naming its members: an account that was a member after the entry `since` or
+/// a later one, unless it is among `accounts`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Removals {
+    pub since: Seq,
+    /// The accounts that have left after `since`, up to the last of the entries.
+    pub accounts: Vec<AccountId>,
+}
+
+/// The sessions of one node that a [`Push`] is for. `except` has submitted all of its entries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Addressee {
+    Session(SessionId),
+    /// The sessions of these accounts.
+    Accounts {
+        accounts: Arc<[AccountId]>,
+        except: Option<SessionId>,
+    },
+    /// The sessions of the room's members.
+    Room {
+        removals: Arc<Removals>,
+        except: Option<SessionId>,
+    },
+}
+
+/// Whether a copy for every node costs less than looking up a room's members, each with a request, a response and a push.
+#[must_use]
+pub fn goes_to_nodes(nodes: usize, members: usize) -> bool {
+    nodes <= 2 * members
+}
+
+/// Entries of one conversation, as sent to a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Push {
-    pub session: SessionId,
+    pub to: Addressee,
     pub conversation: ConversationId,
     /// In order, and without gaps unless the session's own entries are omitted.
     pub entries: Vec<Arc<Entry>>,
     /// The delivery cursor of the session's class as of the commit, if known.
     pub cursor: Option<Seq>,
-    /// Its number in the sender's [`Ledger`]. `None` within a node, and from nodes of 0.2.0.
-    pub number: Option<u64>,
 }
 
 /// An input of [`Delivery`].
@@ -70,6 +101,8 @@ pub enum Event {
     AskFailed { request: u64 },
     /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
+    /// The cluster's feature level has risen.
+    LevelChanged(FeatureLevel),
     /// A deadline was reached.
     Timer,
 }
@@ -93,11 +126,11 @@ pub enum Effect {
 /// Limits and timeouts of delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// The maximum number of pending account lookups. Further recipients rely on their sessions' own search.
+    /// The maximum number of pending account lookups. Further recipients rely on the repair.
     pub max_pending: usize,
     /// The maximum number of accounts in one lookup request. A larger room uses several requests in parallel.
     pub max_accounts_per_ask: usize,
-    /// The timeout of a lookup, in milliseconds.
+    /// The timeout of a lookup, in milliseconds. It is long, because repeating a slow one would add to the load that delays it.
     pub ask_timeout_ms: u64,
     /// The first backoff after an unknown result, in milliseconds. It doubles with each retry.
     pub retry_min_ms: u64,
@@ -105,6 +138,8 @@ pub struct Config {
     pub retry_max_ms: u64,
     /// The maximum number of lookups per account and commit.
     pub max_asks: u32,
+    /// The copies for a larger room do not name its members.
+    pub max_named_members: usize,
     /// The cache of sessions.
     pub locations: LocationConfig,
     /// The device classes that share a cursor.
@@ -118,10 +153,11 @@ impl Default for Config {
         Self {
             max_pending: 1 << 18,
             max_accounts_per_ask: 8_192,
-            ask_timeout_ms: 1_000,
+            ask_timeout_ms: 5_000,
             retry_min_ms: 100,
             retry_max_ms: 2_000,
             max_asks: 12,
+            max_named_members: 100,
             locations: LocationConfig::default(),
             cursor_sets: CursorSets::default(),
             mutations: Mutations::default(),

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use crate::conversation::{BatchResult, ConversationBatch, Submission};
 use crate::delivery::{self, Committed, Push};
+use crate::feature::FeatureLevel;
 use crate::home::{self, Load, RequestId};
 use crate::id::{ConversationId, DatabaseName, Epoch, MessageKey, NodeName, SessionId};
 use crate::map::PartitionMap;
@@ -68,6 +69,8 @@ pub enum Input {
     View(Arc<View>),
     /// A newer partition map is known.
     Map(Arc<PartitionMap>),
+    /// The cluster's feature level has risen.
+    Level(FeatureLevel),
     /// This node stalled, was marked as failed or is draining: it gives up its homes and presence shards.
     GiveUp,
     /// A database has gone back in time, so a version may stand for another state: the homes reload their conversations.
@@ -89,6 +92,7 @@ impl Input {
             | Self::StreamBroken(_)
             | Self::View(_)
             | Self::Map(_)
+            | Self::Level(_)
             | Self::GiveUp
             | Self::Rewound
             | Self::Timer => return None,
@@ -110,7 +114,7 @@ pub enum Effect {
     NeedMap,
     /// Report the outcome of a submission to its local session.
     Outcome(SessionId, ConversationId, MessageKey, Outcome),
-    /// Pass entries to local sessions.
+    /// Pass entries to local sessions, through [`crate::dispatch::Dispatcher::route`].
     Deliver(Vec<Push>),
     /// A local session is in the presence registry and can now search for undelivered messages.
     Registered(SessionId),

@@ -43,9 +43,9 @@ pub struct Mutations {
     /// A shipper counts foreign events as present at the peer without asking.
     #[cfg(debug_assertions)]
     pub no_relaying: bool,
-    /// A node ignores gaps in the numbers of the pushes that it receives.
+    /// A node passes a large room's entries to sessions whose account may have been removed.
     #[cfg(debug_assertions)]
-    pub miss_gap: bool,
+    pub ignore_removals: bool,
 }
 
 // A switch that lacks its `cfg` fails every release build.
@@ -81,6 +81,6 @@ switches!(
     keep_members,
     forget_echoes,
     no_relaying,
-    miss_gap,
+    ignore_removals,
     believe_any_frame
 );

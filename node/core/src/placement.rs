@@ -27,7 +27,13 @@ pub fn hash(id: &[u8]) -> u64 {
 /// Returns the slot of an ID: bits 63…44 of its hash.
 #[must_use]
 pub fn slot(id: &[u8]) -> Slot {
-    Slot((hash(id) >> 44) as u32)
+    slot_of_hash(hash(id))
+}
+
+/// Like [`slot`], for an ID that is already hashed.
+#[must_use]
+pub fn slot_of_hash(hash: u64) -> Slot {
+    Slot((hash >> 44) as u32)
 }
 
 /// An account's key in the presence registry: the hash of its ID. Collisions are rare but possible.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use crate::conversation::{Entry, SettledNotices};
 use crate::id::{ConversationId, Mid, Seq};
 use crate::mutation::Mutations;
-use crate::time::Moment;
+use crate::slots::Slots;
 
 pub use backlog::offline_frame_bytes;
 pub use machine::Session;
@@ -40,7 +40,7 @@ pub struct Position {
 /// An input of [`Session`].
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// The session is in the presence registry, possibly again: search for undelivered messages.
+    /// The session is in the presence registry, possibly again. It searches the first time, and without a journal always.
     Registered,
     /// A home sent entries.
     Pushed {
@@ -93,9 +93,10 @@ pub enum Event {
     Unwritten(u32),
     /// The node has yet to read some of the client's frames, which may be confirmations. Pass this before [`Event::Timer`].
     InputUnread,
-    /// The result of [`crate::delivery::Ledger::lossless_since`]. Given before [`Event::Timer`], it lets the session skip a
-    /// periodic search that is due.
-    LosslessSince(Moment),
+    /// An entry exists that may be for this session. It reads the conversation, unless it knows of the entry.
+    Head { conversation: ConversationId, seq: Seq },
+    /// Like [`Self::Head`], in a conversation that may be suspended. Only a search checks that.
+    UncheckedHead { conversation: ConversationId, seq: Seq },
     /// A delivered entry has erased another one, which is therefore not resent.
     Erased {
         conversation: ConversationId,
@@ -107,8 +108,8 @@ pub enum Event {
     TooLarge,
     /// The client requested offline messages (command 17, or 0x11).
     OfflineRequested,
-    /// The view changed: search for undelivered messages after `check_after_ms`. The shell staggers its sessions.
-    ViewChanged { check_after_ms: u64 },
+    /// Search the conversations in these slots for undelivered messages.
+    Search(Arc<Slots>),
     /// The result of [`Effect::MoveCursor`]: the cursor's current value in the database.
     CursorMoved {
         conversation: ConversationId,
@@ -171,7 +172,7 @@ pub enum Effect {
         from: Seq,
         to: Seq,
     },
-    /// Read the account's list of conversations, and then the cursor and head of each.
+    /// Read the account's list of conversations, and then the cursor and head of each within [`Session::search_scope`].
     FetchUndelivered {
         /// Whether all listed conversations are wanted, or only those with undelivered entries.
         all: bool,
@@ -211,11 +212,11 @@ pub struct Config {
     /// How long a request for offline messages waits for the search, in milliseconds. Clients show no contact as online
     /// until the offline messages end. Entries that are found later are pushed.
     pub offline_search_ms: u64,
-    /// The interval between checks for undelivered messages, in milliseconds. A check searches the database if a push may have
-    /// been lost.
+    /// The interval between checks for undelivered messages, in milliseconds. A check resumes the conversations that are
+    /// behind. Without a journal, it searches the database.
     pub check_ms: u64,
-    /// Every nth check searches the database even without a sign of loss.
-    pub checks_per_search: u8,
+    /// The interval between searches with a journal, in milliseconds. They find rows that no node has written.
+    pub search_ms: u64,
     /// The timeout after which a database request is repeated, in milliseconds.
     pub answer_timeout_ms: u64,
     /// The delay before retrying a failed request, in milliseconds.
@@ -247,7 +248,7 @@ impl Default for Config {
             offline_wait_ms: 3_000,
             offline_search_ms: 5_000,
             check_ms: 60_000,
-            checks_per_search: 20,
+            search_ms: 24 * 3_600_000,
             answer_timeout_ms: 10_000,
             retry_ms: 500,
             search_retry_max_ms: 4_000,

@@ -7,16 +7,14 @@ pub use tim_core::engine::Input;
 
 use crate::sampled::Sampled;
 use crate::{clock, random};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_core::conversation::Submission;
-use tim_core::delivery::{Push, SharedLedger};
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ViewHash};
 use tim_core::presence::{Lookup, Registration, StoreEvent};
 use tim_core::submit::Outcome;
-use tim_core::time::Moment;
 use tim_telemetry::TraceContext;
 use tokio::sync::{mpsc, oneshot};
 
@@ -62,8 +60,6 @@ pub struct EngineStats {
 pub struct Engine {
     pub(crate) shards: Arc<[mpsc::UnboundedSender<Command>]>,
     generations: Arc<AtomicU64>,
-    /// Set when the engine starts.
-    pub(crate) ledger: Arc<OnceLock<SharedLedger>>,
     pub figures: Arc<EngineStats>,
     pub sampled: Arc<Sampled>,
 }
@@ -79,7 +75,6 @@ pub fn channel(shards: usize) -> (Engine, Inputs) {
         shards: senders.into(),
         // Grows across restarts, so that a new registration supersedes the session's old entry.
         generations: Arc::new(AtomicU64::new(u64::try_from(clock::wall_ms()).unwrap_or(1) << 20)),
-        ledger: Arc::default(),
         figures: Arc::default(),
         sampled: Arc::default(),
     };
@@ -102,25 +97,6 @@ impl Engine {
             return;
         };
         drop(self.shards[index].send(Command::Input(input, trace)));
-    }
-
-    /// Records a peer's pushes that go straight to their sessions, and removes the heartbeats among them.
-    pub fn record_pushes(&self, from: &NodeName, pushes: &mut Vec<Push>) {
-        if let Some(ledger) = self.ledger.get() {
-            ledger.lock().received(clock::now(), from, pushes);
-        }
-    }
-
-    /// See [`tim_core::delivery::Ledger::set_roster`]. Has no effect before the engine has started.
-    pub fn set_roster(&self, roster: Vec<NodeName>) {
-        if let Some(ledger) = self.ledger.get() {
-            ledger.lock().set_roster(clock::now(), roster);
-        }
-    }
-
-    /// See [`tim_core::delivery::Ledger::lossless_since`].
-    pub fn lossless_since(&self, now: Moment) -> Option<Moment> {
-        self.ledger.get()?.lock().lossless_since(now)
     }
 
     /// Queues a session's message.

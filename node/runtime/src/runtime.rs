@@ -31,7 +31,7 @@ use tim_config::NodeConfig;
 use tim_core::border::coordinates::{Change, Session};
 use tim_core::cursor_sets::CursorSets;
 use tim_core::engine::PeerMessage;
-use tim_core::id::{AccountId, NodeName, SessionId};
+use tim_core::id::{AccountId, ConversationId, NodeName, SessionId};
 use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_core::view::View;
@@ -128,6 +128,16 @@ impl Runtime {
             .borrow()
             .get(&self.name)
             .map_or(MemberState::Joining, |member| member.state)
+    }
+
+    /// Returns an account's sessions on this node, including those whose login is not acknowledged yet.
+    pub fn local_sessions_of(&self, account: &AccountId) -> Vec<SessionId> {
+        self.local_accounts.sessions_of(account)
+    }
+
+    /// See [`tim_core::dispatch::Dispatcher::sessions_in`].
+    pub fn local_sessions_in(&self, room: &ConversationId) -> Vec<(AccountId, SessionId)> {
+        self.sessions.dispatcher.lock().sessions_in(*room)
     }
 
     /// Registers a session of this node with the presence shards and other data centres.

@@ -79,6 +79,8 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     supervisor.run("timers", Arc::clone(&node.edge).run_timers());
     supervisor.run("drain", drain::run(drain_parts(node), running.drain_inputs));
     supervisor.run("rebalance", Arc::clone(&node.rebalancing).run());
+    watchers::journals(node);
+    supervisor.run("repair", Arc::clone(&node.sessions).repair());
     supervisor.run("members", watchers::members(Arc::clone(node)));
     supervisor.run(
         "map",

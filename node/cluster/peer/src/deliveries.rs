@@ -4,7 +4,7 @@ use crate::{audience, bytes16, class, conversation, kind, to_audience, to_bytes,
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tim_core::conversation::Entry;
-use tim_core::delivery::Push;
+use tim_core::delivery::{Addressee, Push, Removals};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, Seq, SessionId};
 use tim_proto::peer::v1 as peer;
 
@@ -43,6 +43,40 @@ fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
         timestamp_ns: entry.timestamp_ns,
         audience: audience(&entry.audience)?,
         body: entry.body.clone(),
+    })
+}
+
+fn to_addressee(to: &Addressee) -> (u64, Option<peer::FanOut>) {
+    let (accounts, members_since, except) = match to {
+        Addressee::Session(session) => return (session.0, None),
+        Addressee::Accounts { accounts, except } => (&accounts[..], None, except),
+        Addressee::Room { removals, except } => (&removals.accounts[..], Some(removals.since.0), except),
+    };
+    let fan_out = peer::FanOut {
+        accounts: to_audience(accounts),
+        members_since,
+        except_session: except.map(|session| session.0),
+    };
+    (0, Some(fan_out))
+}
+
+fn addressee(push: &peer::Push) -> Option<Addressee> {
+    let Some(fan_out) = &push.fan_out else {
+        return Some(Addressee::Session(SessionId(push.session)));
+    };
+    let (accounts, except) = (
+        audience(&fan_out.accounts)?,
+        fan_out.except_session.map(SessionId),
+    );
+    Some(match fan_out.members_since.map(Seq) {
+        Some(since) => Addressee::Room {
+            removals: Arc::new(Removals { since, accounts }),
+            except,
+        },
+        None => Addressee::Accounts {
+            accounts: accounts.into(),
+            except,
+        },
     })
 }
 
@@ -92,11 +126,7 @@ impl CallSplitter {
             };
             let rest = push.entries.split_off(place);
             if !push.entries.is_empty() {
-                // Only the last part has the number. If an earlier one is lost, the session sees the gap.
-                self.batch.push(Push {
-                    number: None,
-                    ..push.clone()
-                });
+                self.batch.push(push.clone());
             }
             push.entries = rest;
             self.end_batch(traces.clone());
@@ -147,12 +177,13 @@ pub fn deliver_request(batches: Vec<(Vec<Push>, Traces)>) -> peer::DeliverReques
                 });
                 entries.push(place);
             }
+            let (session, fan_out) = to_addressee(&push.to);
             request.pushes.push(peer::Push {
-                session: push.session.0,
+                session,
                 conversation: to_bytes(push.conversation.0),
                 entries,
                 cursor: push.cursor.map(|cursor| cursor.0),
-                number: push.number,
+                fan_out,
             });
         }
     }
@@ -178,11 +209,10 @@ pub fn pushes(request: peer::DeliverRequest) -> Option<(Vec<Push>, Traces)> {
             .map(|place| entries.get(usize::try_from(*place).ok()?).cloned())
             .collect();
         pushes.push(Push {
-            session: SessionId(push.session),
+            to: addressee(&push)?,
             conversation: conversation(&push.conversation)?,
             entries: of_push?,
             cursor: push.cursor.map(Seq),
-            number: push.number,
         });
     }
     Some((pushes, traces))

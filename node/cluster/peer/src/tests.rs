@@ -10,7 +10,7 @@ use crate::presence::{
 };
 use std::sync::Arc;
 use tim_core::conversation::{Entry, KnownEntry, Operation, RoomOperation, Submission};
-use tim_core::delivery::Push;
+use tim_core::delivery::{Addressee, Push, Removals};
 use tim_core::engine::PeerMessage;
 use tim_core::id::{
     AccountId, ContentHash, Generation, MessageKey, Mid, NodeName, Seq, SessionId, ShardId, Tenure,
@@ -227,14 +227,23 @@ fn entry(seq: u64) -> Arc<Entry> {
 
 #[test]
 fn deliveries_carry_an_entry_once() {
-    let push = |session, entries| Push {
-        session: SessionId(session),
+    let push = |to, entries| Push {
+        to,
         conversation: lane().conversation,
         entries,
         cursor: Some(Seq(1)),
-        number: Some(session),
     };
-    let sent = vec![push(1, vec![entry(2), entry(3)]), push(2, vec![entry(3)])];
+    let (since, accounts, except) = (Seq(0), vec![account("bob")], Some(SessionId(0)));
+    let named = Addressee::Accounts {
+        accounts: accounts.clone().into(),
+        except: None,
+    };
+    let removals = Arc::new(Removals { since, accounts });
+    let sent = vec![
+        push(Addressee::Session(SessionId(1)), vec![entry(2), entry(3)]),
+        push(named, vec![entry(3)]),
+        push(Addressee::Room { removals, except }, vec![entry(3)]),
+    ];
     let sent_traces = vec![(MessageKey([3; 16]), trace())];
     let request = deliver_request(vec![(sent.clone(), sent_traces.clone())]);
     assert_eq!(request.entries.len(), 2);
@@ -246,11 +255,10 @@ fn deliveries_carry_an_entry_once() {
 #[test]
 fn delivery_of_an_unknown_kind_keeps_its_place_and_is_not_shown() {
     let push = Push {
-        session: SessionId(1),
+        to: Addressee::Session(SessionId(1)),
         conversation: lane().conversation,
         entries: vec![entry(2), entry(3)],
         cursor: None,
-        number: None,
     };
     let mut request = deliver_request(vec![(vec![push], Vec::new())]);
     request.entries[0].kind = 999;
@@ -272,11 +280,10 @@ fn deliveries_are_split_into_calls_within_the_size_limit() {
         })
     };
     let push = |session, entries| Push {
-        session: SessionId(session),
+        to: Addressee::Session(SessionId(session)),
         conversation: lane().conversation,
         entries,
         cursor: Some(Seq(1)),
-        number: Some(session),
     };
     let (two, three, four) = (sized(2, 60), sized(3, 30), sized(4, 500));
     let batches = || {
@@ -290,12 +297,14 @@ fn deliveries_are_split_into_calls_within_the_size_limit() {
     assert_eq!(in_calls(batches(), 10_000), [batches()]);
     assert!(in_calls(Vec::new(), 100).is_empty());
     let calls = in_calls(batches(), 100);
-    let parts = calls.iter().flatten().flat_map(|(pushes, _)| pushes);
-    let numbers: Vec<_> = parts.map(|push| push.number).collect();
-    assert_eq!(numbers, [None, Some(1), Some(2), Some(3)]);
     let told = |call: &Vec<(Vec<Push>, _)>| {
         let pushes = call.iter().flat_map(|(pushes, _)| pushes);
-        let told = pushes.flat_map(|push| push.entries.iter().map(|entry| (push.session.0, entry.seq.0)));
+        let told = pushes.flat_map(|push| {
+            let Addressee::Session(session) = push.to else {
+                panic!("{push:?}")
+            };
+            push.entries.iter().map(move |entry| (session.0, entry.seq.0))
+        });
         told.collect::<Vec<_>>()
     };
     let told: Vec<_> = calls.iter().map(told).collect();

@@ -14,7 +14,7 @@ const AGE_MAX_MS: u64 = 30_000;
 /// When a home delivers to cached sessions first, and looks the account up later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LocationConfig {
-    /// The cache is used while other nodes find at least this many distinct accounts per second for an engine shard.
+    /// The cache is used while other nodes find at least this many distinct accounts per second for this node.
     pub busy_accounts: usize,
     /// Most cached accounts.
     pub max_accounts: usize,
@@ -25,7 +25,7 @@ pub struct LocationConfig {
 impl Default for LocationConfig {
     fn default() -> Self {
         Self {
-            busy_accounts: 64,
+            busy_accounts: 32,
             max_accounts: 1 << 16,
             lookup_interval_ms: 200,
         }

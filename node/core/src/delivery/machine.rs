@@ -9,7 +9,8 @@ use smallvec::SmallVec;
 use crate::backoff::Backoff;
 use crate::conversation::starting_cursor;
 use crate::delivery::locations::Locations;
-use crate::delivery::{Committed, Config, Effect, Event, Push};
+use crate::delivery::{Addressee, Committed, Config, Effect, Event, Push, goes_to_nodes};
+use crate::feature::{Feature, FeatureLevel};
 use crate::id::{AccountId, NodeName, SessionId};
 use crate::placement;
 use crate::presence::{Lookup, SessionEntry};
@@ -18,8 +19,6 @@ use crate::view::View;
 
 /// How long the planted bug caches an offline result, in milliseconds.
 const NOBODY_CACHE_MS: u64 = 30_000;
-/// A lookup counts as lost from this many failures on. Waiting until it is abandoned would leave too little time for a search.
-const FAILURES_BEFORE_LOSS: u32 = 4;
 
 /// One recipient whose entries are waiting for a lookup.
 #[derive(Debug, Clone)]
@@ -69,8 +68,7 @@ pub struct Delivery {
     pending: usize,
     last_request: u64,
     scan_at: Option<Moment>,
-    /// See [`Self::take_loss`].
-    has_loss: bool,
+    level: FeatureLevel,
     /// Only for the planted bug.
     nobody_until: BTreeMap<AccountId, Moment>,
 }
@@ -88,7 +86,7 @@ impl Delivery {
             pending: 0,
             last_request: 0,
             scan_at: None,
-            has_loss: false,
+            level: FeatureLevel::BASE,
             nobody_until: BTreeMap::new(),
         }
     }
@@ -117,6 +115,7 @@ impl Delivery {
                     self.ask(now, asked.items, effects);
                 }
             }
+            Event::LevelChanged(level) => self.level = level,
             Event::Timer => self.timer(now, effects),
         }
     }
@@ -133,11 +132,6 @@ impl Delivery {
         self.pending
     }
 
-    /// Returns whether a lookup was dropped or kept failing since the last call.
-    pub(crate) fn take_loss(&mut self) -> bool {
-        std::mem::take(&mut self.has_loss)
-    }
-
     /// Changes [`Config::max_pending`].
     pub(crate) fn set_max_pending(&mut self, limit: usize) {
         self.config.max_pending = limit;
@@ -150,11 +144,12 @@ impl Delivery {
             if !committed.erased.is_empty() {
                 self.erase(&committed);
             }
+            if self.send_to_nodes(&committed, &mut sends) {
+                continue;
+            }
             let committed = Arc::new(committed);
             for account in committed.members.iter().chain(&committed.others) {
-                if self.pending >= self.config.max_pending {
-                    self.has_loss = true;
-                } else if !self.believed_absent(now, account) {
+                if self.pending < self.config.max_pending && !self.believed_absent(now, account) {
                     self.pending += 1;
                     let committed = committed.clone();
                     let item = Item {
@@ -172,6 +167,36 @@ impl Delivery {
         }
         effects.extend(sends.into_iter().map(|(to, pushes)| Effect::Send { to, pushes }));
         self.ask_owners(now, questions, effects);
+    }
+
+    /// Adds a copy of a room's entries for every node. Returns `false` if the recipients must be looked up instead.
+    fn send_to_nodes(&self, committed: &Committed, sends: &mut BTreeMap<NodeName, Vec<Push>>) -> bool {
+        let (members, entries) = (&committed.members, &committed.entries);
+        if !committed.others.is_empty() || !self.level.enables(Feature::NodeFanOut) {
+            return false;
+        }
+        let first = entries.first().map(|(_, origin)| *origin);
+        let except = first.filter(|first| entries.iter().all(|(_, origin)| origin == first));
+        let to = match committed.removals.clone() {
+            Some(removals) if members.len() > self.config.max_named_members => {
+                Addressee::Room { removals, except }
+            }
+            _ if goes_to_nodes(self.view.with_sessions().count(), members.len()) => {
+                let accounts = members.iter().cloned().collect();
+                Addressee::Accounts { accounts, except }
+            }
+            _ => return false,
+        };
+        let push = Push {
+            to,
+            conversation: committed.conversation,
+            entries: entries.iter().map(|(entry, _)| entry.clone()).collect(),
+            cursor: None,
+        };
+        for node in self.view.with_sessions() {
+            sends.entry(node.clone()).or_default().push(push.clone());
+        }
+        true
     }
 
     /// Serves the account's cached sessions and defers its lookup. Returns the item if it must be looked up now.
@@ -361,11 +386,10 @@ impl Delivery {
             let cursor = (!committed.cursors.is_empty() && !item.is_deferred)
                 .then(|| starting_cursor(&committed.cursors, &item.account, class));
             sends.entry(entry.node.clone()).or_default().push(Push {
-                session: entry.session,
+                to: Addressee::Session(entry.session),
                 conversation: committed.conversation,
                 entries: committed.entries.iter().map(|(entry, _)| entry.clone()).collect(),
                 cursor,
-                number: None,
             });
         }
     }
@@ -374,7 +398,6 @@ impl Delivery {
     fn again(&mut self, now: Moment, items: Vec<Item>) {
         for mut item in items {
             item.asks += 1;
-            self.has_loss |= item.asks >= FAILURES_BEFORE_LOSS.min(self.config.max_asks);
             if item.asks >= self.config.max_asks {
                 self.pending -= 1;
                 continue;

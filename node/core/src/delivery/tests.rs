@@ -27,6 +27,7 @@ fn committed() -> Committed {
     Committed {
         conversation: ConversationId([1; 16]),
         members: OrdSet::new(),
+        removals: None,
         others: vec![account("b")],
         entries: vec![(Arc::new(entry), SessionId(1))],
         erased: Vec::new(),
@@ -93,6 +94,38 @@ fn pushes(effects: &[Effect]) -> &[Push] {
     }
 }
 
+fn session_of(push: &Push) -> SessionId {
+    match &push.to {
+        Addressee::Session(session) => *session,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn room_goes_to_serving_and_draining_nodes_if_that_is_cheaper_and_understood() {
+    let route = |level, members: usize| {
+        let mut rig = Rig::new();
+        rig.event(Event::ViewChanged(view_with_leaving(&["n0"], &["n1", "n2"])));
+        rig.event(Event::LevelChanged(FeatureLevel(level)));
+        let (since, accounts) = (Seq(0), Vec::new());
+        let room = Committed {
+            members: (0..members).map(|number| account(&number.to_string())).collect(),
+            removals: Some(Arc::new(Removals { since, accounts })),
+            others: Vec::new(),
+            ..committed()
+        };
+        let effects = rig.event(Event::Committed(vec![room]));
+        Vec::from_iter(effects.iter().map(|effect| match effect {
+            Effect::Ask { .. } => "lookup",
+            Effect::Send { pushes, .. } if matches!(pushes[0].to, Addressee::Room { .. }) => "room",
+            Effect::Send { .. } => "accounts",
+        }))
+    };
+    assert_eq!([route(3, 101), route(4, 1)], [["lookup"]; 2]);
+    assert_eq!([route(4, 2), route(4, 100)], [["accounts"; 3]; 2]);
+    assert_eq!(route(4, 101), ["room"; 3]);
+}
+
 #[test]
 fn found_session_gets_the_entries_and_its_cursor() {
     let mut rig = Rig::new();
@@ -102,7 +135,7 @@ fn found_session_gets_the_entries_and_its_cursor() {
     let pushes = pushes(&effects);
     assert_eq!(pushes.len(), 1);
     assert_eq!(
-        (pushes[0].session, pushes[0].cursor),
+        (session_of(&pushes[0]), pushes[0].cursor),
         (SessionId(2), Some(Seq(2)))
     );
     assert_eq!(rig.delivery.pending(), 0);
@@ -199,7 +232,7 @@ fn unknown_result_is_retried_without_duplicate_pushes() {
         request: second,
         lookups,
     });
-    let sessions: Vec<SessionId> = pushes(&effects).iter().map(|push| push.session).collect();
+    let sessions: Vec<SessionId> = pushes(&effects).iter().map(session_of).collect();
     assert_eq!(sessions, [SessionId(4)]);
 }
 

@@ -131,9 +131,6 @@ impl Shard {
         let mut effects = Vec::new();
         if let Some(registrar) = &mut self.registrar {
             registrar.handle(now, event, &mut effects);
-            if registrar.take_failure() {
-                self.ledger().lock().suspect(now);
-            }
         }
         for effect in effects {
             match effect {

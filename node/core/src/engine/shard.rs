@@ -6,9 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 
 use super::{Config, Effect, Input, PeerMessage, Sink};
-use crate::conversation::BatchResult;
-use crate::delivery::ledger::HEARTBEAT_MS;
-use crate::delivery::{self, Delivery, Ledger, SharedLedger};
+use crate::delivery::{self, Delivery};
 use crate::home::{self, Home, RequestId};
 use crate::id::{NodeName, Tenure};
 use crate::map::PartitionMap;
@@ -27,7 +25,6 @@ pub(super) struct Shared {
     /// Accounts being looked up. Their limit is not divided, because one large room needs most of it.
     lookups: AtomicUsize,
     lookups_max: usize,
-    ledger: SharedLedger,
 }
 
 /// The resources that one shard holds. The sum over all shards describes the node.
@@ -54,8 +51,6 @@ pub struct Shard {
     delivery: Delivery,
     /// Only on shard 0.
     pub(super) registrar: Option<Registrar>,
-    /// When the ledger's next heartbeat is due. Only on shard 0.
-    heartbeat_at: Option<Moment>,
     pub(super) shared: Arc<Shared>,
     external_presence: bool,
     last_tenure: u64,
@@ -80,12 +75,10 @@ impl Shard {
         now: Moment,
         seed: u64,
     ) -> Vec<Self> {
-        let ledger = Ledger::new(name.clone(), view.clone(), now, seed, config.delivery.mutations);
         let shared = Arc::new(Shared {
             owner: RwLock::new(Owner::new(config.presence, name.clone(), view.clone(), now)),
             lookups: AtomicUsize::new(0),
             lookups_max: config.delivery.max_pending,
-            ledger: SharedLedger::new(ledger),
         });
         let share = |limit: usize| (limit / count).max(1);
         let home = home::Config {
@@ -101,6 +94,7 @@ impl Shard {
         };
         let mut delivery = config.delivery;
         delivery.locations.max_accounts = share(delivery.locations.max_accounts);
+        delivery.locations.busy_accounts = delivery.locations.busy_accounts.div_ceil(count);
         let shard = |index| Self {
             index,
             count: count as u64,
@@ -109,7 +103,6 @@ impl Shard {
             home: Home::new(home, name.clone(), view.clone(), map.clone()),
             delivery: Delivery::new(delivery, name.clone(), view.clone()),
             registrar: (index == 0).then(|| Registrar::new(config.presence, name.clone(), view.clone(), now)),
-            heartbeat_at: (index == 0).then_some(now),
             shared: shared.clone(),
             external_presence: config.external_presence,
             last_tenure: seed,
@@ -154,15 +147,11 @@ impl Shard {
                 self.home_event(now, home::Event::Loaded { request, found }, sink);
             }
             Input::BatchDone(request, result) => {
-                if matches!(result, BatchResult::Unknown) {
-                    self.ledger().lock().announce_loss(now);
-                }
                 let request = RequestId(request.0 / self.count);
                 self.home_event(now, home::Event::BatchDone { request, result }, sink);
             }
             Input::Owner(event) => drop(self.owner_event(now, event, sink)),
             Input::View(view) => {
-                self.ledger().lock().view_changed(now, view.clone());
                 self.owner_event(now, OwnerEvent::ViewChanged(view.clone()), sink);
                 self.registrar_event(now, RegistrarEvent::ViewChanged(view.clone()), sink);
                 self.home_event(now, home::Event::ViewChanged(view.clone()), sink);
@@ -174,14 +163,11 @@ impl Shard {
                 self.lane_event(now, submit::Event::MapChanged(map), sink);
             }
             Input::GiveUp => {
-                self.ledger().lock().announce_loss(now);
                 self.home_event(now, home::Event::GiveUp, sink);
                 self.owner_event(now, OwnerEvent::GiveUp, sink);
             }
-            Input::Rewound => {
-                self.ledger().lock().announce_loss(now);
-                self.home_event(now, home::Event::GiveUp, sink);
-            }
+            Input::Rewound => self.home_event(now, home::Event::GiveUp, sink),
+            Input::Level(level) => self.delivery_event(now, delivery::Event::LevelChanged(level), sink),
             Input::Timer => self.timer(now, sink),
         }
         self.drain(now, sink);
@@ -207,15 +193,8 @@ impl Shard {
             self.lanes.deadline(),
             self.home.deadline(),
             self.delivery.deadline(),
-            self.heartbeat_at,
         ];
         own.into_iter().fold(self.presence_deadline(), earliest)
-    }
-
-    /// The node's record of pushes. The driver sets its roster, and consults it for its sessions.
-    #[must_use]
-    pub fn ledger(&self) -> &SharedLedger {
-        &self.shared.ledger
     }
 
     /// Whether no transaction is running.
@@ -266,13 +245,6 @@ impl Shard {
         }
         if is_due(self.delivery.deadline()) {
             self.delivery_event(now, delivery::Event::Timer, sink);
-        }
-        if is_due(self.heartbeat_at) {
-            self.heartbeat_at = Some(now.plus_ms(HEARTBEAT_MS));
-            let heartbeats = self.ledger().lock().heartbeat(now);
-            for (to, pushes) in heartbeats {
-                self.send(to, PeerMessage::Deliver(pushes), sink);
-            }
         }
         if is_due(self.presence_deadline()) {
             self.owner_event(now, OwnerEvent::Timer, sink);
@@ -339,19 +311,10 @@ impl Shard {
                 let request = request / self.count;
                 self.delivery_event(now, delivery::Event::Answered { request, lookups }, sink);
             }
-            PeerMessage::Deliver(pushes) => self.deliver(now, &from, pushes, sink),
+            PeerMessage::Deliver(pushes) => sink.effect(Effect::Deliver(pushes)),
             other => return self.receive_presence(now, from, other, sink),
         }
         None
-    }
-
-    fn deliver(&self, now: Moment, from: &NodeName, mut pushes: Vec<delivery::Push>, sink: &mut impl Sink) {
-        if *from != self.name {
-            self.ledger().lock().received(now, from, &mut pushes);
-        }
-        if !pushes.is_empty() {
-            sink.effect(Effect::Deliver(pushes));
-        }
     }
 
     fn lane_event(&mut self, now: Moment, event: submit::Event, sink: &mut impl Sink) {
@@ -440,9 +403,6 @@ impl Shard {
         self.delivery.set_max_pending(available);
         self.delivery.handle(now, event, &mut effects);
         lookups.fetch_add(self.delivery.pending().wrapping_sub(before), Ordering::Relaxed);
-        if self.delivery.take_loss() {
-            self.ledger().lock().announce_loss(now);
-        }
         for effect in effects.drain(..) {
             match effect {
                 Ask {
@@ -454,12 +414,7 @@ impl Shard {
                     let request = self.node_wide(request);
                     self.send(to, PeerMessage::Lookup(request, view, accounts), sink);
                 }
-                Send { to, mut pushes } => {
-                    if to != self.name {
-                        self.ledger().lock().number(&to, &mut pushes);
-                    }
-                    self.send(to, PeerMessage::Deliver(pushes), sink);
-                }
+                Send { to, pushes } => self.send(to, PeerMessage::Deliver(pushes), sink),
             }
         }
         self.delivery_effects = effects;

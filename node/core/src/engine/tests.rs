@@ -1,8 +1,8 @@
 use std::collections::VecDeque;
-use std::mem::take;
 
 use super::*;
 use crate::conversation::Operation;
+use crate::delivery::Addressee;
 use crate::fixture::{account, commit, node, view};
 use crate::id::{ContentHash, DeviceClass, Generation, Version};
 use crate::map::HomePlacement;
@@ -19,8 +19,6 @@ struct Rig {
     now: Moment,
     /// Sending fails for the messages that match.
     fails: fn(&PeerMessage) -> bool,
-    /// Whether the response to the next commit is lost.
-    loses_commits: bool,
     /// Effects for sessions, with the index of their node.
     seen: Vec<(usize, Effect)>,
 }
@@ -35,7 +33,6 @@ impl Rig {
             nodes,
             now,
             fails: |_| false,
-            loses_commits: false,
             seen: Vec::new(),
         };
         rig.wait(0);
@@ -62,9 +59,6 @@ impl Rig {
                     Effect::Load(request, _, all) => {
                         let found = vec![Load::Version(Version(0)); all.len()];
                         (at, Input::Loaded(request, Some(found)))
-                    }
-                    Effect::RunBatch(request, ..) if take(&mut self.loses_commits) => {
-                        (at, Input::BatchDone(request, BatchResult::Unknown))
                     }
                     Effect::RunBatch(request, _, batches) => {
                         (at, Input::BatchDone(request, commit(&batches)))
@@ -128,7 +122,9 @@ impl Rig {
         for (at, effect) in &self.seen {
             match effect {
                 Effect::Outcome(SENDER, _, _, Outcome::Stored { .. }) if *at == 0 => stored += 1,
-                Effect::Deliver(pushes) if pushes[0].session.0 % 2 == *at as u64 => delivered += 1,
+                Effect::Deliver(pushes) if matches!(pushes[0].to, Addressee::Session(id) if id.0 % 2 == *at as u64) => {
+                    delivered += 1
+                }
                 _ => {}
             }
         }
@@ -228,46 +224,5 @@ fn eviction_reaches_the_node_of_the_older_session() {
         rig.log_in(1 - older, "a", 2);
         rig.seen.retain(|(_, effect)| matches!(effect, Effect::Evict(_)));
         assert_eq!(rig.seen, [(older, Effect::Evict(vec![SessionId(1)]))]);
-    }
-}
-
-#[test]
-fn every_cause_of_a_missed_push_makes_both_nodes_check() {
-    let causes: [fn(&mut Rig); 7] = [
-        |_| {},
-        |rig| rig.loses_commits = true,
-        |rig| rig.fails = |message| matches!(message, PeerMessage::Lookup(..)),
-        |rig| rig.fails = |message| matches!(message, PeerMessage::Deliver(_)),
-        |rig| rig.post(0, Input::GiveUp),
-        |rig| rig.post(0, Input::View(view(&NODES))),
-        |rig| {
-            rig.fails = |message| matches!(message, PeerMessage::Heartbeat { .. });
-            rig.wait(5_000);
-        },
-    ];
-    let cases = causes.into_iter().map(|cause| (cause, 1_000));
-    for (case, (cause, max_pending)) in cases.chain([(causes[0], 0)]).enumerate() {
-        let mut config = Config::default();
-        config.delivery.max_pending = max_pending;
-        let mut rig = Rig::new(config);
-        for shards in &rig.nodes {
-            let roster = NODES.map(node).to_vec();
-            shards[0].ledger().lock().set_roster(rig.now, roster);
-        }
-        (0..8).for_each(|_| rig.wait(5_000));
-        let search = rig.now;
-        cause(&mut rig);
-        rig.chat();
-        (0..4).for_each(|_| rig.wait(1_000));
-        rig.fails = |_| false;
-        rig.wait(1_000);
-        for shards in &rig.nodes {
-            let since = shards[0].ledger().lock().lossless_since(rig.now);
-            assert_eq!(
-                since.is_some_and(|since| since <= search),
-                case == 0,
-                "case {case}"
-            );
-        }
     }
 }

@@ -2,10 +2,12 @@
 //! begins and updated with every commit. No other node can change the members during the tenure.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use imbl::OrdSet;
 
 use crate::conversation::RoomMove;
+use crate::delivery::Removals;
 use crate::home::held_back::HeldBack;
 use crate::id::{AccountId, Seq};
 
@@ -49,6 +51,19 @@ impl Members {
     /// Returns the number of cached accounts.
     pub(super) fn len(&self) -> usize {
         self.accounts.len()
+    }
+
+    /// Returns the removals among these entries, and the last one before them.
+    pub(super) fn removals(&self, entries: RangeInclusive<Seq>) -> Removals {
+        let (mut since, mut accounts) = (self.known_since, Vec::new());
+        for (at, moves) in &self.moves {
+            match moves {
+                RoomMove::Left(_) if at < entries.start() => since = since.max(*at),
+                RoomMove::Left(account) if at <= entries.end() => accounts.push(account.clone()),
+                RoomMove::Left(_) | RoomMove::Joined(_) => {}
+            }
+        }
+        Removals { since, accounts }
     }
 
     /// Returns the members as of the entry at `seq`, or `None` if that is too far back.
@@ -100,5 +115,11 @@ mod tests {
         assert_eq!(at(&members, 7), names(&["a", "b"]));
         assert_eq!(at(&members, 8), names(&["a", "b", "c"]));
         assert_eq!(at(&members, 9), names(&["b", "c"]));
+        let removals =
+            [(6, 8), (8, 10), (10, 10)].map(|(first, last)| members.removals(Seq(first)..=Seq(last)));
+        assert_eq!(
+            removals.map(|one| (one.since.0, one.accounts.len())),
+            [(5, 0), (5, 1), (9, 0)]
+        );
     }
 }

@@ -45,7 +45,7 @@ impl Record {
             }));
     }
 
-    /// Adds the heads of a stored batch: for the recipients that its home pushes to, and for each account that joins or leaves.
+    /// Adds the heads of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
     /// A batch without recipients gets a mark instead.
     pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
         let (conversation, heads_before) = (batch.conversation, self.heads.len());
@@ -72,14 +72,24 @@ impl Record {
             self.add_head(conversation, entry.seq, audience.chain(moved));
         }
         match (newest_for_all, direct) {
-            (Some(seq), Some(first)) => self.add_head(conversation, seq, &first.recipients()),
+            (Some(seq), Some(first)) => {
+                // Otherwise the sender of every friend request would read it back.
+                let receives_any = |account: &&AccountId| {
+                    verdicts.iter().any(
+                        |verdict| matches!(verdict, Verdict::Store { entry, .. } if entry.shown_to(account)),
+                    )
+                };
+                self.add_head(conversation, seq, first.recipients().iter().filter(receives_any));
+            }
             (Some(seq), None) => self.heads.push(Head {
                 conversation,
                 seq,
                 recipients: Recipients::Members,
             }),
-            (None, _) if self.heads.len() == heads_before => self.add_mark(Kind::Activity, &conversation.0),
             (None, _) => {}
+        }
+        if self.heads.len() == heads_before {
+            self.add_mark(Kind::Activity, &conversation.0);
         }
     }
 

@@ -40,8 +40,6 @@ pub struct Registrar {
     heartbeat_at: Moment,
     /// Set after a view change: send a complete heartbeat as soon as the backlog is empty.
     say_all: bool,
-    /// See [`Self::take_failure`].
-    has_failure: bool,
     last_request: u64,
 }
 
@@ -59,7 +57,6 @@ impl Registrar {
             next_portion: now,
             heartbeat_at: now,
             say_all: true,
-            has_failure: false,
             last_request: 0,
         }
     }
@@ -89,7 +86,6 @@ impl Registrar {
                 self.timer(now, effects);
             }
             RegistrarEvent::Failed { request } => {
-                self.has_failure = true;
                 if let Some(asked) = self.asked.remove(&request) {
                     self.retry(now, asked.sessions);
                 }
@@ -134,12 +130,6 @@ impl Registrar {
                 .sum::<usize>()
     }
 
-    /// Returns whether a heartbeat or a registration has failed since the last call. An owner may then report a live session as
-    /// offline.
-    pub(crate) fn take_failure(&mut self) -> bool {
-        std::mem::take(&mut self.has_failure)
-    }
-
     fn opened(
         &mut self,
         now: Moment,
@@ -179,7 +169,6 @@ impl Registrar {
     }
 
     fn retry(&mut self, now: Moment, sessions: Vec<SessionId>) {
-        self.has_failure |= !sessions.is_empty();
         self.lost(now, sessions, self.config.retry_ms);
     }
 

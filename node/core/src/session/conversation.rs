@@ -11,6 +11,8 @@ use crate::time::Moment;
 /// Skipped entries move the durable cursor only after this many. Otherwise every join to a room would cost one write
 /// per online member.
 const PASSED_OVER_UNSAVED_MAX: u64 = 256;
+/// An announced entry counts as deleted after this many fetches without it. The first may have begun before its commit.
+const FETCHES_PER_HEAD: u8 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Channel {
@@ -30,6 +32,9 @@ pub(super) struct Channel {
     settled: SettledNotices,
     /// The newest entry known to exist.
     pub(super) wanted: Seq,
+    /// The newest entry that the journal has reported, and the fetches that are left to find it.
+    announced: Seq,
+    fetches_left: u8,
     /// Entries up to here are backlog. While offline delivery is active, they are sent in its batches.
     pub(super) backlog_until: Seq,
     /// The entries sent or skipped after `confirmed`, up to the position, in order.
@@ -68,10 +73,35 @@ impl Channel {
 
     /// Like [`Self::resuming_by`], for a history that is probably intact. It keeps the notices to skip.
     pub(super) fn rechecking(&self, seq: Seq) -> Self {
-        Self {
+        let mut fresh = Self {
             settled: self.settled,
             ..Self::resuming_by(seq)
+        };
+        // The fetch in flight may be older than these entries.
+        if self.fetching_until.is_some() {
+            fresh.announce(self.wanted.max(self.announced));
         }
+        fresh
+    }
+
+    /// Records an entry that has been committed, but may be deleted or invisible.
+    pub(super) fn announce(&mut self, seq: Seq) {
+        if seq > self.wanted {
+            (self.announced, self.fetches_left) = (self.announced.max(seq), FETCHES_PER_HEAD);
+        }
+    }
+
+    pub(super) fn end_fetch(&mut self) {
+        self.fetching_until = None;
+        self.fetches_left = self.fetches_left.saturating_sub(1);
+        if self.fetches_left == 0 {
+            self.announced = Seq(0);
+        }
+    }
+
+    /// Returns whether an announced entry is the only reason to read.
+    pub(super) fn is_repairing(&self) -> bool {
+        self.announced > self.wanted && self.position.unwrap_or_default() >= self.wanted
     }
 
     /// Whether only the database may set the position. A cursor that came with a message may predate the reset.
@@ -145,7 +175,8 @@ impl Channel {
 
     /// Returns whether an entry may exist that has not been sent.
     pub(super) fn is_behind(&self) -> bool {
-        self.position.is_none_or(|position| position < self.wanted)
+        self.position
+            .is_none_or(|position| position < self.wanted.max(self.announced))
     }
 
     /// Advances the position to the next entry. Set `confirmed` if it needs no acknowledgement.

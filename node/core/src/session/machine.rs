@@ -98,7 +98,8 @@ impl Session {
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Registered => self.registered(now, effects),
-            Event::LosslessSince(since) => self.skip_check(now, since, effects),
+            Event::Head { conversation, seq } => self.head(now, conversation, seq, effects),
+            Event::UncheckedHead { conversation, seq } => self.search_for(now, conversation, seq, effects),
             Event::Pushed {
                 conversation,
                 entries,
@@ -150,9 +151,7 @@ impl Session {
             Event::Erased { conversation, mid } => self.erased(now, conversation, mid, effects),
             Event::TooLarge => self.pass_over_large(),
             Event::OfflineRequested => self.offline_requested(now, effects),
-            Event::ViewChanged { check_after_ms } => {
-                self.search.want(now.plus_ms(check_after_ms));
-            }
+            Event::Search(slots) => self.search_in(now, slots, effects),
             Event::CursorMoved { conversation, cursor } => {
                 self.cursor_moved(now, conversation, cursor, effects);
             }
@@ -220,6 +219,14 @@ impl Session {
         self.channels
             .get(conversation)
             .and_then(|channel| channel.position)
+    }
+
+    /// Returns whether only an [`Event::Head`] makes the session read a conversation.
+    #[must_use]
+    pub fn is_repairing(&self, conversation: &ConversationId) -> bool {
+        self.channels
+            .get(conversation)
+            .is_some_and(|channel| channel.is_repairing())
     }
 
     /// Returns the conversations in which the client has acknowledged everything, in order, each with its last entry. A

@@ -653,7 +653,7 @@ fn skipped_entries_rarely_save_the_cursor() {
 }
 
 #[test]
-fn searches_at_registration_after_a_view_change_and_every_minute() {
+fn without_a_journal_searches_at_registration_on_request_and_every_minute() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     let again = [Effect::FetchUndelivered { all: false }];
     assert_eq!(rig.event(Event::Registered), again);
@@ -661,9 +661,7 @@ fn searches_at_registration_after_a_view_change_and_every_minute() {
     assert_eq!(rig.event(Event::Registered), []);
     assert_eq!(rig.undelivered(&[]), again);
     rig.undelivered(&[]);
-    rig.event(Event::ViewChanged { check_after_ms: 700 });
-    assert_eq!(rig.at(rig.now + 699), []);
-    assert_eq!(rig.at(rig.now + 1), again);
+    assert_eq!(rig.event(Event::Search(Arc::new(Slots::all()))), again);
     rig.undelivered(&[]);
     assert_eq!(rig.at(rig.now + 60_000), again);
     assert_eq!(rig.event(Event::UndeliveredFailed), []);

@@ -10,14 +10,14 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DeviceClass, SessionId};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq, SessionId};
 use tim_core::rate::Meter;
 use tim_core::session::{Effect, Event, Session};
 use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{
-    CloseReason, Envelope, Hint, Input, Mailbox, Relayed, Routes, Sender, SharedMeter, Traces,
+    CloseReason, Envelope, Hint, Input, Mailbox, Relayed, Requester, Routes, Sender, SharedMeter, Traces,
 };
 use tim_node_service::{LocalStore, Principal};
 use tim_wire::extension::login::EXTENSIONS;
@@ -84,6 +84,7 @@ impl Live {
             true => edge.runtime.config.limits.atim_frame_bytes_max as usize,
             false => usize::MAX,
         };
+        edge.runtime.sessions.dispatcher.lock().open(id, account.clone());
         let now = clock::now();
         Self {
             id,
@@ -158,9 +159,6 @@ impl Live {
             if let Some(sync_id) = out.first_unwritten() {
                 self.handle(edge, mailbox, Event::Unwritten(sync_id), out);
             }
-            if let Some(since) = edge.runtime.engine.lossless_since(now) {
-                self.handle(edge, mailbox, Event::LosslessSince(since), out);
-            }
             self.handle(edge, mailbox, Event::Timer, out);
         }
     }
@@ -174,7 +172,11 @@ impl Live {
                 cursor,
                 traces,
             } => self.pushed(edge, mailbox, (conversation, entries, traces), cursor, out),
-            Input::Core(event) => self.handle(edge, mailbox, *event, out),
+            Input::Core(event) => {
+                if let Some(event) = edge.runtime.admit_head(&self.tenant, *event) {
+                    self.handle(edge, mailbox, event, out);
+                }
+            }
             Input::Relayed(relayed) => self.relayed(edge, &relayed, out),
             Input::Hint(hint) => self.hint(edge, &hint, out),
             Input::Settle(settled) => {
@@ -231,7 +233,7 @@ impl Live {
         edge: &Edge,
         mailbox: &Arc<Mailbox>,
         (conversation, entries, traces): (ConversationId, Vec<Arc<Entry>>, Traces),
-        cursor: Option<tim_core::id::Seq>,
+        cursor: Option<Seq>,
         out: &mut Outbox,
     ) {
         for (key, context) in traces {
@@ -333,6 +335,7 @@ impl Live {
         let mut next = Some(event);
         let oldest = self.core.oldest_unconfirmed();
         self.follow_rewind(edge, out);
+        self.core.set_journaled(edge.runtime.journal.is_active());
         while let Some(event) = next {
             let mut effects = Vec::new();
             self.reads.close(&event);
@@ -416,14 +419,7 @@ impl Live {
                 conversation,
                 after,
                 limit,
-            } => edge.runtime.databases.fetch_entries(
-                mailbox,
-                self.account.clone(),
-                self.cursor_class,
-                conversation,
-                after,
-                limit,
-            ),
+            } => self.fetch(edge, mailbox, conversation, (after, limit)),
             Effect::MoveCursor {
                 conversation,
                 from,
@@ -436,16 +432,44 @@ impl Live {
                 (from, to, self.rewind_epoch),
                 false,
             ),
-            Effect::FetchUndelivered { all } => {
-                edge.runtime.metrics.session_searches.add(1, &[]);
-                edge.runtime.databases.fetch_undelivered(
-                    mailbox,
-                    self.account.clone(),
-                    self.cursor_class,
-                    all,
-                    self.core.caught_up().collect(),
-                );
-            }
+            Effect::FetchUndelivered { all } => self.search(edge, mailbox, all),
+        }
+    }
+
+    fn fetch(
+        &self,
+        edge: &Edge,
+        mailbox: &Arc<Mailbox>,
+        conversation: ConversationId,
+        page: (Option<Seq>, u32),
+    ) {
+        let is_repair = self.core.is_repairing(&conversation);
+        let cause = if is_repair { "repair" } else { "backlog" };
+        edge.runtime.metrics.conversations_read(cause, 1);
+        let (requester, account) = (self.requester(edge, mailbox), self.account.clone());
+        let databases = &edge.runtime.databases;
+        databases.fetch_entries(
+            requester,
+            account,
+            self.cursor_class,
+            conversation,
+            page,
+            is_repair,
+        );
+    }
+
+    fn search(&self, edge: &Edge, mailbox: &Arc<Mailbox>, all: bool) {
+        let (databases, metrics) = (&edge.runtime.databases, &edge.runtime.metrics);
+        metrics.session_searches.add(1, &[]);
+        let (requester, account) = (self.requester(edge, mailbox), self.account.clone());
+        databases.fetch_undelivered(requester, account, self.cursor_class, all, &self.core, metrics);
+    }
+
+    fn requester(&self, edge: &Edge, mailbox: &Arc<Mailbox>) -> Requester {
+        Requester {
+            table: Arc::clone(&edge.runtime.sessions),
+            id: self.id,
+            mailbox: Arc::clone(mailbox),
         }
     }
 
@@ -485,6 +509,7 @@ impl Live {
     /// Removes the session from this node's tables.
     pub(crate) fn forget(&self, edge: &Edge) {
         edge.runtime.sessions.remove(self.id);
+        edge.runtime.sessions.dispatcher.lock().close(self.id);
         edge.runtime.metrics.unconfirmed.set(self.id, None);
         edge.runtime.local_accounts.leave(&self.account, self.id);
     }

@@ -144,7 +144,10 @@ pub struct Databases {
 #[derive(Debug)]
 struct Queues {
     undelivered: Arc<Batcher<UndeliveredJob>>,
+    /// The searches for a request of offline messages.
+    offline: Arc<Batcher<UndeliveredJob>>,
     checks: Arc<Batcher<UndeliveredJob>>,
+    repairs: Arc<Batcher<FetchJob>>,
     fetches: Arc<Batcher<FetchJob>>,
     cursors: Arc<Batcher<MoveJob>>,
     /// The final cursor updates of sessions that have ended.
@@ -160,7 +163,9 @@ impl Default for Queues {
     fn default() -> Self {
         Self {
             undelivered: Arc::new(Batcher::new(UNDELIVERED_WORKERS)),
+            offline: Arc::new(Batcher::new(1)),
             checks: Arc::new(Batcher::new(1)),
+            repairs: Arc::new(Batcher::new(1)),
             fetches: Arc::new(Batcher::new(reads::FETCH_WORKERS)),
             // One worker: each transaction carries all confirmations since the previous one.
             cursors: Arc::new(Batcher::new(1)),

@@ -3,7 +3,7 @@
 use super::Databases;
 use super::forward::forward;
 use super::shown::{Next, Reader};
-use crate::session::{Input, Mailbox};
+use crate::session::{Input, Mailbox, Requester};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -20,6 +20,10 @@ use tim_store::{
 pub(super) const FETCH_WORKERS: usize = 4;
 /// Fetches that share one statement for their positions and one for their entries.
 const FETCHES_AT_ONCE: usize = 64;
+/// The same for repairs, which are short. One lost push to a large room causes thousands.
+const REPAIRS_AT_ONCE: usize = 256;
+/// How long repairs are batched.
+const GATHER_REPAIRS: Duration = Duration::from_millis(10);
 /// Most entries in that statement.
 const ENTRIES_PER_QUERY_MAX: usize = 1_024;
 /// The size of a history page. It bounds the memory queued for one connection, and the frame that a JSON client
@@ -29,7 +33,7 @@ const HISTORY_BYTES_MAX: usize = 1 << 20;
 /// A session's queued request for entries.
 #[derive(Debug)]
 pub(super) struct FetchJob {
-    mailbox: Arc<Mailbox>,
+    session: Requester,
     pub(super) account: AccountId,
     pub(super) class: DeviceClass,
     pub(super) conversation: ConversationId,
@@ -42,6 +46,14 @@ pub(super) struct FetchJob {
 type Prefetched = (Admitted<Position>, Vec<Entry>);
 
 impl FetchJob {
+    /// See [`Reader::first_page`]. Where a new device class begins depends on the account's list.
+    fn first_page(&self, position: &Position) -> Option<(Seq, u64)> {
+        let cursor = position.cursor(&self.account, self.class);
+        let is_certain = cursor == position.initial_cursor(&self.account, self.class);
+        self.reader(position)
+            .first_page(self.after.or(is_certain.then_some(cursor))?, self.limit)
+    }
+
     fn reader<'a>(&'a self, position: &'a Position) -> Reader<'a> {
         Reader {
             conversation: &self.conversation,
@@ -96,16 +108,17 @@ impl Databases {
     /// Reads a conversation's entries in order, and posts the result to the session.
     pub fn fetch_entries(
         self: &Arc<Self>,
-        mailbox: &Arc<Mailbox>,
+        session: Requester,
         account: AccountId,
         class: DeviceClass,
         conversation: ConversationId,
-        after: Option<Seq>,
-        limit: u32,
+        (after, limit): (Option<Seq>, u32),
+        is_repair: bool,
     ) {
+        session.reading(conversation);
         let (name, epoch) = self.place(&conversation.0);
         let job = FetchJob {
-            mailbox: Arc::clone(mailbox),
+            session,
             account,
             class,
             conversation,
@@ -114,23 +127,20 @@ impl Databases {
             limit,
         };
         let databases = Arc::clone(self);
-        let queue = Arc::clone(&self.queues(&name).fetches);
-        queue.add(
-            job,
-            Duration::ZERO,
-            FETCHES_AT_ONCE,
-            move |mut jobs: Vec<FetchJob>| {
-                jobs.retain(|job| !job.mailbox.is_closed());
-                let (databases, name) = (Arc::clone(&databases), name.clone());
-                async move {
-                    if !jobs.is_empty() {
-                        Priority::Cursor
-                            .scope(Box::pin(databases.fetch_all(&name, &jobs)))
-                            .await;
-                    }
+        let queues = self.queues(&name);
+        let (queue, gather, at_once, priority) = match is_repair {
+            true => (&queues.repairs, GATHER_REPAIRS, REPAIRS_AT_ONCE, Priority::Repair),
+            false => (&queues.fetches, Duration::ZERO, FETCHES_AT_ONCE, Priority::Cursor),
+        };
+        queue.add(job, gather, at_once, move |mut jobs: Vec<FetchJob>| {
+            jobs.retain(|job| !job.session.mailbox.is_closed());
+            let (databases, name) = (Arc::clone(&databases), name.clone());
+            async move {
+                if !jobs.is_empty() {
+                    priority.scope(Box::pin(databases.fetch_all(&name, &jobs))).await;
                 }
-            },
-        );
+            }
+        });
     }
 
     async fn fetch_all(&self, name: &DatabaseName, jobs: &[FetchJob]) {
@@ -158,7 +168,7 @@ impl Databases {
                 None => None,
             };
             notify(
-                &job.mailbox,
+                &job.session.mailbox,
                 event.unwrap_or(Event::FetchFailed(job.conversation)),
             );
         }
@@ -190,8 +200,10 @@ impl Databases {
         let share = (ENTRIES_PER_QUERY_MAX / jobs.len().max(1)) as u64;
         let mut ranges = Vec::with_capacity(jobs.len());
         for (job, position) in jobs.iter().zip(&positions) {
-            let known = position.as_ref().ok().zip(job.after);
-            let page = known.and_then(|(position, after)| job.reader(position).first_page(after, job.limit));
+            let page = position
+                .as_ref()
+                .ok()
+                .and_then(|position| job.first_page(position));
             let (after, count) = page.unwrap_or((Seq(0), 0));
             ranges.push((job.conversation, job.epoch, after, count.min(share)));
         }
@@ -211,6 +223,7 @@ impl Databases {
             return None;
         }
         let database = self.store.database(name).ok()?;
+        job.session.found(job.conversation, &position);
         // In a room, the head is the last entry that the account sees, which a session may have passed.
         if position.windows.is_none() && job.after.is_some_and(|after| after > position.head) {
             return Some(commits_lost(name, job.conversation));

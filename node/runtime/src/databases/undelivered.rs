@@ -5,23 +5,27 @@
 //! retries.
 
 use super::Databases;
+use super::inbox::ListLoad;
 use super::reads::notify;
-use crate::session::Mailbox;
+use crate::metrics::Metrics;
+use crate::session::Requester;
 use futures::future::join_all;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::conversation::Windows;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::placement;
-use tim_core::session::{Event, Position};
-use tim_store::roster::AccountList;
-use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, StoreError};
+use tim_core::session::{Event, Position, Session};
+use tim_core::slots::Slots;
+use tim_store::roster::{AccountList, Listed};
+use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, Priority, StoreError};
 
 /// Searches that run at once per database.
 pub(super) const UNDELIVERED_WORKERS: usize = 2;
 /// How long logins are batched before their lists are read.
 const GATHER: Duration = Duration::from_millis(2);
-/// [`GATHER`] for rechecks, which every session makes after a lost push or a view change. Without it, 15,000 idle
+/// [`GATHER`] for later searches, which all sessions may make at once. Without it, 15,000 idle
 /// sessions would each send their own query.
 const GATHER_CHECKS: Duration = Duration::from_millis(200);
 /// A database that does not respond within this time is skipped, because clients wait for the end of their offline
@@ -37,16 +41,45 @@ const LIST_ROWS_MAX: usize = 16_384;
 /// A session's queued search for undelivered messages.
 #[derive(Debug)]
 pub(super) struct UndeliveredJob {
-    mailbox: Arc<Mailbox>,
+    session: Requester,
     account: AccountId,
     class: DeviceClass,
     epoch: Epoch,
     all: bool,
-    /// See [`tim_core::session::Session::caught_up`].
+    /// See [`Session::caught_up`].
     caught_up: Vec<(ConversationId, Seq)>,
+    /// See [`Session::search_scope`].
+    scope: Option<Arc<Slots>>,
+    /// Shares a login's list with its sync.
+    list: Option<ListLoad>,
+    /// Why its conversations are read.
+    cause: &'static str,
+    metrics: Arc<Metrics>,
 }
 
 impl UndeliveredJob {
+    fn covers(&self, conversation: &ConversationId) -> bool {
+        self.scope
+            .as_ref()
+            .is_none_or(|slots| slots.contains(conversation))
+    }
+
+    /// Limits the account's list to the search's scope, and lets the session follow its rooms. Suspended ones may resume.
+    fn take_list(&mut self, list: &mut AccountList) {
+        if let Some(load) = self.list.take() {
+            load.finish(&list.conversations);
+        }
+        list.conversations
+            .retain(|listed| self.covers(&listed.conversation));
+        self.metrics
+            .conversations_read(self.cause, list.conversations.len());
+        for listed in &list.conversations {
+            if matches!(listed.what, Listed::Room(_)) {
+                self.session.reading(listed.conversation);
+            }
+        }
+    }
+
     /// Returns the entry up to which the session needs no report on a conversation.
     fn known(&self, conversation: &ConversationId) -> Seq {
         let index = self.caught_up.binary_search_by_key(conversation, |(id, _)| *id);
@@ -77,7 +110,7 @@ impl Search {
             ?positions,
             "looked for undelivered messages"
         );
-        notify(&job.mailbox, Event::Undelivered { positions, complete });
+        notify(&job.session.mailbox, Event::Undelivered { positions, complete });
     }
 }
 
@@ -94,36 +127,47 @@ impl Databases {
     /// Searches for messages that an account's device class has not confirmed, and posts the result to the session.
     pub fn fetch_undelivered(
         self: &Arc<Self>,
-        mailbox: &Arc<Mailbox>,
+        session: Requester,
         account: AccountId,
         class: DeviceClass,
         all: bool,
-        caught_up: Vec<(ConversationId, Seq)>,
+        state: &Session,
+        metrics: &Arc<Metrics>,
     ) {
         let (name, epoch) = self.place(account.as_bytes());
+        let (queues, scope) = (self.queues(&name), state.search_scope());
+        let (queue, gather, priority, cause) = match scope {
+            _ if all => (&queues.undelivered, GATHER, Priority::Login, "login"),
+            _ if state.is_logging_in() => (&queues.offline, GATHER_CHECKS, Priority::Login, "login"),
+            Some(_) => (&queues.checks, GATHER_CHECKS, Priority::Repair, "repair"),
+            None => (&queues.checks, GATHER_CHECKS, Priority::Repair, "check"),
+        };
         let job = UndeliveredJob {
-            mailbox: Arc::clone(mailbox),
+            list: all.then(|| self.begin_list_load(&account)).flatten(),
+            session,
             account,
             class,
             epoch,
             all,
-            caught_up,
+            caught_up: state.caught_up().collect(),
+            scope,
+            cause,
+            metrics: Arc::clone(metrics),
         };
         let databases = Arc::clone(self);
-        let queues = self.queues(&name);
-        let (queue, gather) = match all {
-            true => (&queues.undelivered, GATHER),
-            false => (&queues.checks, GATHER_CHECKS),
-        };
-        let queue = Arc::clone(queue);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
-            async move { Box::pin(databases.undelivered(&name, jobs)).await }
+            async move {
+                priority
+                    .scope(Box::pin(databases.undelivered(&name, priority, jobs)))
+                    .await
+            }
         });
     }
 
     /// Runs the searches in groups whose lists fit into one statement.
-    async fn undelivered(&self, name: &DatabaseName, mut jobs: Vec<UndeliveredJob>) {
+    async fn undelivered(&self, name: &DatabaseName, priority: Priority, mut jobs: Vec<UndeliveredJob>) {
+        jobs.retain(|job| !job.session.mailbox.is_closed());
         let mut count = jobs.len();
         while !jobs.is_empty() {
             count = count.min(jobs.len());
@@ -138,36 +182,43 @@ impl Databases {
             match result {
                 Ok(Some(lists)) => {
                     let group = jobs.drain(..count).collect();
-                    Box::pin(self.search_lists(name, group, lists)).await;
+                    Box::pin(self.search_lists(name, priority, group, lists)).await;
                 }
                 Ok(None) => count = count.div_ceil(4),
                 Err(_) => break,
             }
         }
         for job in jobs {
-            notify(&job.mailbox, Event::UndeliveredFailed);
+            notify(&job.session.mailbox, Event::UndeliveredFailed);
         }
     }
 
     async fn search_lists(
         &self,
         name: &DatabaseName,
-        jobs: Vec<UndeliveredJob>,
+        priority: Priority,
+        mut jobs: Vec<UndeliveredJob>,
         mut lists: Vec<Admitted<AccountList>>,
     ) {
         let mut searches = Vec::with_capacity(jobs.len());
         // One query per database, shared by all searches.
         let mut queries: HashMap<DatabaseName, Vec<(usize, PositionQuery)>> = HashMap::new();
+        for (job, list) in jobs.iter_mut().zip(&mut lists) {
+            if let Ok(list) = list {
+                job.take_list(list);
+            }
+        }
         let undecided = self.drop_suspended(&jobs, &mut lists).await;
         for (index, (job, list)) in jobs.into_iter().zip(lists).enumerate() {
             let Ok(list) = list else {
                 self.need_map.notify_one();
-                notify(&job.mailbox, Event::UndeliveredFailed);
+                notify(&job.session.mailbox, Event::UndeliveredFailed);
                 continue;
             };
             let listed = list.conversations.iter().map(|listed| listed.conversation);
             // Every account has a system conversation, so it is not listed.
-            for conversation in listed.chain([placement::system_conversation(&job.account)]) {
+            let of_system = Some(placement::system_conversation(&job.account)).filter(|id| job.covers(id));
+            for conversation in listed.chain(of_system) {
                 let (database, epoch) = self.place(&conversation.0);
                 let query = PositionQuery {
                     conversation,
@@ -177,7 +228,7 @@ impl Databases {
                 queries.entry(database).or_default().push((searches.len(), query));
             }
             searches.push(Search {
-                is_new: !list.classes.contains(&job.class),
+                is_new: job.scope.is_none() && !list.classes.contains(&job.class),
                 job,
                 positions: Vec::new(),
                 complete: !undecided.contains(&index),
@@ -185,15 +236,12 @@ impl Databases {
         }
         let stands = queries
             .into_iter()
-            .map(|(database, queries)| Box::pin(self.stands(database, &searches, queries)));
+            .map(|(database, queries)| Box::pin(self.stands(database, priority, &searches, queries)));
         let stands = join_all(stands).await;
         for stand in stands.into_iter().flatten() {
             let search = &mut searches[stand.search];
             search.complete &= stand.done;
-            // An empty conversation is omitted. The session finds its first entry like any other.
-            let all = search.job.all;
-            let is_wanted =
-                |position: &Position| (all && position.head > Seq(0)) || position.cursor < position.head;
+            let is_wanted = |position: &Position| search.job.all || position.cursor < position.head;
             search.positions.extend(stand.position.filter(is_wanted));
         }
         self.list_new_classes(name, &mut searches).await;
@@ -268,20 +316,26 @@ impl Databases {
     async fn stands(
         &self,
         name: DatabaseName,
+        priority: Priority,
         searches: &[Search],
         mut queries: Vec<(usize, PositionQuery)>,
     ) -> Vec<SearchResult> {
-        let responds = self.skip_unchanged(&name, searches, &mut queries).await;
+        // One statement runs at a time.
+        let rows = queries.len().min(CONVERSATIONS_PER_QUERY_MAX);
+        let permit = self
+            .while_responsive(&name, POSITIONS_LIMIT, self.admit(&name, priority, rows))
+            .await;
+        let responds =
+            matches!(permit, Some(Ok(_))) && self.skip_unchanged(&name, searches, &mut queries).await;
         let (places, queries): (Vec<usize>, Vec<PositionQuery>) = queries.into_iter().unzip();
         let unread = |search: usize| SearchResult {
             search,
             position: None,
             done: false,
         };
-        let answers = if responds {
-            self.positions(&name, &queries).await
-        } else {
-            None
+        let answers = match responds {
+            true => self.positions(&name, &queries).await,
+            false => None,
         };
         let Some(answers) = answers else {
             return places.into_iter().map(unread).collect();
@@ -295,6 +349,13 @@ impl Databases {
                 stands.push(unread(place));
                 continue;
             };
+            if position.windows.is_some() {
+                job.session.found(query.conversation, &position);
+            }
+            // An empty conversation is omitted, except for a room's members, who would all read it at its first message.
+            if position.head == Seq(0) && !position.windows.as_ref().is_some_and(Windows::is_open) {
+                continue;
+            }
             let mut cursor = position.cursor(&job.account, job.class);
             // An empty conversation needs no cursor.
             if *is_new && position.head > Seq(0) && !position.has_cursor(job.class) {
@@ -355,8 +416,9 @@ impl Databases {
         }
         let database = self.store.database(name).ok()?;
         // The timeout is not recorded here. The probe reports an unresponsive database.
-        let result = tokio::time::timeout(POSITIONS_LIMIT, read(database));
-        let result = result.await.ok()?;
+        let result = self
+            .while_responsive(name, POSITIONS_LIMIT, read(database))
+            .await?;
         self.note(name, &result, false);
         result.ok()
     }

@@ -7,8 +7,6 @@ mod merging;
 mod spans;
 mod worker;
 
-pub use worker::hand_over;
-
 use crate::databases::Databases;
 use crate::engine::{Engine, Inputs};
 use crate::metrics::Metrics;
@@ -72,7 +70,6 @@ pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
     tracing::info!(shards = count, "engine started");
     let (parts, mut tasks) = (Arc::new(parts), JoinSet::new());
     for (shard, queue) in shards.into_iter().zip(queues) {
-        engine.ledger.get_or_init(|| shard.ledger().clone());
         tasks.spawn(worker::run(engine.clone(), parts.clone(), shard, queue));
     }
     if let Some(Err(error)) = tasks.join_next().await

@@ -7,16 +7,16 @@ use crate::clock;
 use crate::engine::{Command, Engine, Input, Reply};
 use crate::metrics::Metrics;
 use crate::peers::ToPeer;
-use crate::session::{Input as SessionInput, SessionTable, Traces};
+use crate::session::Input as SessionInput;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
-use tim_core::delivery::{Committed, Push};
+use tim_core::delivery::Committed;
 use tim_core::engine::{Effect, PeerMessage, Shard, Sink};
 use tim_core::home::RequestId;
-use tim_core::id::{DatabaseName, MessageKey, NodeName, SessionId};
+use tim_core::id::{DatabaseName, NodeName, SessionId};
 use tim_core::session;
 use tim_core::submit::Outcome;
 use tim_core::time::Moment;
@@ -253,6 +253,9 @@ impl Sink for Worker {
                 } else if self.merging.has(session) {
                     self.merging.outcome(session, outcome);
                 } else {
+                    if let Outcome::Stored { entry, .. } = &outcome {
+                        sessions.dispatcher.lock().accepted(session, conversation, entry);
+                    }
                     drop(sessions.post(
                         session,
                         SessionInput::Outcome {
@@ -265,9 +268,7 @@ impl Sink for Worker {
             }
             Effect::Deliver(pushes) => {
                 let traces = self.traced.sending(&pushes);
-                for push in pushes {
-                    hand_over(sessions, push, &traces);
-                }
+                sessions.deliver(pushes, &traces);
             }
             Effect::Registered(session) => {
                 drop(sessions.post(session, SessionInput::Core(Box::new(session::Event::Registered))));
@@ -313,17 +314,4 @@ fn record_batch(
             ConversationOutcome::Done { .. } => {}
         }
     }
-}
-
-/// Posts entries to a local session. Returns whether the session exists.
-pub fn hand_over(sessions: &SessionTable, push: Push, traces: &Traces) -> bool {
-    let is_pushed = |(key, _): &&(MessageKey, _)| push.entries.iter().any(|entry| entry.key == *key);
-    let traces = traces.iter().filter(is_pushed).copied().collect();
-    let input = SessionInput::Pushed {
-        conversation: push.conversation,
-        entries: push.entries,
-        cursor: push.cursor,
-        traces,
-    };
-    sessions.post(push.session, input).is_ok()
 }

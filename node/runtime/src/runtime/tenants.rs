@@ -15,7 +15,7 @@ use tim_wire::{Encoding, WireStruct as _};
 
 /// The guest that receives the accounts whose tenant has changed.
 const CHANGES_INBOX: SessionId = SessionId(u64::MAX - 1);
-/// The longest wait of pushed entries for a tenant. The session's search finds those that are dropped.
+/// The longest wait of pushed entries for a tenant. The session then searches for them.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What decides whether a session may receive an entry.
@@ -25,7 +25,7 @@ enum Counterpart {
     Checked,
     Peer(AccountId),
     Room(ConversationId),
-    /// A silent entry of the account itself. It names no peer, and the session fetches it when the next one shows the gap.
+    /// A silent entry of the account itself. It names no peer, so the session searches for it.
     Unknown,
 }
 
@@ -84,17 +84,25 @@ impl Runtime {
         mailbox: &Arc<Mailbox>,
         event: Event,
     ) -> Option<Event> {
-        let counterpart = match &event {
+        let (counterpart, conversation, seq) = match &event {
             Event::Pushed {
                 conversation,
                 entries,
                 ..
-            } if self.config.tenants.enabled => Counterpart::of(account, *conversation, entries.last()?),
-            _ => Counterpart::Checked,
+            } if self.config.tenants.enabled => {
+                let last = entries.last()?;
+                (
+                    Counterpart::of(account, *conversation, last),
+                    *conversation,
+                    last.seq,
+                )
+            }
+            _ => return Some(event),
         };
+        let unchecked = Event::UncheckedHead { conversation, seq };
         let cached = match &counterpart {
             Counterpart::Checked => return Some(event),
-            Counterpart::Unknown => return None,
+            Counterpart::Unknown => return Some(unchecked),
             Counterpart::Peer(peer) => self.databases.cached_tenant(peer),
             Counterpart::Room(room) => self.databases.cached_room_tenant(room),
         };
@@ -102,25 +110,42 @@ impl Runtime {
             return (other == *tenant).then_some(event);
         }
         let (databases, mailbox, tenant) = (Arc::clone(&self.databases), Arc::clone(mailbox), tenant.clone());
-        tokio::spawn(tokio::time::timeout(PUSH_TIMEOUT, async move {
-            let is_active = match counterpart {
+        let is_active = async move {
+            match counterpart {
                 // An account may arrive from another data centre later than its first request.
                 Counterpart::Peer(peer) => {
-                    let found = databases.recorded_tenant(&peer).await;
-                    found.is_ok_and(|other| other.is_none_or(|other| other == tenant))
+                    let other = databases.recorded_tenant(&peer).await.ok()?;
+                    Some(other.is_none_or(|other| other == tenant))
                 }
                 Counterpart::Room(room) => {
-                    let found = databases.shared_room_tenant(&room).await;
-                    found.is_ok_and(|other| other == Some(tenant))
+                    Some(databases.shared_room_tenant(&room).await.ok()? == Some(tenant))
                 }
-                Counterpart::Checked | Counterpart::Unknown => false,
-            };
-            if is_active {
-                // The session may have ended.
-                let _ = mailbox.post(Input::Core(Box::new(event)));
+                Counterpart::Checked | Counterpart::Unknown => None,
             }
-        }));
+        };
+        tokio::spawn(async move {
+            let event = match tokio::time::timeout(PUSH_TIMEOUT, is_active).await {
+                Ok(Some(true)) => event,
+                Ok(Some(false)) => return,
+                Ok(None) | Err(_) => unchecked,
+            };
+            // The session may have ended.
+            let _ = mailbox.post(Input::Core(Box::new(event)));
+        });
         None
+    }
+
+    /// Keeps an [`Event::Head`] from making its session read a suspended conversation. Other events pass.
+    pub fn admit_head(&self, tenant: &Tenant, event: Event) -> Option<Event> {
+        match event {
+            Event::Head { conversation, seq } if self.config.tenants.enabled => {
+                match self.databases.cached_room_tenant(&conversation) {
+                    Some(other) => (other == *tenant).then_some(event),
+                    None => Some(Event::UncheckedHead { conversation, seq }),
+                }
+            }
+            _ => Some(event),
+        }
     }
 
     /// Makes the nodes of this data centre evict an account's tenant, and its sessions log in again. It is best effort.

@@ -2,6 +2,7 @@
 //!
 //! A session runs in its connection's task. Posting never waits.
 
+mod dispatch;
 mod hint;
 mod local_accounts;
 mod locations;
@@ -11,6 +12,7 @@ mod sender;
 mod stream_frame;
 mod table;
 
+pub use dispatch::Requester;
 pub use hint::Hint;
 pub use local_accounts::{LocalAccounts, SharedMeter, part_of};
 pub use locations::{SessionLocations, SessionsByNode};

@@ -3,11 +3,12 @@
 use super::Input;
 use crate::batcher::Batcher;
 use crate::session::Mailbox;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tim_core::dispatch::Dispatcher;
 use tim_core::id::SessionId;
 use tokio::time::Instant;
 
@@ -21,6 +22,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(5);
 /// All logged-in sessions.
 #[derive(Debug)]
 pub struct SessionTable {
+    /// Indexes them by account and by room.
+    pub dispatcher: Mutex<Dispatcher>,
     parts: Vec<RwLock<HashMap<SessionId, Arc<Mailbox>>>>,
     count: AtomicUsize,
     /// Admin connections that push to streams. They have mailboxes but do not count as sessions.
@@ -32,6 +35,7 @@ pub struct SessionTable {
 impl Default for SessionTable {
     fn default() -> Self {
         Self {
+            dispatcher: Mutex::default(),
             parts: (0..PARTS).map(|_| RwLock::default()).collect(),
             count: AtomicUsize::new(0),
             guests: RwLock::default(),

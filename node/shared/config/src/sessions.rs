@@ -22,8 +22,8 @@ pub struct Sessions {
     pub offline_grace_millis: u64,
     /// Number of offline messages per batch.
     pub offline_batch_messages: u32,
-    /// Interval between checks of each session for undelivered messages, in seconds. A check queries the database if a delivery
-    /// may have been lost or a node is missing, and otherwise every 20th time.
+    /// Interval between checks of each session for undelivered messages, in seconds. A check resumes delivery to a client that
+    /// had stopped confirming. Below feature level 4, it also searches the database.
     pub undelivered_check_seconds: u64,
     /// Login token lifetime, in seconds.
     pub token_lifetime_seconds: u64,

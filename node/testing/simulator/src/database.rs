@@ -14,11 +14,14 @@ use tim_core::conversation::{
 use tim_core::id::{
     AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, MessageKey, Seq, Slot,
 };
+use tim_core::journal;
 use tim_core::map::HomePlacement;
 
 use crate::database::fence::{Fence, Key};
 use crate::database::transaction::Transaction;
-use crate::event::{DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex, Requester, Statement};
+use crate::event::{
+    DatabaseEvent, DatabaseIndex, Event, Member, NodeIndex, Requester, RoomPosition, Statement,
+};
 use crate::world::World;
 use tim_core::home::RequestId;
 
@@ -97,6 +100,10 @@ impl Row {
         self.state.room.as_ref()?;
         let row = self.standings.get(account);
         Some(row.map_or_else(Windows::default, |row| row.windows.clone()))
+    }
+
+    fn room_position(&self, account: &AccountId) -> RoomPosition {
+        Some((self.windows(account)?, self.state.head))
     }
 
     /// Returns the last entry that is visible to an account.
@@ -178,6 +185,8 @@ pub(crate) struct Database {
     waiting: VecDeque<Waiting>,
     locked: BTreeSet<ConversationId>,
     last_transaction: u64,
+    /// The committed rows. A row's ID is its transaction's number, so they commit out of order and leave holes.
+    journal: BTreeMap<u64, journal::Row>,
     pub(crate) down: bool,
     pub(crate) slowness: u64,
 }
@@ -197,6 +206,7 @@ impl Database {
             waiting: VecDeque::new(),
             locked: BTreeSet::new(),
             last_transaction: 0,
+            journal: BTreeMap::new(),
             down: false,
             slowness: 1,
         }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use tim_core::conversation::{BatchResult, ConversationBatch, Entry, Operation};
+use tim_core::conversation::{BatchResult, ConversationBatch, Entry, Operation, Windows};
 use tim_core::engine::{Input, PeerMessage};
 use tim_core::home::{Load, RequestId};
 use tim_core::id::{ConversationId, Epoch, Seq, SessionId};
+use tim_core::journal::{Query, Row};
 use tim_core::session::Position;
 
 use crate::repartition::RepartitionEvent;
@@ -13,6 +14,8 @@ use crate::repartition::RepartitionEvent;
 pub(crate) type NodeIndex = usize;
 pub(crate) type ClientIndex = usize;
 pub(crate) type DatabaseIndex = usize;
+/// In a room, an account's windows and the newest entry.
+pub(crate) type RoomPosition = Option<(Windows, Seq)>;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
@@ -40,6 +43,11 @@ pub(crate) enum Event {
         node: NodeIndex,
         boot: u64,
         session: SessionId,
+    },
+    /// A node's dispatcher ticks, and its journals may be due.
+    Tick {
+        node: NodeIndex,
+        boot: u64,
     },
     /// An observer re-evaluates whether a node is alive.
     Opinion {
@@ -110,6 +118,7 @@ pub(crate) enum DatabaseEvent {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Statement {
+    Journal(DatabaseIndex, Query),
     Load {
         request: RequestId,
         conversations: Vec<(ConversationId, Epoch)>,
@@ -129,7 +138,10 @@ pub(crate) enum Statement {
         to: Seq,
     },
     /// Reads an account's conversations, and whether a device class is new to the account.
-    List { search: u64, member: Member },
+    List {
+        search: u64,
+        member: Member,
+    },
     /// Reads the cursor and head of each conversation, and creates cursors for a new class.
     Positions {
         search: u64,
@@ -138,7 +150,10 @@ pub(crate) enum Statement {
         conversations: Vec<ConversationId>,
     },
     /// Adds a device class to its account's list.
-    ListClass { search: u64, member: Member },
+    ListClass {
+        search: u64,
+        member: Member,
+    },
     /// Adds a conversation to an account's list.
     Enlist {
         session: SessionId,
@@ -156,6 +171,7 @@ pub(crate) struct Member {
 
 #[derive(Debug, Clone)]
 pub(crate) enum DatabaseReply {
+    Journal(DatabaseIndex, Option<(Query, Vec<Row>)>),
     Loaded {
         request: RequestId,
         found: Option<Vec<Load>>,
@@ -184,7 +200,7 @@ pub(crate) enum DatabaseReply {
     },
     Positions {
         search: u64,
-        positions: Option<Vec<Position>>,
+        positions: Option<Vec<(Position, RoomPosition)>>,
     },
     Enlisted {
         session: SessionId,
@@ -204,6 +220,7 @@ pub(crate) struct Listed {
 #[derive(Debug, Clone)]
 pub(crate) struct Fetched {
     pub(crate) position: Position,
+    pub(crate) room: RoomPosition,
     pub(crate) entries: Vec<Arc<Entry>>,
     pub(crate) skip: Option<(Seq, Seq)>,
 }

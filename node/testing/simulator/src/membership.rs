@@ -10,7 +10,7 @@ use tim_core::view::{NodeInfo, View};
 
 use crate::event::{Event, NodeIndex};
 use crate::node::Status;
-use crate::options::{MILLISECOND, SECOND};
+use crate::options::{MILLISECOND, Options, SECOND};
 use crate::world::World;
 
 /// Shortest time until a failed node is marked as failed.
@@ -39,7 +39,7 @@ impl Views {
         }
     }
 
-    fn build(&mut self, names: &[NodeName], observer: NodeIndex, groups_homes: bool) -> Arc<View> {
+    fn build(&mut self, names: &[NodeName], observer: NodeIndex, options: &Options) -> Arc<View> {
         let opinions = &self.opinions[observer];
         let nodes = opinions.iter().enumerate().filter_map(|(node, life)| {
             life.map(|boot| NodeInfo {
@@ -48,7 +48,9 @@ impl Views {
                 boot_generation: Generation(boot),
             })
         });
-        let view = View::new(nodes.collect()).with_grouped_homes(groups_homes);
+        let view = View::new(nodes.collect())
+            .with_grouped_homes(options.has_load())
+            .with_weighted_homes(options.has_load() && options.journal_from() == 0);
         self.known
             .entry(view.hash())
             .or_insert_with(|| Arc::new(view))
@@ -59,7 +61,7 @@ impl Views {
 impl World {
     /// Returns a node's current view.
     pub(crate) fn view_of(&mut self, observer: NodeIndex) -> Arc<View> {
-        self.views.build(&self.names, observer, self.options.has_load())
+        self.views.build(&self.names, observer, &self.options)
     }
 
     /// Schedules a delayed update for every observer whose view no longer matches reachability.

@@ -107,10 +107,14 @@ impl World {
         if unreachable || (self.storm && self.chance(0.03)) {
             return;
         }
-        let has_entries = matches!(&message, PeerMessage::Deliver(pushes) if !pushes[0].entries.is_empty());
+        let has_entries = matches!(&message, PeerMessage::Deliver(_));
         let lost_share = self.options.lost_deliveries().filter(|_| has_entries);
         if lost_share.is_some_and(|share| self.chance(share)) {
-            return self.checker.trouble(self.now, self.now + MILLISECOND);
+            // The journal repairs it within the latency that is allowed without faults.
+            if !self.nodes[to].is_journaled {
+                self.checker.trouble(self.now, self.now + MILLISECOND);
+            }
+            return;
         }
         let boot = self.nodes[to].boot;
         let latency = self.latency(from, to) + self.lag(&message);

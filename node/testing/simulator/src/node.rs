@@ -1,6 +1,7 @@
 //! A simulated node: the state machines, and the shell that carries out their effects.
 
 mod engine_shell;
+mod journal_shell;
 mod line;
 mod presence_shell;
 mod session_shell;
@@ -9,16 +10,19 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::Rng;
-use tim_core::delivery::SharedLedger;
+use tim_core::dispatch::Dispatcher;
 use tim_core::engine::{self, Input, Shard};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Seq, SessionId};
+use tim_core::journal::Reader;
 use tim_core::session::{Position, Session};
+use tim_core::slots::Slots;
 use tim_core::time::Moment;
 use tim_core::view::View;
 
 use crate::client;
 use crate::event::{ClientFrame, ClientIndex, ClientSubmission, Event, Member, NodeIndex};
 use crate::node::engine_shell::Worker;
+use crate::node::journal_shell::Follower;
 use crate::world::World;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +77,9 @@ pub(crate) struct Node {
     pub(crate) skew_ns: i64,
     pub(crate) view: Arc<View>,
     workers: Vec<Worker>,
-    ledger: SharedLedger,
+    dispatcher: Dispatcher,
+    journals: Vec<Follower>,
+    pub(crate) is_journaled: bool,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
     /// The tag of each submission in flight.
     pub(crate) tags: BTreeMap<MessageKey, u64>,
@@ -103,18 +109,22 @@ impl World {
         config.home.cursor_sets = client::cursor_sets();
         config.delivery.mutations = self.options.core_mutations();
         config.delivery.cursor_sets = client::cursor_sets();
+        // Rooms grow and shrink across this size.
+        config.delivery.max_named_members = 4;
         config.presence.devices = Some(self.options.device_limits());
         // Nodes differ in their number of shards, and a restart changes it.
         let (count, seed) = (1 + (index + boot as usize) % 3, self.random.random());
         let shards = Shard::all(count, &config, &self.names[index], &view, &self.map, now, seed);
-        let ledger = shards[0].ledger().clone();
-        ledger.lock().set_roster(now, self.names.clone());
+        let reader = Reader::with_mutations(self.options.core_mutations());
+        self.later(0, Event::Tick { node: index, boot });
         Node {
             boot,
             status: Status::Up,
             stopped_at: 0,
             skew_ns: self.random.random_range(-2_000_000_000..2_000_000_000),
-            ledger,
+            dispatcher: Dispatcher::new(self.options.core_mutations()),
+            journals: vec![Follower { reader, due: Some(0) }; self.databases.len()],
+            is_journaled: false,
             workers: shards.into_iter().map(Worker::from).collect(),
             view,
             sessions: BTreeMap::new(),
@@ -141,14 +151,8 @@ impl World {
     pub(crate) fn view_changed(&mut self, node: NodeIndex, view: Arc<View>) {
         self.nodes[node].view = view.clone();
         self.post(node, Input::View(view));
-        let sessions: Vec<SessionId> = self.nodes[node].sessions.keys().copied().collect();
-        for session in sessions {
-            let check_after_ms = self.between(0, 2_000);
-            self.session_event(
-                node,
-                session,
-                tim_core::session::Event::ViewChanged { check_after_ms },
-            );
+        if !self.nodes[node].is_journaled {
+            self.nodes[node].dispatcher.search(&Slots::all());
         }
     }
 

@@ -24,8 +24,12 @@ pub enum Mutation {
     NobodyCached,
     /// No lookup follows a delivery to cached sessions.
     LocationsTrusted,
-    /// A node ignores gaps in the sequence numbers of its deliveries.
-    MissedGap,
+    /// A journal's reader does not ask again for the IDs that it has skipped.
+    IgnoredHoles,
+    /// A commit's journal row lacks its last head.
+    MissingHead,
+    /// A node passes a large room's entries to a removed member.
+    IgnoredRemovals,
     /// A session's position begins at the message instead of the cursor.
     CursorWithoutBase,
     /// Live messages overtake the backlog.
@@ -87,14 +91,16 @@ pub enum Part {
 }
 
 impl Mutation {
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 31] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
         Self::OtherReplica,
         Self::NobodyCached,
         Self::LocationsTrusted,
-        Self::MissedGap,
+        Self::IgnoredHoles,
+        Self::MissingHead,
+        Self::IgnoredRemovals,
         Self::CursorWithoutBase,
         Self::LiveBeforeBacklog,
         Self::FenceWithoutLock,
@@ -129,7 +135,9 @@ impl Mutation {
             Self::OtherReplica => "other-replica",
             Self::NobodyCached => "nobody-cached",
             Self::LocationsTrusted => "locations-trusted",
-            Self::MissedGap => "missed-gap",
+            Self::IgnoredHoles => "ignored-holes",
+            Self::MissingHead => "missing-head",
+            Self::IgnoredRemovals => "ignored-removals",
             Self::CursorWithoutBase => "cursor-without-base",
             Self::LiveBeforeBacklog => "live-before-backlog",
             Self::FenceWithoutLock => "fence-without-lock",
@@ -214,7 +222,8 @@ impl Options {
             ask_other_replica: self.mutation == Some(Mutation::OtherReplica),
             cache_nobody: self.mutation == Some(Mutation::NobodyCached),
             trust_locations: self.mutation == Some(Mutation::LocationsTrusted),
-            miss_gap: self.mutation == Some(Mutation::MissedGap),
+            ignore_holes: self.mutation == Some(Mutation::IgnoredHoles),
+            ignore_removals: self.mutation == Some(Mutation::IgnoredRemovals),
             ignore_cursor: self.mutation == Some(Mutation::CursorWithoutBase),
             live_before_backlog: self.mutation == Some(Mutation::LiveBeforeBacklog),
             hear_any_number: self.mutation == Some(Mutation::HearAnyNumber),
@@ -231,7 +240,7 @@ impl Options {
     #[must_use]
     pub(crate) fn has_rooms(&self) -> bool {
         self.mutation
-            .is_none_or(|mutation| mutation == Mutation::KeepMembers)
+            .is_none_or(|mutation| matches!(mutation, Mutation::KeepMembers | Mutation::IgnoredRemovals))
     }
 
     /// Returns whether some devices share a cursor. This is off with a planted bug, so that the known seeds keep
@@ -274,10 +283,20 @@ impl Options {
     }
 
     /// Returns whether the periods between storms last minutes and have little traffic. Otherwise the next message,
-    /// login or fault repairs a lost delivery before a periodic check has to.
+    /// login or fault repairs a lost delivery before the journal or a periodic check has to.
     pub(crate) fn has_idle_times(&self) -> bool {
-        self.mutation
-            .map_or(self.seed % 10 == 9, |mutation| mutation == Mutation::MissedGap)
+        self.mutation.map_or(self.seed % 10 == 9, |mutation| {
+            matches!(mutation, Mutation::IgnoredHoles | Mutation::MissingHead)
+        })
+    }
+
+    /// Returns when the feature level rises from 3 to 4. Most planted bugs stay at 3, where no journal hides a lost push.
+    pub(crate) fn journal_from(&self) -> u64 {
+        match self.mutation {
+            None if self.seed % 3 == 1 => self.end() / 3,
+            None | Some(Mutation::IgnoredHoles | Mutation::MissingHead | Mutation::IgnoredRemovals) => 0,
+            Some(_) => u64::MAX,
+        }
     }
 
     /// Returns the share of deliveries that are lost without any other fault.

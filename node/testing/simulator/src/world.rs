@@ -310,6 +310,7 @@ impl World {
                 input,
             } => self.engine_input(node, boot, shard, input),
             Event::SessionTimer { node, boot, session } => self.session_timer(node, boot, session),
+            Event::Tick { node, boot } => self.tick(node, boot),
             Event::Opinion { observer, subject } => self.opinion(observer, subject),
             Event::Database { database, event } => self.database_event(database, event),
             Event::Reply { node, boot, reply } => self.reply(node, boot, reply),

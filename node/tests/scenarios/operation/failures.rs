@@ -250,8 +250,8 @@ async fn exchange(clients: &mut [Raw; 2], accounts: [&str; 2], text: &str) {
         clients[from].say(accounts[to], &text).await;
         for client in &mut *clients {
             let arrival = async { while client.message().await.data_string.as_ref() != Some(&text) {} };
-            // Virtual time, and far less than the check interval.
-            let arrived = tokio::time::timeout(Duration::from_secs(10), arrival).await;
+            // Virtual time, and less than a repair from the journal takes.
+            let arrived = tokio::time::timeout(Duration::from_millis(900), arrival).await;
             assert!(arrived.is_ok(), "{text} was not delivered live");
         }
     }

@@ -47,7 +47,9 @@ impl Windows {
         }
     }
 
-    fn is_open(&self) -> bool {
+    /// Returns whether the account is a member.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
         self.0.last().is_some_and(|last| last.until.is_none())
     }
 

@@ -39,7 +39,7 @@ fn look_up(rig: &mut Rig, to: &str) {
 
 fn served(effects: &[Effect]) -> Vec<(u64, Option<Seq>)> {
     let pushes = pushes(effects).iter();
-    pushes.map(|push| (push.session.0, push.cursor)).collect()
+    pushes.map(|push| (session_of(push).0, push.cursor)).collect()
 }
 
 fn is_cached(rig: &mut Rig, to: &str) -> bool {

@@ -47,6 +47,7 @@ pub(super) fn tell(
     effects.push(Effect::Committed(Committed {
         conversation,
         members: OrdSet::new(),
+        removals: None,
         others: accounts,
         entries: entries
             .into_iter()
@@ -92,7 +93,7 @@ fn answer_all(
                 }
             }
             Verdict::Known(mut known) => {
-                // The home that stored it may have failed before delivering it. Without its body, the recipients' searches find it.
+                // The home that stored it may have failed before delivering it. Without its body, it is left to the repair.
                 entries.extend(known.body.is_some().then(|| CommittedEntry {
                     entry: Arc::new(rebuild(submission, &known)),
                     session,
@@ -137,13 +138,14 @@ fn tell_room(
             members.held_back.keep((entry, session));
             continue;
         }
-        // The members at that time are unknown. They find the entry by their own search.
+        // The members at that time are unknown. The entry is left to the repair.
         let Some(mut accounts) = members.at(entry.seq) else {
             continue;
         };
         let group = |members: OrdSet<AccountId>, entries: Vec<Held>| Committed {
             conversation,
             members,
+            removals: None,
             others: Vec::new(),
             entries,
             erased: erased.to_vec(),
@@ -158,10 +160,14 @@ fn tell_room(
         }
         let quiet: Vec<Held> = members.held_back.before(entry.seq).collect();
         members.held_back.told_up_to(entry.seq);
+        let seqs = quiet.first().map_or(entry.seq, |(first, _)| first.seq)..=entry.seq;
         let told = quiet.into_iter().chain([(entry, session)]);
         match groups.last_mut().filter(|group| group.members.ptr_eq(&accounts)) {
             Some(group) => group.entries.extend(told),
-            None => groups.push(group(accounts, told.collect())),
+            None => groups.push(Committed {
+                removals: Some(Arc::new(members.removals(seqs))),
+                ..group(accounts, told.collect())
+            }),
         }
     }
     effects.extend(groups.into_iter().map(Effect::Committed));
@@ -185,6 +191,7 @@ fn tell_concerned(
     (!entry.audience.is_empty()).then(|| Committed {
         conversation,
         members: OrdSet::new(),
+        removals: None,
         others: entry.audience.clone(),
         entries: owed.chain([(entry.clone(), session)]).collect(),
         erased: Vec::new(),

@@ -43,11 +43,22 @@ impl Session {
         self.pump(now, conversation, effects);
     }
 
+    pub(super) fn head(
+        &mut self,
+        now: Moment,
+        conversation: ConversationId,
+        seq: Seq,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.channels.entry(conversation).or_default().announce(seq);
+        self.pump(now, conversation, effects);
+    }
+
     /// Applies a conversation's stored state.
     pub(super) fn begin_at(&mut self, position: &Position) {
         let is_new = !self.search.was_answered();
         if let Some(channel) = self.channels.get_mut(&position.conversation) {
-            channel.fetching_until = None;
+            channel.end_fetch();
             channel.take(position, is_new);
         }
     }

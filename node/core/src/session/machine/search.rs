@@ -1,10 +1,14 @@
-//! Searches for undelivered messages: at registration, after a view change, and at a periodic check if a push may have
-//! been lost.
+//! Searches for undelivered messages: at registration, on request and daily. Without a journal, also at every check.
+
+use std::sync::Arc;
 
 use crate::backoff::Backoff;
+use crate::id::{ConversationId, Seq};
+use crate::placement;
 use crate::session::backlog::Offline;
 use crate::session::machine::Session;
 use crate::session::{Config, Effect, Position};
+use crate::slots::Slots;
 use crate::time::Moment;
 
 /// After this many consecutive incomplete searches, a client that requested offline messages gets the known ones.
@@ -16,10 +20,13 @@ pub(super) struct Search {
     due: Moment,
     /// The next search has a cause, and cannot be skipped like a periodic one.
     is_wanted: bool,
-    /// When the last search was first requested.
+    /// The slots of the wanted search and of the last one. `None` means all.
+    next_scope: Option<Arc<Slots>>,
+    scope: Option<Arc<Slots>>,
+    /// When the last search of all slots began.
     began: Moment,
-    /// Periodic searches skipped since then.
-    skipped: u8,
+    /// See [`Session::set_journaled`].
+    is_journaled: bool,
     /// Whether homes can find the session in the presence registry.
     is_registered: bool,
     running_until: Option<Moment>,
@@ -35,7 +42,9 @@ impl Search {
             due,
             is_wanted: true,
             began: due,
-            skipped: 0,
+            next_scope: None,
+            scope: None,
+            is_journaled: false,
             is_registered: false,
             running_until: None,
             answered: false,
@@ -45,6 +54,15 @@ impl Search {
 
     /// Requests a search that begins by `at`. A search that is already running does not count.
     pub(super) fn want(&mut self, at: Moment) {
+        self.want_in(at, None);
+    }
+
+    fn want_in(&mut self, at: Moment, scope: Option<Arc<Slots>>) {
+        self.next_scope = match (self.next_scope.take(), scope) {
+            (_, scope) if !self.is_wanted => scope,
+            (Some(earlier), Some(scope)) => Some(Arc::new(earlier.union(&scope))),
+            _ => None,
+        };
         self.due = self.due.min(at);
         self.is_wanted = true;
     }
@@ -60,7 +78,7 @@ impl Search {
         self.running_until = None;
         let wait = Backoff::from_millis(config.retry_ms, config.search_retry_max_ms).delay_ms(self.failures);
         self.failures = self.failures.saturating_add(1);
-        self.want(now.plus_ms(wait));
+        self.want_in(now.plus_ms(wait), self.scope.clone());
     }
 
     /// Returns whether a waiting client should get a partial result. A database that was only busy would have responded
@@ -90,26 +108,56 @@ impl Search {
 }
 
 impl Session {
+    /// Sets whether the node follows the journals, and so reports every lost push with an [`Event::Head`](crate::session::Event::Head).
+    pub fn set_journaled(&mut self, is_journaled: bool) {
+        self.search.is_journaled = is_journaled;
+    }
+
+    /// Returns the slots to which the last [`Effect::FetchUndelivered`] is limited, if any.
+    #[must_use]
+    pub fn search_scope(&self) -> Option<Arc<Slots>> {
+        self.search.scope.clone()
+    }
+
+    /// Returns whether the client waits for the search, because it has just logged in or requested its offline messages.
+    #[must_use]
+    pub fn is_logging_in(&self) -> bool {
+        !self.search.answered || self.offline.holds_backlog()
+    }
+
     pub(super) fn registered(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        self.search.is_registered = true;
-        self.search.want(now);
+        let was_registered = std::mem::replace(&mut self.search.is_registered, true);
+        if !(was_registered && self.search.is_journaled) {
+            self.search.want(now);
+            self.search_if_due(now, effects);
+        }
+    }
+
+    pub(super) fn search_in(&mut self, now: Moment, slots: Arc<Slots>, effects: &mut Vec<Effect>) {
+        // A search that is already scheduled keeps its delay, which is a backoff or staggers the sessions.
+        let at = if self.search.is_wanted {
+            self.search.due
+        } else {
+            now
+        };
+        self.search.want_in(at, Some(slots));
         self.search_if_due(now, effects);
     }
 
-    /// Skips a periodic search if no push has been lost since the last one began, and the session has nothing to retry.
-    pub(super) fn skip_check(&mut self, now: Moment, lossless_since: Moment, effects: &mut Vec<Effect>) {
-        let search = &mut self.search;
-        let is_periodic = search.due <= now && !search.is_wanted && !search.is_running();
-        if is_periodic
-            && search.is_registered
-            && lossless_since <= search.began
-            && search.skipped + 1 < self.config.checks_per_search
-            && !self.silent
-            && !self.channels.values().any(|channel| channel.is_behind())
+    pub(super) fn search_for(
+        &mut self,
+        now: Moment,
+        conversation: ConversationId,
+        seq: Seq,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self
+            .channels
+            .get(&conversation)
+            .is_none_or(|channel| channel.wanted < seq)
         {
-            search.skipped += 1;
-            search.due = now.plus_ms(self.config.check_ms);
-            self.save_deferred(now, effects);
+            let slots = Slots::from_iter([placement::slot(&conversation.0)]);
+            self.search_in(now, Arc::new(slots), effects);
         }
     }
 
@@ -120,7 +168,17 @@ impl Session {
         }
         // After a timeout the first request may still be answered, so its start counts, and a search wanted since then follows.
         if !search.is_running() {
-            (search.began, search.skipped, search.is_wanted) = (now, 0, false);
+            let needs_all = !search.is_journaled || now.since_ms(search.began) >= self.config.search_ms;
+            if !std::mem::take(&mut search.is_wanted) && !needs_all {
+                search.due = now.plus_ms(self.config.check_ms);
+                self.silent = false;
+                self.save_deferred(now, effects);
+                return self.pump_all(now, effects);
+            }
+            search.scope = search.next_scope.take().filter(|_| search.answered && !needs_all);
+            if search.scope.is_none() {
+                search.began = now;
+            }
         }
         if !search.is_wanted {
             search.due = now.plus_ms(self.config.check_ms);

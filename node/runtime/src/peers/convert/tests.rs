@@ -1,6 +1,7 @@
 use super::*;
 use std::sync::Arc;
 use tim_core::conversation::{Entry, EntryKind};
+use tim_core::delivery::Addressee;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Seq, SessionId};
 
 fn sampled() -> TraceContext {
@@ -22,11 +23,10 @@ fn a_trace_arrives_with_its_message() {
         body: Bytes::from_static(b"hello"),
     };
     let push = Push {
-        session: SessionId(1),
+        to: Addressee::Session(SessionId(1)),
         conversation: ConversationId([3; 16]),
         entries: vec![Arc::new(entry)],
         cursor: None,
-        number: Some(7),
     };
     let traces = vec![(MessageKey([3; 16]), sampled())];
     let mut requests = deliver_requests(vec![(vec![push.clone()], traces.clone())]);

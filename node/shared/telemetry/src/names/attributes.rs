@@ -123,7 +123,7 @@ attributes! {
     }
 
     DATABASE_PRIORITY = "tim.database.priority" {
-        description: "`commit`, `cursor`, `interactive`, `login`, `repair`",
+        description: "`commit`, `cursor`, `interactive`, `login`, `backlog`, `repair`",
     }
 
     LOGIN_OUTCOME = "tim.login.outcome" {

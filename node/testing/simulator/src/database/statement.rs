@@ -3,11 +3,14 @@
 use tim_core::conversation::Shown;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, Epoch, Seq, SessionId, Version};
+use tim_core::journal::Query;
 use tim_core::placement;
 use tim_core::session::Position;
 
 use crate::database::fence::Key;
-use crate::event::{DatabaseIndex, DatabaseReply, Event, Fetched, Listed, Member, Requester, Statement};
+use crate::event::{
+    DatabaseIndex, DatabaseReply, Event, Fetched, Listed, Member, Requester, RoomPosition, Statement,
+};
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
 
@@ -44,7 +47,7 @@ impl World {
     fn accessed(&self, statement: &Statement) -> (Vec<Key>, bool) {
         match statement {
             // A load reports a refusal for each conversation.
-            Statement::Load { .. } => (Vec::new(), false),
+            Statement::Load { .. } | Statement::Journal(..) => (Vec::new(), false),
             Statement::Fetch {
                 member,
                 conversation,
@@ -82,6 +85,7 @@ impl World {
 
     fn run(&mut self, database: DatabaseIndex, statement: Statement) -> DatabaseReply {
         match statement {
+            Statement::Journal(_, query) => self.journal_page(database, query),
             Statement::Load {
                 request,
                 conversations,
@@ -152,18 +156,25 @@ impl World {
         }
     }
 
+    fn journal_page(&self, database: DatabaseIndex, query: Query) -> DatabaseReply {
+        let rows = query.select(&self.databases[database].journal);
+        DatabaseReply::Journal(database, Some((query, rows)))
+    }
+
     fn positions(
         &mut self,
         database: DatabaseIndex,
         member: Member,
         is_new: bool,
         conversations: Vec<ConversationId>,
-    ) -> Vec<Position> {
+    ) -> Vec<(Position, RoomPosition)> {
         let of_system = placement::system_conversation(&self.accounts[member.account]);
         let of = |conversation| self.position(database, member, is_new, conversation);
         let positions = conversations.into_iter().map(of);
         // Omit an empty system conversation, as real nodes do.
-        let told = |position: &Position| position.conversation != of_system || position.head > Seq(0);
+        let told = |(position, _): &(Position, RoomPosition)| {
+            position.conversation != of_system || position.head > Seq(0)
+        };
         positions.filter(told).collect()
     }
 
@@ -221,6 +232,7 @@ impl World {
             .collect();
         Fetched {
             entries,
+            room: row.room_position(account),
             skip: (shown.after > from).then_some((from, shown.after)),
             position: Position {
                 conversation,
@@ -237,16 +249,17 @@ impl World {
         member: Member,
         is_new: bool,
         conversation: ConversationId,
-    ) -> Position {
+    ) -> (Position, RoomPosition) {
         let cursor = self.cursor(database, member, is_new, conversation);
         let account = &self.accounts[member.account];
         let row = self.databases[database].rows.entry(conversation).or_default();
-        Position {
+        let position = Position {
             conversation,
             cursor,
             head: row.head_for(account),
             settled: row.settled(member, &self.accounts),
-        }
+        };
+        (position, row.room_position(account))
     }
 
     /// Returns whether a device class has never logged in.
@@ -316,6 +329,7 @@ impl World {
 
 fn failure(statement: Statement) -> DatabaseReply {
     match statement {
+        Statement::Journal(database, _) => DatabaseReply::Journal(database, None),
         Statement::Load { request, .. } => DatabaseReply::Loaded { request, found: None },
         Statement::Fetch {
             session,

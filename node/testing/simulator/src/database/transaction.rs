@@ -8,6 +8,8 @@ use tim_core::conversation::{
 };
 use tim_core::home::RequestId;
 use tim_core::id::{ContentHash, ConversationId, Seq};
+use tim_core::journal::{Record, Row};
+use tim_core::map::HomePlacement;
 
 use crate::checker::StoredEntry;
 use crate::database::Waiting;
@@ -26,6 +28,7 @@ pub(crate) struct Write {
     state: ConversationState,
     entries: Vec<(Arc<Entry>, ContentHash, Option<RoomMove>)>,
     erased: Vec<Seq>,
+    record: Record,
     standings: Vec<RoomMember>,
 }
 
@@ -36,7 +39,10 @@ impl Write {
         state: ConversationState,
         standings: Vec<RoomMember>,
     ) -> Self {
+        let mut record = Record::default();
+        record.add_entries(batch, verdicts);
         Self {
+            record,
             conversation: batch.conversation,
             state,
             entries: entries_of(batch, verdicts),
@@ -185,7 +191,10 @@ impl World {
             answered: early,
         };
         held.transactions.insert(transaction, running);
-        let after = self.database_latency(database) + self.between(300, 4_000);
+        // With little traffic, only a slow commit is overtaken in the journal.
+        let is_slow =
+            held.homes == HomePlacement::PerConversation && self.options.has_idle_times() && self.chance(0.2);
+        let after = self.database_latency(database) + self.between(300, if is_slow { SECOND } else { 4_000 });
         let event = DatabaseEvent::Commit {
             transaction,
             tries: 0,
@@ -271,7 +280,9 @@ impl World {
         let Some(done) = self.databases[database].transactions.remove(&transaction) else {
             return;
         };
+        let mut record = Record::default();
         for write in done.writes {
+            record.append(write.record);
             let pair = self.pair_of(&write.conversation);
             for (entry, _, moves) in &write.entries {
                 let stored = StoredEntry {
@@ -310,6 +321,16 @@ impl World {
                 row.erase(seq);
             }
         }
+        if self.options.mutation == Some(Mutation::MissingHead) {
+            record.heads.pop();
+        }
+        let row = Row {
+            id: transaction,
+            tag: 0,
+            step: 1,
+            record: Some(record),
+        };
+        self.databases[database].journal.insert(transaction, row);
         if !done.answered {
             self.answer_batch(done.asker, done.request, BatchResult::Committed(done.outcomes), 0);
         }

@@ -147,6 +147,9 @@ impl World {
                 repeated,
                 ..
             } => {
+                self.nodes[node]
+                    .dispatcher
+                    .accepted(session, conversation, &entry);
                 let event = session::Event::Accepted {
                     conversation,
                     entry,

@@ -60,10 +60,6 @@ impl World {
             if let Some(sync_id) = unwritten.next().map(|frame| frame.sync_id) {
                 self.session_event(node, session, session::Event::Unwritten(sync_id));
             }
-            let since = self.nodes[node].ledger.lock().lossless_since(self.moment());
-            if let Some(since) = since {
-                self.session_event(node, session, session::Event::LosslessSince(since));
-            }
             self.session_event(node, session, session::Event::Timer);
         }
     }

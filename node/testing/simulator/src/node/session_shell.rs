@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 use crate::event::{
     ClientFrame, ClientIndex, ClientSubmission, DatabaseReply, Event, Listed, Member, NodeFrame, NodeIndex,
-    Statement,
+    RoomPosition, Statement,
 };
 use crate::node::{NodeSession, Search};
 use crate::options::Mutation;
@@ -100,6 +100,7 @@ impl World {
             offline_batch_bytes: OFFLINE_BATCH_BYTES,
             ..session::Config::default()
         };
+        self.nodes[node].dispatcher.open(session, account.clone());
         self.nodes[node].sessions.insert(
             session,
             NodeSession {
@@ -136,6 +137,7 @@ impl World {
             return;
         }
         if self.nodes[node].sessions.remove(&session).is_some() {
+            self.nodes[node].dispatcher.close(session);
             self.trace.note(&[5, self.now, node as u64, session.0]);
             self.trace.line(self.now, || {
                 format!("n{node}: s{:04x} is gone", session.0 & 0xffff)
@@ -244,33 +246,19 @@ impl World {
     }
 
     pub(crate) fn pushed(&mut self, node: NodeIndex, pushes: Vec<Push>) {
-        for Push {
-            session,
-            conversation,
-            entries,
-            cursor,
-            ..
-        } in pushes
-        {
-            self.session_event(
-                node,
-                session,
-                session::Event::Pushed {
-                    conversation,
-                    entries,
-                    cursor,
-                },
-            );
+        for push in pushes {
+            self.dispatch(node, |dispatcher, posts| dispatcher.route(push, posts));
         }
     }
 
     pub(crate) fn session_event(&mut self, node: NodeIndex, session: SessionId, event: session::Event) {
-        let now = self.moment();
+        let (now, is_journaled) = (self.moment(), self.nodes[node].is_journaled);
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
         let member = held.member;
         let mut effects = Vec::new();
+        held.machine.set_journaled(is_journaled);
         held.machine.handle(now, event, &mut effects);
         for effect in effects {
             self.session_effect(node, session, member, effect);
@@ -320,6 +308,7 @@ impl World {
                 limit,
             } => {
                 let database = self.database_of(&conversation.0);
+                self.nodes[node].dispatcher.reading(session, conversation);
                 let statement = Statement::Fetch {
                     session,
                     member,
@@ -387,6 +376,7 @@ impl World {
         self.trace
             .line(self.now, || format!("n{node} <- database {reply:?}"));
         match reply {
+            DatabaseReply::Journal(database, page) => self.journal_read(node, database, page),
             DatabaseReply::Loaded { request, found } => self.post(node, Input::Loaded(request, found)),
             DatabaseReply::Batch { request, result } => self.post(node, Input::BatchDone(request, result)),
             DatabaseReply::Fetched {
@@ -394,6 +384,9 @@ impl World {
                 conversation,
                 found,
             } => {
+                if let Some(found) = &found {
+                    self.position_found(node, session, conversation, &found.room);
+                }
                 let event = match found {
                     Some(found) => session::Event::Fetched {
                         position: found.position,
@@ -435,22 +428,29 @@ impl World {
         }
     }
 
-    fn positioned(&mut self, node: NodeIndex, search: u64, positions: Option<Vec<session::Position>>) {
+    fn positioned(
+        &mut self,
+        node: NodeIndex,
+        search: u64,
+        positions: Option<Vec<(session::Position, RoomPosition)>>,
+    ) {
         let Some(running) = self.nodes[node].searches.get_mut(&search) else {
             return;
         };
         running.remaining -= 1;
-        match positions {
-            Some(mut found) => {
-                found.retain(|one| {
-                    running
-                        .caught_up
-                        .get(&one.conversation)
-                        .is_none_or(|known| one.head > *known)
-                });
-                running.positions.append(&mut found);
-            }
-            None => running.complete = false,
+        running.complete &= positions.is_some();
+        let (session, mut found) = (running.session, positions.unwrap_or_default());
+        found.retain(|(one, _)| {
+            running
+                .caught_up
+                .get(&one.conversation)
+                .is_none_or(|known| one.head > *known)
+        });
+        running
+            .positions
+            .extend(found.iter().map(|(position, _)| *position));
+        for (position, room) in found.iter().filter(|(_, room)| room.is_some()) {
+            self.position_found(node, session, position.conversation, room);
         }
         self.search_progressed(node, search);
     }
@@ -469,7 +469,11 @@ impl World {
         };
         // Every account has a system conversation, which is not on its list.
         let of_system = placement::system_conversation(&self.accounts[running.member.account]);
+        let session = running.session;
         for conversation in found.conversations.into_iter().chain([of_system]) {
+            if self.rooms.contains(&conversation) {
+                self.nodes[node].dispatcher.reading(session, conversation);
+            }
             by_database[self.database_of(&conversation.0)].push(conversation);
         }
         let Some(running) = self.nodes[node].searches.get_mut(&search) else {

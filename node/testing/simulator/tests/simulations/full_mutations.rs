@@ -59,8 +59,20 @@ fn trusting_cached_sessions_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn a_missed_gap_is_found() {
-    is_found(Mutation::MissedGap, &["I4"]);
+fn ignoring_holes_in_the_journal_is_found() {
+    is_found(Mutation::IgnoredHoles, &["I2", "I4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_missing_head_is_found() {
+    is_found(Mutation::MissingHead, &["I2", "I4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_removed_members_copy_is_found() {
+    is_found(Mutation::IgnoredRemovals, &["I1"]);
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn full_chat_invariants_hold_under_faults_for_more_seeds() {
     assert_invariants(2..=5);
 }
 
-/// Seeds that end in 9 have idle times, in which only a periodic check can repair a lost delivery.
+/// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost delivery.
 #[test]
 fn lost_deliveries_reach_idle_sessions() {
     assert_eq!(run(&Options::new(9)).violations, []);
