@@ -23,6 +23,7 @@ mod node;
 pub mod options;
 mod queue;
 mod repartition;
+pub mod scale;
 pub mod streaming;
 mod trace;
 mod world;

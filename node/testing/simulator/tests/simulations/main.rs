@@ -5,4 +5,5 @@ mod federation;
 mod full_mutations;
 mod moving;
 mod runs;
+mod scale;
 mod streaming;
