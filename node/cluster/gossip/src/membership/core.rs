@@ -4,7 +4,7 @@ use super::codec::CheckedCodec;
 use super::identity::{MemberIdentity, MemberState};
 use super::members::Members;
 use super::settings::Settings;
-use foca::{Foca, NoCustomBroadcast, Notification, Runtime, State, Timer};
+use foca::{Codec as _, Foca, Member, Message, NoCustomBroadcast, Notification, Runtime, State, Timer};
 use rand_foca::SeedableRng;
 use rand_foca::rngs::StdRng;
 use std::collections::BTreeMap;
@@ -12,6 +12,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tim_core::id::Generation;
 use tim_core::time::Moment;
+
+/// A node that hears nothing for fewer probe intervals is not isolated.
+const SILENT_PROBES_MIN: u32 = 4;
 
 /// An input of [`Core`].
 #[derive(Debug, Clone)]
@@ -65,7 +68,13 @@ pub struct Core {
     foca: Foca<MemberIdentity, CheckedCodec, StdRng, NoCustomBroadcast>,
     timers: BTreeMap<(Moment, u64), Timer<MemberIdentity>>,
     n_timers: u64,
+    settings: Settings,
+    seed: u64,
     crash_suspicion_ms: u64,
+    last_heard: Moment,
+    /// This node has marked a member as failed while it heard no member at all, so the fault is probably its own. It sends
+    /// only announcements until it hears one again.
+    is_isolated: bool,
     outside: Option<Outside>,
     members: Members,
     /// Whether `members` is out of date.
@@ -86,6 +95,10 @@ impl Core {
             timers: BTreeMap::new(),
             n_timers: 0,
             crash_suspicion_ms: u64::try_from(settings.crash_suspicion.as_millis()).unwrap_or(u64::MAX),
+            settings: *settings,
+            seed,
+            last_heard: Moment(0),
+            is_isolated: false,
             outside: None,
             members,
             is_stale: false,
@@ -132,6 +145,10 @@ impl Core {
         if self.outside.is_some() {
             return;
         }
+        self.last_heard = now;
+        if std::mem::take(&mut self.is_isolated) {
+            self.forget_failures(now, effects);
+        }
         let result = self.with_foca(now, effects, |foca, runtime| foca.handle_data(payload, runtime));
         if let Err(error) = result {
             tracing::debug!(%error, "gossip payload refused");
@@ -148,11 +165,40 @@ impl Core {
             if self.outside.is_some() && !matches!(timer, Timer::RemoveDown(_)) || self.is_refuted(&timer) {
                 continue;
             }
+            self.is_isolated |= matches!(timer, Timer::ChangeSuspectToDown { .. }) && self.hears_nobody(now);
             let result = self.with_foca(now, effects, |foca, runtime| foca.handle_timer(timer, runtime));
             if let Err(error) = result {
                 tracing::debug!(%error, "gossip timer out of order");
             }
         }
+    }
+
+    /// The silence of a single peer does not show which side has failed.
+    fn hears_nobody(&self, now: Moment) -> bool {
+        let limit = self
+            .settings
+            .crash_suspicion
+            .max(self.settings.probe_interval * SILENT_PROBES_MIN);
+        self.foca.num_members() > 1 && Duration::from_millis(now.since_ms(self.last_heard)) >= limit
+    }
+
+    /// Discards all suspicions and failures, which would force healthy members to rejoin. foca cannot withdraw them, so it is replaced.
+    fn forget_failures(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        let members = self.foca.iter_members();
+        let alive = Vec::from_iter(
+            members.map(|member| Member::new(member.id().clone(), member.incarnation(), State::Alive)),
+        );
+        let random = StdRng::seed_from_u64(self.seed);
+        self.foca = Foca::new(
+            self.identity().clone(),
+            self.settings.foca(),
+            random,
+            CheckedCodec,
+        );
+        self.timers.clear();
+        self.attempt(now, effects, |foca, runtime| {
+            foca.apply_many(alive.into_iter(), false, runtime)
+        });
     }
 
     /// Shortens a suspicion after a refused connection. The member can still refute it, because the refusal is not
@@ -284,6 +330,7 @@ impl Core {
             effects,
             timers: &mut self.timers,
             n_timers: &mut self.n_timers,
+            is_isolated: self.is_isolated,
             defunct: false,
             changed: false,
         };
@@ -303,7 +350,7 @@ impl Core {
             return;
         }
         let own = self.outside.is_none().then(|| self.foca.identity().clone());
-        let others = self.foca.iter_members().map(foca::Member::id);
+        let others = self.foca.iter_members().map(Member::id);
         let members = Members::collect(others.chain(own.as_ref()));
         if members != self.members {
             self.members = members;
@@ -320,6 +367,7 @@ struct Collector<'a> {
     effects: &'a mut Vec<Effect>,
     timers: &'a mut BTreeMap<(Moment, u64), Timer<MemberIdentity>>,
     n_timers: &'a mut u64,
+    is_isolated: bool,
     defunct: bool,
     changed: bool,
 }
@@ -336,6 +384,14 @@ impl Runtime<MemberIdentity> for Collector<'_> {
     }
 
     fn send_to(&mut self, to: MemberIdentity, data: &[u8]) {
+        let is_announcement = || {
+            CheckedCodec
+                .decode_header(data)
+                .is_ok_and(|header| header.message == Message::Announce)
+        };
+        if self.is_isolated && !is_announcement() {
+            return;
+        }
         self.effects.push(Effect::Send {
             to: to.address,
             payload: data.to_vec(),

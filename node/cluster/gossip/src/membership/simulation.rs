@@ -33,6 +33,8 @@ pub(super) struct Cluster {
     pub(super) loss: f64,
     /// Pairs of nodes that cannot reach each other.
     pub(super) cut: BTreeSet<(usize, usize)>,
+    /// A node that can send but not receive.
+    pub(super) deaf: Option<usize>,
     announce_at: Moment,
     wire: BTreeMap<(Moment, u64), (usize, Vec<u8>)>,
     n_sent: u64,
@@ -59,6 +61,7 @@ impl Cluster {
             now: Moment(0),
             loss: 0.0,
             cut: BTreeSet::new(),
+            deaf: None,
             announce_at: Moment(0),
             wire: BTreeMap::new(),
             n_sent: 0,
@@ -125,7 +128,7 @@ impl Cluster {
             return;
         };
         let is_cut = self.cut.contains(&(from, to)) || self.cut.contains(&(to, from));
-        if is_cut || self.random.random_bool(self.loss) {
+        if is_cut || self.deaf == Some(to) || self.random.random_bool(self.loss) {
             return;
         }
         let arrives = self

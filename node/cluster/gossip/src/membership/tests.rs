@@ -137,6 +137,33 @@ fn node_declared_dead_learns_of_it_and_leaves() {
 }
 
 #[test]
+fn node_that_cannot_receive_is_the_only_one_to_rejoin() {
+    for (seed, (n_nodes, deaf_ms)) in (0..).zip([(3, 6_000), (3, 20_000), (5, 6_000), (8, 10_000)]) {
+        let mut cluster = Cluster::formed(n_nodes, seed);
+        cluster.run(1_000);
+        cluster.deaf = Some(0);
+        cluster.run(deaf_ms);
+        assert!(
+            (1..n_nodes).all(|index| cluster.n_serving(index) == n_nodes - 1),
+            "seed {seed}"
+        );
+        cluster.deaf = None;
+        assert!(cluster.run_until(10_000, |cluster| !cluster.nodes[0].outs.is_empty()));
+        cluster.event(0, Event::Rejoin(Generation(2)));
+        cluster.event(0, Event::State(MemberState::Serving));
+        cluster.run(6_000);
+        assert!(
+            (0..n_nodes).all(|index| cluster.n_serving(index) == n_nodes),
+            "seed {seed}"
+        );
+        assert!(
+            cluster.nodes[1..].iter().all(|node| node.outs.is_empty()),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
 fn partition_heals_when_the_ejected_nodes_rejoin() {
     let mut cluster = Cluster::formed(5, 5);
     for one in 0..2 {
