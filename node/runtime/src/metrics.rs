@@ -25,6 +25,7 @@ pub struct Metrics {
     pub redelivered: Counter,
     pub frames_dropped: Counter,
     pub sessions_ended: Counter,
+    peer_items: Counter,
     passwords_checked: Counter,
     limit_refused: Counter,
     pub strangers_yielded: Counter,
@@ -76,6 +77,7 @@ impl Default for Metrics {
             redelivered: counter(&names::MESSAGE_REDELIVERED),
             frames_dropped: counter(&names::STREAM_FRAMES_DROPPED),
             sessions_ended: counter(&names::SESSION_ENDED),
+            peer_items: counter(&names::PEER_ITEMS),
             passwords_checked: counter(&names::PASSWORD_CHECKED),
             limit_refused: counter(&names::LIMIT_REFUSED),
             strangers_yielded: counter(&names::STRANGER_YIELDED),
@@ -160,6 +162,12 @@ impl Metrics {
     /// Counts a request that the limit with this configuration key rejected.
     pub fn limit_reached(&self, key: &'static str) {
         self.limit_refused.add(1, &[attribute(&names::LIMIT_NAME, key)]);
+    }
+
+    /// Counts items for other nodes.
+    pub fn peer_items(&self, kind: &'static str, count: u64) {
+        self.peer_items
+            .add(count, &[attribute(&names::PEER_ITEM_KIND, kind)]);
     }
 
     /// Counts a password check.

@@ -197,6 +197,12 @@ fn runtime(
 ) -> (Arc<Runtime>, engine::Inputs, streams::Inputs) {
     let (engine, inputs) = engine::channel(engine_shards(&config));
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
+    let peers = Peers::new(
+        links.clone(),
+        engine.clone(),
+        Arc::clone(&metrics),
+        &config.limits,
+    );
     let runtime = Arc::new(Runtime::from(Handles {
         addresses,
         ids: id_scheme(&config, databases.store().login_names_key()),
@@ -210,7 +216,7 @@ fn runtime(
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
         takes_logins: AtomicBool::new(false),
-        peers: Arc::new(Peers::new(links.clone(), engine.clone(), &config.limits)),
+        peers: Arc::new(peers),
         data_centers,
         databases,
         name,

@@ -17,6 +17,7 @@ pub use exchange::LOOKUPS_MAX;
 
 use crate::backlog::Backlog;
 use crate::engine::{Engine, Input};
+use crate::metrics::Metrics;
 use crate::session::{Relayed, Traces};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -60,6 +61,22 @@ pub enum ToPeer {
     },
 }
 
+impl ToPeer {
+    /// Returns its value of `tim.peer.item.kind`.
+    fn kind(&self) -> &'static str {
+        use PeerMessage::{Answer, Deliver, Open, OpenRefused, Opened, Submit};
+        match self {
+            Self::Engine(Open(..) | Submit(..), _) => "submission",
+            Self::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => "acknowledgement",
+            Self::Engine(Deliver(..), _) => "delivery",
+            Self::Engine(PeerMessage::Lookup(..), _) => "lookup",
+            Self::Engine(..) => "presence",
+            Self::Relay { .. } => "transient",
+            Self::RememberPasswords { .. } => "password",
+        }
+    }
+}
+
 /// The send queues of one peer.
 #[derive(Debug)]
 struct SendQueues {
@@ -74,6 +91,7 @@ struct SendQueues {
 pub struct Peers {
     links: Links,
     engine: Engine,
+    metrics: Arc<Metrics>,
     /// Maximum queued bytes of transient frames per peer.
     relayed_bytes_max: usize,
     send_queues: Mutex<HashMap<NodeName, Arc<SendQueues>>>,
@@ -88,10 +106,11 @@ impl std::fmt::Debug for Peers {
 }
 
 impl Peers {
-    pub fn new(links: Links, engine: Engine, limits: &tim_config::Limits) -> Self {
+    pub fn new(links: Links, engine: Engine, metrics: Arc<Metrics>, limits: &tim_config::Limits) -> Self {
         Self {
             links,
             engine,
+            metrics,
             relayed_bytes_max: limits.stream_bytes_per_node_max as usize,
             send_queues: Mutex::default(),
             answers: Mutex::default(),
@@ -107,6 +126,7 @@ impl Peers {
     /// failed. Other messages, and responses without a stream, are dropped.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
         use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
+        self.metrics.peer_items(message.kind(), 1);
         let sent = match &message {
             ToPeer::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => {
                 // A lane whose response is lost reopens after its timeout.
@@ -132,6 +152,7 @@ impl Peers {
 
     /// Queues a transient frame for sessions on another node. Returns whether there was room.
     pub fn relay(&self, to: &NodeName, sessions: Vec<SessionId>, relayed: Arc<Relayed>) -> bool {
+        self.metrics.peer_items("transient", 1);
         let (queues, bytes) = (self.queues_for(to), relayed.content_bytes());
         if !queues.relayed.take(bytes) {
             return false;
@@ -193,6 +214,7 @@ impl Peers {
         accounts: &[AccountId],
     ) -> Option<Vec<Lookup>> {
         let link = self.links.link(to).await.ok()?;
+        self.metrics.peer_items("lookup", 1);
         let request = presence::lookup_request(view, accounts);
         let reply = link.presence().lookup(request).await.ok()?;
         Some(presence::lookups(reply.into_inner()))

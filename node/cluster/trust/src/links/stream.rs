@@ -3,6 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tim_telemetry::{Counter, counter, names};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
@@ -10,6 +11,7 @@ use tonic::transport::server::Connected;
 pub struct PeerStream<S, G, C> {
     stream: S,
     connection: C,
+    writes: Counter,
     _guard: G,
 }
 
@@ -19,6 +21,7 @@ impl<S, G, C> PeerStream<S, G, C> {
         Self {
             stream,
             connection,
+            writes: counter(&names::PEER_WRITES),
             _guard: guard,
         }
     }
@@ -48,7 +51,9 @@ impl<S: AsyncWrite + Unpin, G: Unpin, C: Unpin> AsyncWrite for PeerStream<S, G, 
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        let written = std::task::ready!(Pin::new(&mut self.stream).poll_write(context, bytes));
+        self.writes.add(1, &[]);
+        Poll::Ready(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

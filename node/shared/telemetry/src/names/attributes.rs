@@ -170,6 +170,10 @@ attributes! {
         description: "`done`, `refused`",
     }
 
+    PEER_ITEM_KIND = "tim.peer.item.kind" {
+        description: "`submission`, `acknowledgement`, `delivery`, `lookup`, `presence`, `transient`, `hint` (`typing` or `read`) or `password`",
+    }
+
     EVENT_KIND = "tim.event.kind" {
         description: "`changed`, `read`, `typing`, `piece`, `discarded`, `pins` or `profile`",
     }

@@ -349,6 +349,17 @@ metrics! {
         attributes: [BORDER_PEER],
     }
 
+    PEER_ITEMS: Counter = "tim.peer.items" {
+        unit: "{item}",
+        description: "items of the message path that were queued for other nodes",
+        attributes: [PEER_ITEM_KIND],
+    }
+
+    PEER_WRITES: Counter = "tim.peer.writes" {
+        unit: "{write}",
+        description: "writes to the connections with other nodes and the operator, each of which may carry many items",
+    }
+
     CLIENT_EVENTS: Counter = "tim.client.events" {
         unit: "{event}",
         description: "transient events for messenger clients, counted once per conversation",
