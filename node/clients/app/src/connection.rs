@@ -201,7 +201,7 @@ impl Core {
         (options.encoding, options.reconnect, options.confirm) = (ENCODING, None, Confirm::ByApplication);
         // The client's filter would confirm a duplicate whose first copy is not stored yet.
         options.limits.remembered_max = 0;
-        let messenger = MessengerOptions::default().local_store();
+        let messenger = MessengerOptions::default().local_store().batched_reads();
         let messenger = credential
             .into_iter()
             .fold(messenger, MessengerOptions::credential);

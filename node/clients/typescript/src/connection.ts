@@ -179,6 +179,7 @@ export class Connection {
     const { name, password: pwd, domain } = credentials;
     const keys = {
       "tim.extensions": extensions ? "1" : undefined,
+      "tim.batchedReads": extensions ? "1" : undefined,
       "tim.device": id,
       "tim.store": localStore ? "1" : undefined,
     };

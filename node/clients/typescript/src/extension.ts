@@ -146,6 +146,7 @@ export interface Response {
     offset?: number;
     text?: string;
     rewindEpoch?: number;
+    receipts?: { account: string; mid: number }[];
   };
   more?: boolean;
   token?: string;

@@ -240,10 +240,7 @@ export abstract class Session {
     } else if (command === Command.Stream) {
       this.#inbox.push([{ event: toStream(payload) }], confirm);
     } else if (command === Command.Extension && "event" in payload) {
-      const event = toNotification(payload as Response);
-      if (event?.[0] === "rewind") this.#learnEpoch(event[1].epoch);
-      else if (event) this.#inbox.push([{ event }], confirm);
-      else this.#receiveStreamed(payload as Response);
+      this.#receiveEvent(payload as Response);
     } else if (command === Command.Ack && payload.timType === Command.Offline && rejection(payload).temporary) {
       this.#syncTimer = setTimeout(() => this.post(Command.Offline), SYNC_RETRY_MS);
     } else if (RESPONSES.has(command)) {
@@ -251,6 +248,15 @@ export abstract class Session {
       if (error) this.notify(["error", error]);
     }
     this.#pump();
+  }
+
+  #receiveEvent({ event: received }: Response): void {
+    for (const single of received?.receipts?.map((receipt) => ({ ...received, ...receipt })) ?? [received]) {
+      const event = toNotification({ event: single });
+      if (event?.[0] === "rewind") this.#learnEpoch(event[1].epoch);
+      else if (event) this.#inbox.push([{ event }], () => {});
+      else this.#receiveStreamed({ event: single });
+    }
   }
 
   #receiveStreamed({ event }: Response): void {

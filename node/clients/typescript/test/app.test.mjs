@@ -464,3 +464,11 @@ test("a release's storage opens offline, and sends its outbox", { timeout: 120_0
     await checkReleased(context, await encryptedStorage(encrypted, new Uint8Array(32).fill(7)), facts);
   }
 });
+
+test("one read event can carry several positions", async (context) => {
+  const { messenger, socket } = await open(context, memoryStorage());
+  const timeline = messenger.timeline({ room: "r" });
+  socket.answer();
+  socket.push([98], { event: { kind: "read", room: "r", receipts: [{ account: "a", mid: 1 }, { account: "b", mid: 2 }] } });
+  assert.deepEqual((await until(timeline, ({ receipts }) => receipts.b)).receipts, { a: 1, b: 2 });
+});

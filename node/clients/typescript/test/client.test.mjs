@@ -42,7 +42,7 @@ test("a server without command 98 fails the new calls and serves the old ones", 
   client.on("error", ({ kind }) => errors.push(kind));
   void client.connect();
   const [socket, { extend }] = await login();
-  assert.deepEqual(extend, { "tim.extensions": "1", "tim.device": "phone" });
+  assert.deepEqual(extend, { "tim.extensions": "1", "tim.batchedReads": "1", "tim.device": "phone" });
   socket.answer();
   await new Promise(setImmediate);
   const [limits, room] = [client.limits(), client.createRoom("notes")];

@@ -166,7 +166,13 @@ fn credential_of(auth: &TimAuth) -> Option<&str> {
 /// The rest of a login's `extend` is shown to other accounts.
 fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
     let count = extend.len();
-    let options = [login::CREDENTIAL, login::DEVICE, login::EXTENSIONS, login::STORE];
+    let options = [
+        login::BATCHED_READS,
+        login::CREDENTIAL,
+        login::DEVICE,
+        login::EXTENSIONS,
+        login::STORE,
+    ];
     extend.retain(|key, _| !options.contains(&key.as_str()));
     (count == 0 || !extend.is_empty()).then_some(extend)
 }

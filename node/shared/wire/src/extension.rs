@@ -51,6 +51,8 @@ pub mod login {
 
     /// With the value `1`, the session receives edits, reactions and events.
     pub const EXTENSIONS: &str = "tim.extensions";
+    /// With the value `1`, one `read` event may carry the positions of several members. It has no effect without [`EXTENSIONS`].
+    pub const BATCHED_READS: &str = "tim.batchedReads";
     /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
     pub const DEVICE: &str = "tim.device";
     /// With the value `1`, the device stores messages. It confirms every delivery itself, and its conversation list has

@@ -193,6 +193,7 @@ pub struct MessengerOptions {
     credential: Option<String>,
     failover: bool,
     local_store: bool,
+    batched_reads: bool,
     address: Option<Box<AddressLogin>>,
 }
 
@@ -223,6 +224,15 @@ impl MessengerOptions {
     pub fn credential(self, token: impl Into<String>) -> Self {
         Self {
             credential: Some(token.into()),
+            ..self
+        }
+    }
+
+    /// Lets the server send a room's `read` events in one frame. The application still receives them one by one.
+    #[must_use]
+    pub fn batched_reads(self) -> Self {
+        Self {
+            batched_reads: true,
             ..self
         }
     }
@@ -267,6 +277,9 @@ impl Client {
     ) -> Result<(Self, Events), ConnectError> {
         let mut keys = BTreeMap::from([(login::EXTENSIONS.to_owned(), "1".to_owned())]);
         keys.extend(messenger.device.map(|id| (login::DEVICE.to_owned(), id)));
+        if messenger.batched_reads {
+            keys.insert(login::BATCHED_READS.to_owned(), "1".to_owned());
+        }
         if messenger.local_store {
             keys.insert(login::STORE.to_owned(), "1".to_owned());
         }

@@ -253,6 +253,15 @@ impl Session {
                     self.observe_rewind_epoch(event.rewind_epoch.unwrap_or_default(), now);
                     return Ok(());
                 }
+                if let Some(batch) = response.event.as_ref().filter(|event| event.receipts.is_some()) {
+                    for read in batch.single_reads() {
+                        let payload = read.encode_payload(self.encoding);
+                        self.output
+                            .events
+                            .push_back(Event::Frame(ServerFrame { payload, ..frame }));
+                    }
+                    return Ok(());
+                }
                 if self.rewinds.responded(&response) || self.calls.responded(response) {
                     return Ok(());
                 }

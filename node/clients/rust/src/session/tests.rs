@@ -414,3 +414,25 @@ fn extension_requests_end_by_id_ack_timeout_or_disconnect() {
     assert_eq!(lost.try_recv().unwrap(), Err(RequestError::Disconnected));
     assert!(session.output.events.is_empty());
 }
+
+#[test]
+fn batch_of_reads_becomes_single_events() {
+    let events = |payloads: &[&str]| {
+        let mut session = session(|options| options.encoding = Encoding::Json);
+        for fields in payloads {
+            let json = format!(r#"{{"event":{{"kind":"read","room":"r",{fields}}}}}"#);
+            let frame = [&[extension::COMMAND], json.as_bytes()].concat();
+            session.receive(frame.into(), Instant::now()).unwrap();
+        }
+        Vec::from_iter(session.output.events.iter().map(|event| match event {
+            Event::Frame(frame) => session.decode::<TimResponse>(frame).unwrap(),
+            other => panic!("{other:?}"),
+        }))
+    };
+    let batch = events(&[r#""receipts":[{"account":"a","mid":1},{"account":"b","mid":2}]"#]);
+    assert_eq!(batch.len(), 2);
+    assert_eq!(
+        batch,
+        events(&[r#""account":"a","mid":1"#, r#""account":"b","mid":2"#])
+    );
+}

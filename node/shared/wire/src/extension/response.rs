@@ -340,6 +340,25 @@ wire_struct! {
     since "0.5.0" {
         /// `rewind`: the new rewind epoch.
         optional 9 "rewindEpoch" rewind_epoch: i64,
+        /// `read`: several positions, in place of `account` and `mid`. Only after a login with `tim.batchedReads`.
+        optional 10 "receipts" receipts: Vec<TimReceipt>,
+    }
+}
+
+impl TimEvent {
+    /// Returns one response for each of the event's `receipts`, as a session without batches receives them.
+    pub fn single_reads(&self) -> impl Iterator<Item = TimResponse> {
+        self.receipts.iter().flatten().map(|receipt| TimResponse {
+            event: Some(Self {
+                kind: self.kind.clone(),
+                peer: self.peer.clone(),
+                room: self.room.clone(),
+                account: Some(receipt.account.clone()),
+                mid: Some(receipt.mid),
+                ..Self::default()
+            }),
+            ..TimResponse::default()
+        })
     }
 }
 
