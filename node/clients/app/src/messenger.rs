@@ -195,6 +195,16 @@ impl Messenger {
             .map(Arc::new)
     }
 
+    /// Sets whether only [`Timeline::load_receipts`] fetches the receipts of a room with over 100 members. By default, a new
+    /// timeline does too.
+    pub async fn set_receipts_on_demand(&self, on_demand: bool) -> Result<()> {
+        let set = move |state: &mut State| {
+            state.receipts_on_demand = on_demand;
+            Ok(())
+        };
+        self.core.shared.with(set).await
+    }
+
     /// Disconnects, so that the server sends push notifications. Call it when the app enters the background.
     pub async fn suspend(&self) {
         let mut task = self.task.lock().await;

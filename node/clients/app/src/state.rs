@@ -69,6 +69,8 @@ pub(crate) struct Live {
     /// When each account's indicator ends.
     pub(crate) typing: BTreeMap<String, Instant>,
     pub(crate) receipts: BTreeMap<String, i64>,
+    /// Whether all pages of receipts have been fetched since a timeline was last opened.
+    pub(crate) has_all_receipts: bool,
 }
 
 impl Live {
@@ -83,6 +85,7 @@ pub(crate) struct State {
     pub(crate) account: Account,
     pub(crate) local: HashMap<ConversationId, Local>,
     pub(crate) live: HashMap<ConversationId, Live>,
+    pub(crate) receipts_on_demand: bool,
     /// Counts the logins, so that only the latest one saves the device's keys.
     pub(crate) logins: u64,
     /// Set from a rewind until the timelines have been verified a second time.
@@ -121,6 +124,7 @@ impl State {
             store,
             local,
             live: HashMap::new(),
+            receipts_on_demand: false,
             logins: 0,
             is_rewind_recent: false,
             delivered_since_sync: HashSet::new(),
@@ -243,7 +247,9 @@ impl State {
         for id in self.server_conversations() {
             self.edit(&id)?.listed = None;
             self.apply(&id, Input::Rewind)?;
-            self.live.entry(id).or_default().receipts.clear();
+            let live = self.live.entry(id).or_default();
+            live.receipts.clear();
+            live.has_all_receipts = false;
         }
         self.is_rewind_recent = true;
         self.events.push(Event::Rewind);

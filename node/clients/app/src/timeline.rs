@@ -98,6 +98,12 @@ impl Timeline {
         Ok(self.read().await?.0.details.has_older)
     }
 
+    /// Fetches the read positions of all members. Up to 100 members, they stay current without it.
+    pub async fn load_receipts(&self) -> Result<()> {
+        let link = self.core.link()?;
+        Box::pin(link.load_receipts(&self.id, true)).await
+    }
+
     /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after a restart.
     pub async fn send(&self, message: Outgoing) -> Result<i64> {
         let mut unsent = entry(Action::Message, Some(message.text));
@@ -247,6 +253,7 @@ impl Timeline {
             let live = state.live.entry(name).or_default();
             live.windows.retain(|window| window.strong_count() > 0);
             live.windows.push(handle);
+            live.has_all_receipts = false;
             Ok(live.changed.subscribe())
         };
         let (changed, shown) = (core.shared.with(register).await?, Mutex::default());

@@ -472,3 +472,41 @@ test("one read event can carry several positions", async (context) => {
   socket.push([98], { event: { kind: "read", room: "r", receipts: [{ account: "a", mid: 1 }, { account: "b", mid: 2 }] } });
   assert.deepEqual((await until(timeline, ({ receipts }) => receipts.b)).receipts, { a: 1, b: 2 });
 });
+
+for (const [members, receiptsOnDemand, onOpening, onReconnect] of [[100, false, 1, 1], [500, false, 5, 0], [500, true, 0, 0]]) {
+  test(`a reconnect takes at most 4 requests with ${members} members, receiptsOnDemand ${receiptsOnDemand}`, async (context) => {
+    const { messenger, login, socket: first } = await open(context, memoryStorage(), { receiptsOnDemand });
+    const serve = (socket) => {
+      socket.on("sent", () => {
+        const frame = socket.sent.at(-1);
+        if (frame[0] !== (98 | 128)) return;
+        const { id, op, token } = JSON.parse(frame.subarray(1));
+        const page = Number(token ?? 0) + 1;
+        const responses = {
+          conversations: { token: "t", conversations: [{ key: "k", room: "r", timestamp: 1, members }] },
+          receipts: { token: String(page), more: page * 100 < members, receipts: [{ account: `a${page}`, mid: 1 }] },
+        };
+        queueMicrotask(() => socket.push([98], { id, ...responses[op] }));
+      });
+      socket.answer();
+    };
+    const timeline = messenger.timeline({ room: "r" });
+    const pages = async (socket) => {
+      await until(timeline, ({ isCurrent }) => isCurrent);
+      await tick();
+      return on(socket).sent(98).filter((body) => JSON.parse(body).op === "receipts").length;
+    };
+    serve(first);
+    await until(messenger.conversations, ({ length }) => length === 1);
+    assert.equal(await pages(first), onOpening);
+    const next = login();
+    first.drop();
+    messenger.resume();
+    const [second] = await next;
+    serve(second);
+    assert.equal(await pages(second), onReconnect);
+    assert.ok(second.sent.slice(1).length <= 4, String(second.sent));
+    timeline.refresh();
+    await until(timeline, ({ receipts }) => Object.keys(receipts).length === members / 100);
+  });
+}

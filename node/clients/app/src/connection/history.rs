@@ -1,6 +1,7 @@
 //! Compares the shown messages with the server's history.
 
 use tim_client::wire::ErrorCode;
+use tim_client::wire::complete::{TimRequest, op};
 use tokio::sync::OwnedMutexGuard;
 
 use super::Link;
@@ -9,6 +10,8 @@ use crate::timeline_state::{END, Input, Messages as _, Page};
 use crate::{ConversationId, Error, Result, convert};
 
 pub(super) const PAGE_SIZE: u32 = 100;
+/// Larger rooms send no `read` events, and their receipts take several pages.
+const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 /// The rejections that mean that this account can read nothing in a conversation.
 const NO_ACCESS: [ErrorCode; 4] = [
     ErrorCode::PermissionDenied,
@@ -37,7 +40,11 @@ impl Link {
                 return Ok(());
             };
             let before = (end < END).then(|| end + 1);
-            let (page, ()) = tokio::join!(self.page(id, before, PAGE_SIZE), self.load_receipts(id, before));
+            // The timeline works without receipts.
+            let (page, _) = tokio::join!(
+                self.page(id, before, PAGE_SIZE),
+                self.refresh_receipts(id, before)
+            );
             self.shared.apply(id, Input::Page(page?)).await?;
         }
     }
@@ -91,23 +98,52 @@ impl Link {
         Ok(page)
     }
 
-    /// Loads a room's read positions along with its newest page. The timeline works without them.
-    async fn load_receipts(&self, id: &ConversationId, before: Option<i64>) {
-        let (ConversationId::Room { .. }, None, Ok(chat)) = (id, before, id.chat()) else {
-            return;
+    /// Loads a room's read positions along with its newest page. After a reconnect, that takes at most one request.
+    async fn refresh_receipts(&self, id: &ConversationId, before: Option<i64>) -> Result<()> {
+        let (ConversationId::Room { .. }, None, name) = (id, before, id.clone()) else {
+            return Ok(());
         };
-        let (id, receipts) = (
-            id.clone(),
-            self.client().receipts(&chat).await.unwrap_or_default(),
-        );
-        let store = |state: &mut State| {
-            let known = &mut state.live.entry(id).or_default().receipts;
+        let plan = move |state: &mut State| {
+            let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
+            let is_small = listed.is_none_or(|listed| listed.conversation.members <= SMALL_ROOM_MEMBERS_MAX);
+            let has_all = state.live.get(&name).is_some_and(|live| live.has_all_receipts);
+            Ok((is_small, !has_all && !state.receipts_on_demand))
+        };
+        match self.shared.with(plan).await? {
+            (false, false) => Ok(()),
+            (_, wants_all) => Box::pin(self.load_receipts(id, wants_all)).await,
+        }
+    }
+
+    /// Loads all read positions, or their first page.
+    pub(crate) async fn load_receipts(&self, id: &ConversationId, wants_all: bool) -> Result<()> {
+        let receipts = match id {
+            ConversationId::Room { room } if !wants_all => {
+                let request = TimRequest {
+                    op: op::RECEIPTS.to_owned(),
+                    room: Some(room.clone()),
+                    limit: Some(SMALL_ROOM_MEMBERS_MAX.cast_signed()),
+                    ..TimRequest::default()
+                };
+                self.client()
+                    .call_complete(request)
+                    .await?
+                    .receipts
+                    .unwrap_or_default()
+            }
+            _ => self.client().receipts(&id.chat()?).await?,
+        };
+        let id = id.clone();
+        let store = move |state: &mut State| {
+            let live = state.live.entry(id).or_default();
+            live.has_all_receipts |= wants_all;
             for receipt in receipts {
-                let mid = known.entry(receipt.account).or_default();
+                let mid = live.receipts.entry(receipt.account).or_default();
                 *mid = receipt.mid.max(*mid);
             }
+            live.changed.send_replace(());
             Ok(())
         };
-        let _ = self.shared.with(store).await;
+        self.shared.with(store).await
     }
 }

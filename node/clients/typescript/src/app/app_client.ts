@@ -2,6 +2,7 @@
 
 import { Client } from "../client.ts";
 import { Code, TimError } from "../errors.ts";
+import { type Response, toTarget } from "../extension.ts";
 import {
   type Content,
   type Conversation,
@@ -43,6 +44,10 @@ export class AppClient extends Client {
     const keys = this.e2ee?.keys;
     if (keys && this.state === "online")
       await cancellable(undefined, KEY_SYNC_MS, () => keys.refresh()).catch(() => {});
+  }
+
+  firstReceipts(conversation: Conversation, limit: number): Promise<Response> {
+    return this.request("receipts", { ...toTarget(conversation), limit });
   }
 
   /** Like `edit`, `react` and `revoke`, but a repetition with the same `id` takes effect once. */

@@ -30,6 +30,8 @@ export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensio
   storage: AppStorage;
   /** The number of messages that each conversation keeps in the storage. Default: 1,000. */
   messagesMax?: number;
+  /** In rooms of over 100 members, a timeline fetches receipts only on `refresh`. Default: also when it opens. */
+  receiptsOnDemand?: boolean;
 }
 
 export interface Status {
@@ -93,7 +95,12 @@ export class Messenger {
   readonly status: Observable<Status> = this.#status;
 
   /** Resolves once it has read the storage, without waiting for the network. It then connects until it is closed. */
-  static async open({ storage, messagesMax = 1000, ...options }: MessengerOptions): Promise<Messenger> {
+  static async open({
+    storage,
+    messagesMax = 1000,
+    receiptsOnDemand = false,
+    ...options
+  }: MessengerOptions): Promise<Messenger> {
     if (!storage?.read || !storage.write) throw new TypeError("the option storage needs the methods read and write");
     if (!(Number.isInteger(messagesMax) && messagesMax >= 1)) throw new RangeError("messagesMax must be at least 1");
     let report = (_: StorageError) => {};
@@ -101,15 +108,20 @@ export class Messenger {
     const saved = await readSaved(store, options.device?.id);
     const device = { ...options.device, id: saved.device.id };
     const client = new AppClient({ ...options, device, localStore: true, sync: saved.list ?? true });
-    const messenger = new Messenger(client, store, messagesMax, saved);
+    const messenger = new Messenger(client, store, { messagesMax, receiptsOnDemand }, saved);
     report = (error) => messenger.#failed(error);
     return messenger;
   }
 
-  private constructor(client: AppClient, store: Store, messagesMax: number, saved: Saved) {
+  private constructor(
+    client: AppClient,
+    store: Store,
+    options: Pick<TimelineHost, "messagesMax" | "receiptsOnDemand">,
+    saved: Saved,
+  ) {
     const login = () => (client.state === "online" ? this.#logins : 0);
     const [changed, failed] = [(chat: Chat) => this.#changed(chat), (error: Error) => this.#failed(error)];
-    const host = { client, store, messagesMax, login, changed, failed };
+    const host = { ...options, client, store, login, changed, failed };
     this.#client = client;
     this.#host = {
       ...host,
@@ -268,7 +280,7 @@ export class Messenger {
   /** Makes the timelines compare what they show with the server's history. */
   #verify(): void {
     for (const chat of this.#chats.values()) chat.state.stale();
-    for (const view of this.#views.values()) view.refresh();
+    for (const view of this.#views.values()) view.verify();
   }
 
   /** The client confirms a delivery once this has resolved. */

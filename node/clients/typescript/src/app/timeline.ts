@@ -1,12 +1,11 @@
 // The view of one conversation: its newest messages, which it verifies against the server's history while subscribed.
 
 import { backoffMs } from "../backoff.ts";
-import type { Client } from "../client.ts";
 import { Code, isOutage, TimError } from "../errors.ts";
 import type { HistoryMessage } from "../extension.ts";
 import { asContent, type Content, type Conversation } from "../model.ts";
 import { type Item, isPending, type Range } from "../timeline_state.ts";
-import type { Change } from "./app_client.ts";
+import type { AppClient, Change } from "./app_client.ts";
 import { type Chat, PAGE_MESSAGES, toStoredMessage } from "./chat.ts";
 import type { Deferred } from "./deferred.ts";
 import { Computed, type Observable, reuse } from "./observable.ts";
@@ -16,6 +15,8 @@ import { BACKOFF_MS } from "./retry.ts";
 import { Key, type Store } from "./store.ts";
 
 const TYPING_MS = 5000;
+/** Larger rooms send no `read` events, and their receipts take several pages. */
+const SMALL_ROOM_MEMBERS_MAX = 100;
 
 export interface TimelineItem extends Partial<Omit<HistoryMessage, "conversation" | "excluded">> {
   /** For React. It stays the same when an unsent message is stored. */
@@ -48,7 +49,7 @@ export interface TimelineSnapshot {
   draft: string;
   /** The accounts that are typing. */
   typing: readonly string[];
-  /** The newest `mid` that each member has read. */
+  /** The newest `mid` that each member has read. Above 100 members, it is as of the first subscription or `refresh`. */
   receipts: Readonly<Record<string, number>>;
 }
 
@@ -67,7 +68,7 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   cancel(id: string): Promise<void>;
   /** Shows 50 more messages: those in the storage at once, and the others when online. */
   loadOlder(): void;
-  /** Fetches the items again, for example after this device has received its encryption keys. */
+  /** Fetches the items and receipts again, for example after this device has received its encryption keys. */
   refresh(): void;
   /** Marks the newest item as read. The server learns of it once there is a connection, also after a restart. */
   markRead(): Promise<void>;
@@ -76,10 +77,11 @@ export interface Timeline extends Observable<TimelineSnapshot> {
 
 export interface TimelineHost {
   readonly store: Store;
-  readonly client: Client;
+  readonly client: AppClient;
   readonly outbox: Outbox;
   readonly deferred: Deferred;
   readonly messagesMax: number;
+  readonly receiptsOnDemand: boolean;
   /** The number of logins so far, or 0 while offline. */
   login(): number;
 }
@@ -110,6 +112,8 @@ export class TimelineView implements Timeline {
   #typing = new Map<string, ReturnType<typeof setTimeout>>();
   #receipts: Record<string, number> = {};
   #hasReceipts = false;
+  /** Whether the next fetch of receipts covers a room of any size. */
+  #wantsAllReceipts: boolean;
   /** The newest message that the window has grown for. */
   #newest = Infinity;
   #rewinds: number;
@@ -124,6 +128,7 @@ export class TimelineView implements Timeline {
     this.#host = host;
     this.#chat = chat;
     this.#rewinds = chat.state.rewinds;
+    this.#wantsAllReceipts = !host.receiptsOnDemand;
   }
 
   get conversation(): Conversation {
@@ -163,6 +168,12 @@ export class TimelineView implements Timeline {
   }
 
   refresh(): void {
+    this.#wantsAllReceipts = true;
+    this.verify();
+  }
+
+  /** Compares the items with the server's history again. */
+  verify(): void {
     this.#chat.state.stale();
     this.#hasReceipts = false;
     this.connectionChanged();
@@ -208,6 +219,7 @@ export class TimelineView implements Timeline {
     const chat = this.#chat;
     if (this.#rewinds !== chat.state.rewinds) {
       [this.#rewinds, this.#receipts, this.#hasReceipts, this.#error] = [chat.state.rewinds, {}, false, undefined];
+      this.#wantsAllReceipts ||= !this.#host.receiptsOnDemand;
     }
     const isMember = chat.summary?.invited === false;
     if (isMember && !this.#isMember) this.#error = undefined;
@@ -232,6 +244,7 @@ export class TimelineView implements Timeline {
     const { hasSubscribers } = this.#snapshot;
     if (hasSubscribers === this.#chat.shown > 0) return;
     [this.#chat.shown, this.#newest, this.#error] = [hasSubscribers ? PAGE_MESSAGES : 0, Infinity, undefined];
+    this.#wantsAllReceipts ||= !this.#host.receiptsOnDemand;
     if (hasSubscribers) this.#open().catch((error) => this.#failed(error));
     else this.#snapshot.changed();
   }
@@ -259,7 +272,7 @@ export class TimelineView implements Timeline {
   async #fetch(): Promise<void> {
     const chat = this.#chat;
     if (this.#isFetching || this.#error || chat.shown === 0 || !chat.isLoaded || !this.#host.login()) return;
-    if (!this.#hasReceipts) this.#fetchReceipts();
+    if (!this.#hasReceipts) void this.#fetchReceipts();
     const [, high] = this.#gap() ?? [];
     if (high === undefined) return;
     this.#isFetching = true;
@@ -274,13 +287,22 @@ export class TimelineView implements Timeline {
   }
 
   /** The timeline works without them, and the next login fetches them again. */
-  #fetchReceipts(): void {
-    this.#hasReceipts = true;
-    const { rewinds } = this.#chat.state;
-    this.#host.client.receipts(this.conversation).then(
-      (receipts) => rewinds === this.#chat.state.rewinds && [...receipts].map((each) => this.setReceipt(...each)),
-      () => {},
-    );
+  async #fetchReceipts(): Promise<void> {
+    const [{ client }, { rewinds }, wantsAll] = [this.#host, this.#chat.state, this.#wantsAllReceipts];
+    if (!wantsAll && (this.#chat.summary?.members ?? 0) > SMALL_ROOM_MEMBERS_MAX) return;
+    [this.#hasReceipts, this.#wantsAllReceipts] = [true, false];
+    const show = (account: string, mid: number) =>
+      rewinds === this.#chat.state.rewinds && this.setReceipt(account, mid);
+    try {
+      if (wantsAll) {
+        for (const [account, mid] of await client.receipts(this.conversation)) show(account, mid);
+      } else {
+        const page = await client.firstReceipts(this.conversation, SMALL_ROOM_MEMBERS_MAX);
+        for (const { account, mid } of page.receipts ?? []) show(account, mid);
+      }
+    } catch {
+      this.#wantsAllReceipts ||= wantsAll;
+    }
   }
 
   #failed(error: Error): void {
