@@ -41,6 +41,9 @@ use tim_node_service::{TenantSession, Turns};
 use tim_wire::Encoding;
 use tokio_tungstenite::WebSocketStream;
 
+/// The longest wait of a login for its presence owner. The registration is retried afterwards.
+const REGISTRATION_TIMEOUT_MS: u64 = 1_000;
+
 /// A client's WebSocket.
 pub(super) type Socket = WebSocketStream<ClientStream>;
 
@@ -70,6 +73,8 @@ pub(crate) struct Connection {
     armed: Option<Moment>,
     unflushed: bool,
     close_by: Option<Moment>,
+    /// Set from the login until presence lookups find the session.
+    registering_until: Option<Moment>,
     /// Set if the client was rejected temporarily.
     turned_away: Option<Box<Rejection>>,
     probe: Probe,
@@ -159,6 +164,7 @@ impl Connection {
             armed: None,
             unflushed: false,
             close_by: None,
+            registering_until: None,
             turned_away: None,
             probe: Probe::default(),
             is_tomcat: false,
@@ -224,8 +230,10 @@ impl Connection {
         }
     }
 
-    /// Marks the connection as authenticated.
+    /// Marks the connection as authenticated. It neither reads nor writes until its session is registered, so a user is reachable once
+    /// the login is acknowledged, and a logout cannot overtake the registration.
     pub(crate) fn logged_in(&mut self) {
+        self.registering_until = Some(clock::now().plus_ms(REGISTRATION_TIMEOUT_MS));
         self.unauthenticated = None;
         self.flow.lift();
     }
@@ -263,7 +271,10 @@ impl Connection {
     fn poll_wake(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
         // First, so that its refusals are written now.
         let _ = self.poll_moderation(context);
-        if let Err(error) = self.poll_write(socket, context) {
+        self.registering_until.take_if(|until| *until <= clock::now());
+        if self.registering_until.is_none()
+            && let Err(error) = self.poll_write(socket, context)
+        {
             tracing::debug!(%error, "a connection broke");
             return Poll::Ready(last_words(socket, context));
         }
@@ -336,6 +347,7 @@ impl Connection {
         };
         let standstill = self.arriving.as_ref().and_then(|arriving| arriving.deadline());
         let earlier = earliest(earliest(self.close_by, standstill), self.probe.deadline());
+        let earlier = earliest(earlier, self.registering_until);
         let deadline = earliest(earlier, Some(deadline)).unwrap_or(deadline);
         // Always in the future, so that an overdue deadline cannot make the task spin.
         let deadline = deadline.max(now.plus_ms(1));

@@ -152,17 +152,6 @@ impl Administered {
         (code, serde_json::from_slice(&body).unwrap_or_default())
     }
 
-    /// Waits until a node's presence lookup finds the account.
-    pub async fn await_online(&self, node: usize, account: &str) {
-        let path = format!("/accounts/{account}/sessions");
-        let online = async {
-            while self.get(node, &path).await.1["online"] != true {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(super::PATIENCE, online).await.unwrap();
-    }
-
     /// Registers an account through the admin API, and returns its ID.
     pub async fn register(&self, name: &str) -> String {
         let body = json!({"name": name, "password": "secret", "domain": DOMAIN});

@@ -524,6 +524,11 @@ log_filter = "info,tim_node=debug"
         self.set_link(one, other, Mode::BlackHole);
     }
 
+    /// Delays the connections between two nodes in each direction. Needs paused time.
+    pub fn delay(&self, one: usize, other: usize, latency: Duration) {
+        self.set_link(one, other, Mode::Open(latency));
+    }
+
     pub fn heal(&self, one: usize, other: usize) {
         self.set_link(one, other, Mode::OPEN);
     }

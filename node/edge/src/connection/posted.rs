@@ -6,6 +6,7 @@ use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_core::session::Event;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{CloseReason, Input};
 use tim_wire::ClientFrame;
@@ -65,6 +66,9 @@ impl Connection {
     }
 
     fn input(&mut self, edge: &Edge, input: Input) {
+        if matches!(&input, Input::Core(event) if matches!(**event, Event::Registered)) {
+            self.registering_until = None;
+        }
         match input {
             Input::Outcome {
                 key,

@@ -75,7 +75,7 @@ impl Connection {
         let ends = self.out.closing().is_some() || self.turned_away.is_some();
         let holds = self.mailboxes.as_deref().is_some_and(MailboxUse::is_busy);
         let waits = !self.operations.is_empty() || self.background.is_full();
-        full || ends || holds || waits || self.out.is_behind()
+        full || ends || holds || waits || self.out.is_behind() || self.registering_until.is_some()
     }
 
     /// Writes queued frames for as long as the socket accepts them.

@@ -82,13 +82,11 @@ async fn login_within_the_interval_is_refused(nodes: usize) {
     let sessions = "[sessions]\nlogin_interval_seconds = 8\nlogin_timeout_millis = 60000\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
     let admin = Administered::start_steady(nodes, sessions).await;
     let (cluster, name) = (&admin.cluster, "bob");
-    let account = cluster.register(0, name).await;
+    cluster.register(0, name).await;
     let port = cluster.port(0);
     let token = raw::post(port, Command::Token, Encoding::Json, &raw::auth(name, "secret")).await;
     let (mut first, ack) = log_in(cluster, 0, &of_class(name, 1)).await;
     assert!(ack.ok);
-    // A session reaches the presence registry after its login is acknowledged.
-    admin.await_online(1, &account).await;
     // A refused login does not consume the token.
     let auth = TimAuth {
         token: token.n.map(Token::Text),

@@ -365,7 +365,11 @@ async fn nodes_with_different_stores_find_each_others_sessions() {
             .login(number % 4, &format!("absent{number}"))
             .await;
         for node in 0..4 {
-            chat.admin.await_online(node, &account).await;
+            let (_, body) = chat
+                .admin
+                .get(node, &format!("/accounts/{account}/sessions"))
+                .await;
+            assert_eq!(body["online"], true);
         }
     }
     chat.recovers("across stores").await;
