@@ -81,7 +81,7 @@ impl Home for Services {
                 }
             }
         });
-        let replies = ReceiverStream::new(answers).filter_map(|answer| convert::answer(answer).map(Ok));
+        let replies = answers.filter_map(|answer| convert::answer(answer).map(Ok));
         Ok(Response::new(Box::pin(replies)))
     }
 }
@@ -143,14 +143,12 @@ impl Services {
     /// Returns the sessions that are not on this node.
     fn receive_relayed(&self, request: peer::RelayRequest) -> Option<Vec<u64>> {
         let mut gone_sessions = Vec::new();
-        for mut entry in request.entries {
-            let more = std::mem::take(&mut entry.more_sessions);
-            let sessions = std::iter::once(entry.session).chain(more);
-            let relayed = Arc::new(relays::relayed(entry)?);
+        for entry in request.entries {
+            let to = relays::recipients(&entry)?;
             let gone = self
                 .service
                 .runtime
-                .post_relayed(sessions.map(SessionId), &relayed);
+                .post_to(&to, &Arc::new(relays::relayed(entry)?));
             gone_sessions.extend(gone.into_iter().map(|session| session.0));
         }
         Some(gone_sessions)

@@ -17,6 +17,7 @@ pub mod expiring;
 pub mod foreign_sessions;
 pub mod health;
 pub mod journal;
+mod keyed_queues;
 pub mod listener;
 pub mod log_limit;
 pub mod metrics;
@@ -34,4 +35,4 @@ pub mod supervisor;
 
 use tim_macros::boxed;
 
-pub use runtime::{Addresses, Handles, Runtime, Sessions, server_mark};
+pub use runtime::{Addresses, Handles, RoomRelays, Runtime, server_mark};

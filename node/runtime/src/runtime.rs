@@ -1,11 +1,13 @@
 //! The handles that the layers above use, and this node's sessions as the cluster knows them.
 
 mod changes;
+mod fan_out;
 mod lookups;
 mod relay;
+mod room_relays;
 mod tenants;
 
-pub use lookups::Sessions;
+pub use room_relays::RoomRelays;
 
 use crate::capacity::DescriptorBudget;
 use crate::databases::Databases;
@@ -19,7 +21,7 @@ use crate::peers::{Peers, ToPeer};
 use crate::session::{Input, LocalAccounts, SessionTable};
 use crate::streams::Streams;
 use arc_swap::ArcSwap;
-use lookups::SharedLookups;
+use fan_out::SharedLookups;
 use std::borrow::Borrow;
 
 use std::net::SocketAddr;
@@ -89,6 +91,7 @@ pub struct Handles {
     pub streams: Streams,
     pub journal: Arc<Journal>,
     pub shared_lookups: SharedLookups,
+    pub room_relays: RoomRelays,
     pub members: watch::Receiver<Arc<Members>>,
     pub view: ArcSwap<View>,
     pub takes_logins: AtomicBool,

@@ -17,22 +17,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Room, Standing};
-use tim_core::id::{AccountId, ConversationId, Mid, RoomId, SessionId};
+use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::expiring::ExpiringCache;
-use tim_node_runtime::session::{Relayed, SessionLocations};
-use tim_node_runtime::{Runtime, Sessions};
+use tim_node_runtime::session::{Outgoing, Relayed};
 use tim_wire::complete::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 use typing::{TYPING_INTERVAL, TYPISTS_MAX};
 
 /// In larger rooms, `typing` is not sent and `changed` goes only to the leaders and the affected accounts.
 const ROOM_MEMBERS_MAX: u32 = 1_000;
-/// In larger rooms, `read` goes only to the reader, and `typing` to the sessions of a recent lookup.
-const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 /// The pause after each batch, in which further events coalesce.
 const COALESCE_FOR: Duration = Duration::from_millis(100);
-/// Conversations per queue whose recipients are looked up concurrently, and the time allowed for one.
+/// Conversations per queue whose recipients are loaded concurrently, and the time allowed for one.
 const CONCURRENCY: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -65,7 +63,7 @@ pub struct Events {
     access: Arc<AccessControl>,
     addresses: Arc<Addresses>,
     audiences: Arc<Audiences>,
-    reads: CoalescingQueue<(AccountId, Chat), Mid>,
+    reads: CoalescingQueue<(AccountId, Chat), reads::Position>,
     typists: ExpiringCache<(AccountId, ConversationId), ()>,
 }
 
@@ -95,14 +93,6 @@ impl Events {
         }
     }
 
-    /// Queues a `read` event for the reader's sessions and for those who may see its read position.
-    pub fn notify_read(&self, reader: &AccountId, chat: &Chat, mid: Mid) {
-        let advance = |queued: &mut Mid| *queued = mid.max(*queued);
-        if self.reads.push((reader.clone(), chat.clone()), advance).is_none() {
-            self.runtime.metrics.client_events(1, event::READ, "dropped");
-        }
-    }
-
     /// Queues a `changed` event for one account's sessions.
     pub fn notify_own_change(&self, account: &AccountId, chat: &Chat) {
         let parties = match chat {
@@ -121,7 +111,7 @@ impl Events {
 }
 
 /// Sends the queued `changed` events. Never returns.
-async fn send_changed(runtime: &Runtime) {
+async fn send_changed(runtime: &Arc<Runtime>) {
     loop {
         send_changes(runtime, event::CHANGED, runtime.databases.changes.take().await).await;
         let dropped = runtime.databases.take_dropped_changes();
@@ -133,7 +123,7 @@ async fn send_changed(runtime: &Runtime) {
 }
 
 /// Sends the `pins` events that commits have queued. Never returns.
-async fn send_pins(runtime: &Runtime) {
+async fn send_pins(runtime: &Arc<Runtime>) {
     loop {
         send_changes(runtime, event::PINS, runtime.databases.pin_changes.take().await).await;
         tokio::time::sleep(COALESCE_FOR).await;
@@ -141,7 +131,7 @@ async fn send_pins(runtime: &Runtime) {
 }
 
 /// Sends an event of this `kind` for each changed conversation.
-async fn send_changes(runtime: &Runtime, kind: &'static str, batch: HashMap<ConversationId, Change>) {
+async fn send_changes(runtime: &Arc<Runtime>, kind: &'static str, batch: HashMap<ConversationId, Change>) {
     let send = |(id, change)| attempt(runtime, kind, Box::pin(send_change(runtime, kind, id, change)));
     let batch = futures::stream::iter(batch);
     batch.for_each_concurrent(CONCURRENCY, send).await;
@@ -158,7 +148,7 @@ async fn attempt(runtime: &Runtime, kind: &'static str, send: impl Future<Output
 }
 
 async fn send_change(
-    runtime: &Runtime,
+    runtime: &Arc<Runtime>,
     kind: &str,
     conversation: ConversationId,
     change: Change,
@@ -171,7 +161,7 @@ async fn send_change(
         }
         for account in recipients {
             let peer = if account == *one { other } else { one };
-            send_event(runtime, vec![account], &with_peer(&event, peer)).await;
+            runtime.send_event([account].into(), &outgoing(&with_peer(&event, peer)));
         }
         return Ok(());
     }
@@ -191,7 +181,7 @@ async fn send_change(
         .databases
         .active_in_room(&conversation, recipients)
         .await?;
-    send_event(runtime, recipients, &in_room(event, &room.id)).await;
+    runtime.send_event(recipients.into(), &outgoing(&in_room(event, &room.id)));
     Ok(())
 }
 
@@ -204,24 +194,10 @@ async fn members_up_to(runtime: &Runtime, room: &Room, members_max: u32) -> Resu
     Ok(Box::pin(members).await?)
 }
 
-async fn send_event(runtime: &Runtime, accounts: Vec<AccountId>, event: &TimEvent) {
-    let found = Box::pin(runtime.look_up_all(accounts)).await;
-    let sessions = found.into_iter().flat_map(|(_, sessions)| sessions).collect();
-    relay_event(runtime, &sessions, &[], event);
-}
-
-/// Sends an event to some of the accounts of a lookup.
-fn relay_to<'a>(
-    runtime: &Runtime,
-    found: &Sessions,
-    accounts: impl IntoIterator<Item = &'a AccountId>,
-    event: &TimEvent,
-) {
-    let sessions = accounts.into_iter().filter_map(|account| found.get(account));
-    relay_event(runtime, &sessions.flatten().cloned().collect(), &[], event);
-}
-
-fn relay_event(runtime: &Runtime, to: &SessionLocations, without: &[SessionId], event: &TimEvent) {
-    let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));
-    runtime.relay(to, without, &Arc::new(relayed));
+fn outgoing(event: &TimEvent) -> Outgoing {
+    Outgoing {
+        relayed: Arc::new(Relayed::Event(event.encode_payload(Encoding::Thrift))),
+        is_hint: event.kind == event::READ,
+        typing: None,
+    }
 }

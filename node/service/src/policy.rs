@@ -68,7 +68,7 @@ pub enum Ordering {
     Exclusive,
     /// It waits for the earlier requests. Later messages and confirmations do not wait, because it cannot affect them.
     Background,
-    /// It does not wait for background requests, because a later message must not overtake it.
+    /// It does not wait for background requests, and later messages do not wait for it.
     Immediate,
 }
 

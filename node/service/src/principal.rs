@@ -6,7 +6,7 @@ use local_store::LocalStore;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass, SessionId};
 use tim_core::tenant::Tenant;
-use tim_node_runtime::session::Sender;
+use tim_node_runtime::session::{Sender, TypingRequest};
 use tim_wire::Tid;
 
 /// An authenticated sender.
@@ -22,6 +22,8 @@ pub struct Principal {
     /// The account is a bot account. A bot credential of an ordinary account does not set it.
     pub is_bot: bool,
     pub(crate) local_store: Option<LocalStore>,
+    /// Set by a connection for its `typing` request, which later messages may overtake.
+    pub typing: Option<Arc<TypingRequest>>,
     tenant: Tenant,
     /// False for the system, and for an administrator without a tenant.
     pub(crate) is_confined: bool,
@@ -38,6 +40,7 @@ impl Principal {
             is_administered: false,
             is_bot: false,
             local_store: None,
+            typing: None,
             tenant: Tenant::default(),
             is_confined: true,
         }

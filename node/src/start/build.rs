@@ -197,10 +197,13 @@ fn runtime(
 ) -> (Arc<Runtime>, engine::Inputs, streams::Inputs) {
     let (engine, inputs) = engine::channel(engine_shards(&config));
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
+    let loaded = Arc::clone(&databases);
+    let is_busy = Arc::new(move || loaded.request_load.is_busy());
     let peers = Peers::new(
         links.clone(),
         engine.clone(),
         Arc::clone(&metrics),
+        is_busy,
         &config.limits,
     );
     let runtime = Arc::new(Runtime::from(Handles {
@@ -213,6 +216,7 @@ fn runtime(
         local_accounts: LocalAccounts::default(),
         foreign_sessions: Default::default(),
         shared_lookups: Default::default(),
+        room_relays: tim_node_runtime::RoomRelays::new(&config.limits),
         sessions: Arc::new(SessionTable::default()),
         view: ArcSwap::from_pointee(View::new(Vec::new())),
         takes_logins: AtomicBool::new(false),

@@ -3,7 +3,7 @@
 use crate::envelope::{Envelope, EnvelopeError};
 use bytes::Bytes;
 use std::sync::Arc;
-use tim_core::id::SessionId;
+use tim_core::id::{AccountId, RoomId, SessionId};
 use tim_proto::peer::v1 as peer;
 use tim_wire::complete::{TimEvent, TimResponse};
 use tim_wire::frame::{BigData, server_frame};
@@ -27,6 +27,30 @@ pub enum Relayed {
     BigData(BigData),
     /// A [`TimEvent`] in its thrift form. Only sessions that opted in to the extensions receive it.
     Event(Bytes),
+    /// A `typing` event, and the time of its request in Unix nanoseconds.
+    Typing(Bytes, i64),
+}
+
+/// The sessions of one node that get some content. Only [`Self::Sessions`] may be sent below feature level 4.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Recipients {
+    /// The result of a lookup.
+    Sessions(Vec<SessionId>),
+    /// Those of some accounts.
+    Accounts(Arc<[AccountId]>),
+    /// Those of a room's members, except one account.
+    Room(RoomId, AccountId),
+}
+
+impl Recipients {
+    /// Returns the size that counts against queue limits.
+    #[must_use]
+    pub fn account_bytes(&self) -> usize {
+        match self {
+            Self::Accounts(accounts) => accounts.iter().map(|account| account.as_str().len()).sum(),
+            Self::Sessions(_) | Self::Room(..) => 0,
+        }
+    }
 }
 
 impl Relayed {
@@ -35,7 +59,7 @@ impl Relayed {
     pub fn content_bytes(&self) -> usize {
         match self {
             Self::Message { body, .. } => body.len(),
-            Self::Presence(payload) | Self::Event(payload) => payload.len(),
+            Self::Presence(payload) | Self::Event(payload) | Self::Typing(payload, _) => payload.len(),
             Self::BigData(big_data) => big_data.data.len(),
         }
     }
@@ -47,7 +71,7 @@ impl Relayed {
     pub fn frame(&self, encoding: Encoding) -> Result<Bytes, EnvelopeError> {
         let (command, payload) = match self {
             Self::BigData(big_data) => return Ok(big_data.server_frame()),
-            Self::Event(payload) => {
+            Self::Event(payload) | Self::Typing(payload, _) => {
                 let response = TimResponse {
                     event: Some(TimEvent::decode_payload(payload, Encoding::Thrift)?),
                     ..TimResponse::default()
@@ -75,23 +99,42 @@ impl Relayed {
 /// Up to this many sessions each get their own copy, which every version understands. More share one copy.
 const TOLD_ALONE_MAX: usize = 16;
 
-/// Encodes transient content with its recipient sessions.
+/// Encodes transient content with its recipients.
 #[must_use]
-pub fn relay_request(relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>) -> peer::RelayRequest {
+pub fn relay_request(relayed: Vec<(Recipients, Arc<Relayed>)>) -> peer::RelayRequest {
     let mut entries = Vec::with_capacity(relayed.len());
-    for (sessions, relayed) in relayed {
-        let together = match sessions.len() {
-            ..=TOLD_ALONE_MAX => 1,
-            count => count,
-        };
-        entries.extend(sessions.chunks(together).filter_map(|sessions| {
-            let (first, more) = sessions.split_first()?;
-            Some(peer::RelayEntry {
-                session: first.0,
-                more_sessions: more.iter().map(|session| session.0).collect(),
+    for (to, relayed) in relayed {
+        match to {
+            Recipients::Sessions(sessions) => {
+                let together = match sessions.len() {
+                    ..=TOLD_ALONE_MAX => 1,
+                    count => count,
+                };
+                entries.extend(sessions.chunks(together).filter_map(|sessions| {
+                    let (first, more) = sessions.split_first()?;
+                    Some(peer::RelayEntry {
+                        session: first.0,
+                        more_sessions: more.iter().map(|session| session.0).collect(),
+                        ..relay_entry(&relayed)
+                    })
+                }));
+            }
+            Recipients::Accounts(accounts) if accounts.is_empty() => {}
+            Recipients::Accounts(accounts) => entries.push(peer::RelayEntry {
+                accounts: accounts
+                    .iter()
+                    .map(|account| account.as_str().to_owned())
+                    .collect(),
                 ..relay_entry(&relayed)
-            })
-        }));
+            }),
+            Recipients::Room(room, except) => entries.push(peer::RelayEntry {
+                room: Some(peer::RoomRecipients {
+                    room: room.as_str().to_owned(),
+                    except: except.as_str().to_owned(),
+                }),
+                ..relay_entry(&relayed)
+            }),
+        }
     }
     peer::RelayRequest { entries }
 }
@@ -118,6 +161,11 @@ pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
             event: Some(event.clone()),
             ..peer::RelayEntry::default()
         },
+        Relayed::Typing(event, at_ns) => peer::RelayEntry {
+            event: Some(event.clone()),
+            typed_at_ns: Some(*at_ns),
+            ..peer::RelayEntry::default()
+        },
         Relayed::BigData(big_data) => peer::RelayEntry {
             big_data: Some(peer::BigData {
                 command: u32::from(big_data.command.number()),
@@ -129,11 +177,27 @@ pub fn relay_entry(relayed: &Relayed) -> peer::RelayEntry {
     }
 }
 
+/// Decodes the recipients. Returns `None` if they are malformed.
+#[must_use]
+pub fn recipients(entry: &peer::RelayEntry) -> Option<Recipients> {
+    Some(if let Some(to) = &entry.room {
+        Recipients::Room(RoomId::new(&to.room).ok()?, AccountId::new(&to.except).ok()?)
+    } else if entry.accounts.is_empty() {
+        let sessions = std::iter::once(&entry.session).chain(&entry.more_sessions);
+        Recipients::Sessions(sessions.copied().map(SessionId).collect())
+    } else {
+        Recipients::Accounts(crate::presence::accounts(&entry.accounts)?.into())
+    })
+}
+
 /// Decodes relayed content. Returns `None` if it is malformed.
 #[must_use]
 pub fn relayed(entry: peer::RelayEntry) -> Option<Relayed> {
     if let Some(event) = entry.event {
-        return Some(Relayed::Event(event));
+        return Some(match entry.typed_at_ns {
+            Some(at_ns) => Relayed::Typing(event, at_ns),
+            None => Relayed::Event(event),
+        });
     }
     Some(match (entry.presence, entry.big_data) {
         (Some(presence), _) => Relayed::Presence(presence),
@@ -161,7 +225,8 @@ mod tests {
     fn many_sessions_of_a_node_share_one_copy() {
         let message = Arc::new(Relayed::Presence(Bytes::from_static(b"here")));
         let told = |count: u64| {
-            let request = relay_request(vec![((0..count).map(SessionId).collect(), Arc::clone(&message))]);
+            let to = Recipients::Sessions((0..count).map(SessionId).collect());
+            let request = relay_request(vec![(to, Arc::clone(&message))]);
             let sessions = request.entries.iter().map(|entry| 1 + entry.more_sessions.len());
             (request.entries.len(), sessions.sum::<usize>())
         };

@@ -17,10 +17,11 @@ use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{
-    CloseReason, Envelope, Hint, Input, Mailbox, Relayed, Requester, Routes, Sender, SharedMeter, Traces,
+    CloseReason, Envelope, Hint, Input, Mailbox, RecentSenders, Relayed, Requester, Routes, Sender,
+    SharedMeter, Traces, Typed,
 };
 use tim_node_service::{LocalStore, Principal};
-use tim_wire::extension::login::EXTENSIONS;
+use tim_wire::extension::login::{BATCHED_READS, EXTENSIONS};
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
 use tokio::sync::oneshot;
 
@@ -41,6 +42,8 @@ pub(crate) struct Live {
     pub(crate) encoding: Encoding,
     /// Whether the login opted in to edits, reactions and events.
     pub(crate) extensions: bool,
+    takes_batched_reads: bool,
+    recent_senders: RecentSenders,
     /// Whether it has logged in with a bot credential.
     pub(crate) is_bot: bool,
     /// Set if its device stores messages.
@@ -96,6 +99,8 @@ impl Live {
             sender,
             encoding,
             extensions: false,
+            takes_batched_reads: false,
+            recent_senders: RecentSenders::default(),
             is_bot: false,
             tenant: Tenant::default(),
             local_store: None,
@@ -122,8 +127,12 @@ impl Live {
         local_store: Option<LocalStore>,
     ) -> Self {
         self.local_store = local_store;
-        let value = login.and_then(|extend| extend.get(EXTENSIONS));
-        self.extensions = value.is_some_and(|value| value == "1");
+        let is_set = |key: &str| {
+            login
+                .and_then(|extend| extend.get(key))
+                .is_some_and(|value| value == "1")
+        };
+        (self.extensions, self.takes_batched_reads) = (is_set(EXTENSIONS), is_set(BATCHED_READS));
         self.core = self.core.with_extensions(self.extensions);
         self
     }
@@ -298,10 +307,15 @@ impl Live {
     }
 
     fn hint(&self, edge: &Edge, hint: &Hint, out: &mut Outbox) {
-        if self.extensions {
-            let frame = hint.frame(self.encoding);
-            let dropped = if self.takes(&frame) {
-                out.push_relayed(frame)
+        // Messages also overtake the transient frames of a client that is behind.
+        let is_late =
+            |typed| self.recent_senders.has_overtaken(typed) || out.is_behind() || out.unstored_bytes() > 0;
+        if !self.extensions || hint.typed.is_some_and(is_late) {
+            return;
+        }
+        for frame in hint.frames(self.encoding, self.takes_batched_reads) {
+            let dropped = if self.takes(frame) {
+                out.push_relayed(frame.clone())
             } else {
                 1
             };
@@ -312,7 +326,7 @@ impl Live {
     }
 
     fn relayed(&mut self, edge: &Edge, relayed: &Relayed, out: &mut Outbox) {
-        if matches!(relayed, Relayed::Event(_)) && !self.extensions {
+        if matches!(relayed, Relayed::Event(_) | Relayed::Typing(..)) && !self.extensions {
             return;
         }
         match relayed.frame(self.encoding) {
@@ -485,6 +499,12 @@ impl Live {
             tracing::warn!(%conversation, seq = entry.seq.0, %error, "a stored message cannot be delivered");
             None
         });
+        if self.extensions && entry.sender != self.account {
+            // A timestamp in the future must not suppress later typing.
+            let at_ns = entry.timestamp_ns.min(clock::wall_ns());
+            let room = entry.kind.is_of_room().then_some(conversation);
+            self.recent_senders.note(Typed::new(&entry.sender, room, at_ns));
+        }
         match (frame, sync_id) {
             (Some(frame), sync_id) => {
                 out.push(frame);

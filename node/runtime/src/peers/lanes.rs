@@ -1,5 +1,6 @@
 //! The stream that carries lanes to one peer: submissions out, responses back.
 
+use super::batches::Batches;
 use super::context::PeerContext;
 use super::stream::Stream;
 use super::{ToPeer, convert};
@@ -15,34 +16,30 @@ const STREAM_QUEUE: usize = 1_024;
 
 /// Sends submissions until the peer is removed. The stream is opened on demand. If it cannot be opened or breaks, the
 /// queued submissions are reported as lost once, and the lanes reopen.
-pub(super) async fn carry(way: PeerContext, mut queue: mpsc::Receiver<ToPeer>) {
+pub(super) async fn carry(way: PeerContext, mut queue: Batches<ToPeer>) {
     let mut stream: Option<Stream<AppendRequest>> = None;
-    while let Some(message) = queue.recv().await {
-        let Some(request) = convert::to_request(&message) else {
-            continue;
-        };
-        if stream.as_ref().is_none_or(Stream::is_over) {
-            stream = open(&way).await;
-        }
-        let sent = match &mut stream {
-            Some(stream) => stream.send(request).await,
-            None => false,
-        };
-        if !sent {
-            stream = None;
-            drain(&mut queue);
-            broken(&way);
+    while let Some(batch) = queue.next().await {
+        // Encoded first, so that the connection finds them all at once.
+        for request in Vec::from_iter(batch.iter().filter_map(convert::to_request)) {
+            if stream.as_ref().is_none_or(Stream::is_over) {
+                stream = open(&way).await;
+            }
+            let sent = match &mut stream {
+                Some(stream) => stream.send(request).await,
+                None => false,
+            };
+            if !sent {
+                stream = None;
+                queue.clear();
+                broken(&way);
+                break;
+            }
         }
     }
 }
 
 fn broken(way: &PeerContext) {
     way.engine.post(Input::StreamBroken(way.to.clone()));
-}
-
-/// Discards the submissions that were queued for a broken stream.
-fn drain(queue: &mut mpsc::Receiver<ToPeer>) {
-    while queue.try_recv().is_ok() {}
 }
 
 async fn open(way: &PeerContext) -> Option<Stream<AppendRequest>> {

@@ -4,6 +4,7 @@
 //! bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order), and presence
 //! (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
 
+mod batches;
 mod caller;
 mod context;
 pub mod convert;
@@ -12,13 +13,17 @@ mod lanes;
 mod send_tasks;
 mod stream;
 
+pub use batches::IsBusy;
 pub use caller::{caller, malformed};
 pub use exchange::LOOKUPS_MAX;
 
 use crate::backlog::Backlog;
 use crate::engine::{Engine, Input};
 use crate::metrics::Metrics;
-use crate::session::{Relayed, Traces};
+use crate::session::{Outgoing, Recipients, Traces};
+use batches::Batches;
+use futures::StreamExt as _;
+use futures::stream::{self as streams, BoxStream};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,6 +39,8 @@ use tokio::sync::mpsc;
 
 /// Capacity of each send queue. Further messages are dropped, and their senders retry.
 const QUEUE_MAX: usize = 32_768;
+/// Hints are dropped once this many of them, or of the deliveries, are queued.
+const HINT_BACKLOG_MAX: usize = 4_096;
 
 /// Why the sessions of an account end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,10 +59,7 @@ pub enum Ending {
 pub enum ToPeer {
     /// A message of the engine, with the trace contexts of the sampled messages in it.
     Engine(PeerMessage, Traces),
-    Relay {
-        sessions: Vec<SessionId>,
-        relayed: Arc<Relayed>,
-    },
+    Relay(Recipients, Outgoing),
     RememberPasswords {
         tags: Vec<TagBytes>,
     },
@@ -71,7 +75,8 @@ impl ToPeer {
             Self::Engine(Deliver(..), _) => "delivery",
             Self::Engine(PeerMessage::Lookup(..), _) => "lookup",
             Self::Engine(..) => "presence",
-            Self::Relay { .. } => "transient",
+            Self::Relay(_, outgoing) if outgoing.is_hint => "hint",
+            Self::Relay(..) => "transient",
             Self::RememberPasswords { .. } => "password",
         }
     }
@@ -82,6 +87,8 @@ impl ToPeer {
 struct SendQueues {
     lanes: mpsc::Sender<ToPeer>,
     deliveries: mpsc::Sender<ToPeer>,
+    /// They share the stream of the deliveries.
+    hints: mpsc::Sender<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
     /// Queued bytes of transient frames.
     relayed: Arc<Backlog>,
@@ -92,6 +99,7 @@ pub struct Peers {
     links: Links,
     engine: Engine,
     metrics: Arc<Metrics>,
+    is_busy: IsBusy,
     /// Maximum queued bytes of transient frames per peer.
     relayed_bytes_max: usize,
     send_queues: Mutex<HashMap<NodeName, Arc<SendQueues>>>,
@@ -106,11 +114,18 @@ impl std::fmt::Debug for Peers {
 }
 
 impl Peers {
-    pub fn new(links: Links, engine: Engine, metrics: Arc<Metrics>, limits: &tim_config::Limits) -> Self {
+    pub fn new(
+        links: Links,
+        engine: Engine,
+        metrics: Arc<Metrics>,
+        is_busy: IsBusy,
+        limits: &tim_config::Limits,
+    ) -> Self {
         Self {
             links,
             engine,
             metrics,
+            is_busy,
             relayed_bytes_max: limits.stream_bytes_per_node_max as usize,
             send_queues: Mutex::default(),
             answers: Mutex::default(),
@@ -151,16 +166,20 @@ impl Peers {
     }
 
     /// Queues a transient frame for sessions on another node. Returns whether there was room.
-    pub fn relay(&self, to: &NodeName, sessions: Vec<SessionId>, relayed: Arc<Relayed>) -> bool {
-        self.metrics.peer_items("transient", 1);
-        let (queues, bytes) = (self.queues_for(to), relayed.content_bytes());
+    pub fn relay(&self, node: &NodeName, to: Recipients, outgoing: Outgoing) -> bool {
+        let queues = self.queues_for(node);
+        let queue = match outgoing.is_hint {
+            true if QUEUE_MAX - queues.deliveries.capacity() >= HINT_BACKLOG_MAX => return false,
+            true => &queues.hints,
+            false => &queues.deliveries,
+        };
+        let bytes = outgoing.relayed.content_bytes() + to.account_bytes();
         if !queues.relayed.take(bytes) {
             return false;
         }
-        let sent = queues
-            .deliveries
-            .try_send(ToPeer::Relay { sessions, relayed })
-            .is_ok();
+        let message = ToPeer::Relay(to, outgoing);
+        self.metrics.peer_items(message.kind(), 1);
+        let sent = queue.try_send(message).is_ok();
         if !sent {
             queues.relayed.give_back(bytes);
         }
@@ -175,9 +194,11 @@ impl Peers {
         let (lanes, lanes_queue) = mpsc::channel(QUEUE_MAX);
         let (deliveries, deliveries_queue) = mpsc::channel(QUEUE_MAX);
         let (presence, presence_queue) = mpsc::channel(QUEUE_MAX);
+        let (hints, hints_queue) = mpsc::channel(HINT_BACKLOG_MAX);
         let queues = Arc::new(SendQueues {
             lanes,
             deliveries,
+            hints,
             presence,
             relayed: Arc::new(Backlog::new(self.relayed_bytes_max)),
         });
@@ -187,11 +208,14 @@ impl Peers {
             engine: self.engine.clone(),
             to: to.clone(),
         };
-        tokio::spawn(lanes::carry(link.clone(), lanes_queue));
+        tokio::spawn(lanes::carry(
+            link.clone(),
+            Batches::new(lanes_queue, None, &self.is_busy),
+        ));
         let relayed = Arc::clone(&queues.relayed);
         tokio::spawn(send_tasks::carry_deliveries(
             link.clone(),
-            deliveries_queue,
+            Batches::new(deliveries_queue, Some(hints_queue), &self.is_busy),
             queues.presence.clone(),
             relayed,
         ));
@@ -333,9 +357,15 @@ impl Peers {
         Some(news.into_inner())
     }
 
-    pub fn opened_stream(&self, from: &NodeName) -> mpsc::Receiver<ToPeer> {
+    /// Returns the responses for the lane stream that a peer has opened.
+    pub fn opened_stream(&self, from: &NodeName) -> BoxStream<'static, ToPeer> {
         let (answers, queue) = mpsc::channel(QUEUE_MAX);
         self.answers.lock().insert(from.clone(), answers);
-        queue
+        let next = |mut batches: Batches<ToPeer>| async move {
+            Some((streams::iter(batches.next().await?), batches))
+        };
+        streams::unfold(Batches::new(queue, None, &self.is_busy), next)
+            .flatten()
+            .boxed()
     }
 }

@@ -1,23 +1,21 @@
 //! The tasks that send deliveries and presence messages to one peer.
 
+use super::batches::Batches;
 use super::context::PeerContext;
 use super::exchange::{Transport, lookup_failed};
 use super::{ToPeer, convert};
 use crate::backlog::Backlog;
 use crate::engine::Input;
-use crate::session::Relayed;
+use crate::session::{Recipients, Relayed};
 use std::sync::Arc;
 use tim_cluster::links::Link;
 use tim_core::engine::PeerMessage;
-use tim_core::id::SessionId;
 use tim_peer::relays::relay_request;
 use tim_peer::{passwords, presence};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::exchange_request::Request;
 use tokio::sync::mpsc;
 
-/// Maximum deliveries per request.
-const DELIVERIES_AT_ONCE: usize = 256;
 /// A relay request takes no further message once it has this many bytes.
 const RELAYED_BYTES_AT_ONCE: usize = 2 << 20;
 /// Maximum concurrent presence calls to one peer.
@@ -26,24 +24,26 @@ const CALLS_AT_ONCE: usize = 64;
 /// Sends deliveries in order, and the lookups that precede them. Everything queued is written as one batch.
 pub(super) async fn carry_deliveries(
     way: PeerContext,
-    mut queue: mpsc::Receiver<ToPeer>,
+    mut queue: Batches<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
     waiting_bytes: Arc<Backlog>,
 ) {
-    let mut waiting = Vec::with_capacity(DELIVERIES_AT_ONCE);
     let mut transport: Option<Transport> = None;
-    while queue.recv_many(&mut waiting, DELIVERIES_AT_ONCE).await > 0 {
+    while let Some(batch) = queue.next().await {
+        let mut bytes = 0;
         if transport.as_ref().is_none_or(Transport::is_over) {
             transport = Box::pin(Transport::open(&way, &presence)).await;
         }
         let (mut delivered, mut relayed, mut sessions) = (Vec::new(), Vec::new(), Vec::new());
-        for message in waiting.drain(..) {
+        for message in batch {
             match message {
                 ToPeer::Engine(PeerMessage::Deliver(pushes), traces) => delivered.push((pushes, traces)),
-                ToPeer::Relay {
-                    sessions,
-                    relayed: message,
-                } => relayed.push((sessions, message)),
+                ToPeer::Relay(to, outgoing) => {
+                    bytes += outgoing.relayed.content_bytes() + to.account_bytes();
+                    if !outgoing.is_overtaken() {
+                        relayed.push((to, outgoing.relayed));
+                    }
+                }
                 ToPeer::Engine(PeerMessage::Evict(ended), _) => {
                     sessions.extend(ended.into_iter().map(|session| session.0));
                 }
@@ -54,7 +54,6 @@ pub(super) async fn carry_deliveries(
                 _ => {}
             }
         }
-        let bytes = relayed.iter().map(|(_, relayed)| relayed.content_bytes()).sum();
         // Dropping these is safe: sessions fetch missed entries themselves, and the next heartbeat repeats an eviction.
         if let Some(transport) = &mut transport {
             for request in convert::deliver_requests(delivered) {
@@ -71,16 +70,12 @@ pub(super) async fn carry_deliveries(
 }
 
 /// Sends transient frames in requests that fit the peer's size limit.
-async fn relay(
-    way: &PeerContext,
-    transport: &mut Transport,
-    mut relayed: Vec<(Vec<SessionId>, Arc<Relayed>)>,
-) {
+async fn relay(way: &PeerContext, transport: &mut Transport, mut relayed: Vec<(Recipients, Arc<Relayed>)>) {
     while !relayed.is_empty() {
         let mut bytes = 0;
-        let fitting = relayed.iter().take_while(|(_, relayed)| {
+        let fitting = relayed.iter().take_while(|(to, relayed)| {
             let room = bytes < RELAYED_BYTES_AT_ONCE;
-            bytes += relayed.content_bytes();
+            bytes += relayed.content_bytes() + to.account_bytes();
             room
         });
         let fitting = fitting.count();

@@ -1,7 +1,7 @@
 //! Sends transient frames to sessions anywhere.
 
 use super::Runtime;
-use crate::session::{Hint, Input, NODE_INBOX, Relayed, SessionLocations};
+use crate::session::{Hint, Input, NODE_INBOX, Outgoing, Recipients, Relayed, SessionLocations};
 use std::sync::Arc;
 use tim_core::id::{NodeName, SessionId};
 
@@ -9,12 +9,23 @@ impl Runtime {
     /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node. Delivery is
     /// best effort.
     pub fn relay(&self, to: &SessionLocations, without: &[SessionId], relayed: &Arc<Relayed>) {
+        self.relay_outgoing(to, without, &Outgoing::prompt(Arc::clone(relayed)));
+    }
+
+    /// [`Self::relay`] for a frame that may be a hint.
+    pub fn relay_outgoing(&self, to: &SessionLocations, without: &[SessionId], outgoing: &Outgoing) {
+        if outgoing.is_overtaken() {
+            return;
+        }
         for (node, sessions) in to.by_node() {
             let sessions = sessions.iter().filter(|session| !without.contains(session));
-            self.relay_to_node(node, sessions.copied(), relayed);
+            self.relay_to_sessions(node, sessions.copied(), outgoing);
         }
         for (peer, sessions) in to.by_data_center() {
-            if !self.foreign_sessions.forward(peer, sessions, without, relayed) {
+            if !self
+                .foreign_sessions
+                .forward(peer, sessions, without, &outgoing.relayed)
+            {
                 self.metrics.frames_dropped.add(1, &[]);
             }
         }
@@ -45,25 +56,42 @@ impl Runtime {
         sessions: impl Iterator<Item = SessionId>,
         relayed: &Arc<Relayed>,
     ) {
+        self.relay_to_sessions(node, sessions, &Outgoing::prompt(Arc::clone(relayed)));
+    }
+
+    fn relay_to_sessions(
+        &self,
+        node: &NodeName,
+        sessions: impl Iterator<Item = SessionId>,
+        outgoing: &Outgoing,
+    ) {
         if *node == self.name {
-            self.post_relayed(sessions, relayed);
+            self.post_relayed(sessions, &outgoing.relayed);
             return;
         }
         let sessions: Vec<SessionId> = sessions.collect();
-        if !sessions.is_empty() && !self.peers.relay(node, sessions, Arc::clone(relayed)) {
+        if !sessions.is_empty() {
+            self.relay_to_peer(node, Recipients::Sessions(sessions), outgoing);
+        }
+    }
+
+    pub(super) fn relay_to_peer(&self, node: &NodeName, to: Recipients, outgoing: &Outgoing) {
+        if !self.peers.relay(node, to, outgoing.clone()) {
             self.metrics.frames_dropped.add(1, &[]);
         }
     }
 
-    /// Posts a transient frame to sessions on this node, and returns those that have ended. On a busy node, a [`Hint`] waits for other
+    /// Posts a transient frame to sessions on this node, and returns those that have ended. On a busy node, a [`Hint`] may wait for other
     /// frames to share their write.
-    pub fn post_relayed(
+    pub(super) fn post_relayed(
         &self,
         sessions: impl Iterator<Item = SessionId>,
         relayed: &Arc<Relayed>,
     ) -> Vec<SessionId> {
-        let hint = Hint::of(relayed).map(Arc::new);
-        let is_deferred = hint.is_some() && self.databases.request_load.is_busy();
+        let mut sessions = sessions.peekable();
+        let hint = sessions.peek().and_then(|_| Hint::of(relayed)).map(Arc::new);
+        let is_deferred =
+            hint.as_ref().is_some_and(|hint| hint.may_wait()) && self.databases.request_load.is_busy();
         let post = |session| match hint.clone() {
             Some(hint) if is_deferred => self.sessions.post_deferred(session, Input::Hint(hint)),
             Some(hint) => self.sessions.post(session, Input::Hint(hint)),

@@ -7,22 +7,26 @@ mod hint;
 mod local_accounts;
 mod locations;
 mod mailbox;
+mod outgoing;
 mod routes;
 mod sender;
 mod stream_frame;
 mod table;
+mod typing;
 
 pub use dispatch::Requester;
 pub use hint::Hint;
 pub use local_accounts::{LocalAccounts, SharedMeter, part_of};
 pub use locations::{SessionLocations, SessionsByNode};
 pub use mailbox::Mailbox;
-pub use routes::{Receiver, Route, Routes};
+pub use outgoing::Outgoing;
+pub use routes::{Destination, ROUTE_TTL, Receiver, Route, Routes};
 pub use sender::Sender;
 pub use stream_frame::StreamFrame;
 pub use table::SessionTable;
 pub use tim_peer::envelope::Envelope;
-pub use tim_peer::relays::Relayed;
+pub use tim_peer::relays::{Recipients, Relayed};
+pub use typing::{RecentSenders, Typed, TypingRequest};
 
 use std::sync::Arc;
 use tim_core::conversation::Entry;
@@ -58,7 +62,7 @@ pub enum Input {
     },
     /// A transient frame, which is not stored.
     Relayed(Arc<Relayed>),
-    /// A `typing` or `read` event.
+    /// An event that many sessions share.
     Hint(Arc<Hint>),
     /// A frame of a virtual room that the session subscribes to.
     Stream { frame: Arc<StreamFrame>, form: Form },

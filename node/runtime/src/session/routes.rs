@@ -1,10 +1,13 @@
 //! A short-lived cache of where a session's transient frames go.
 
-use super::SessionLocations;
+use super::{Recipients, SessionLocations};
 use std::sync::Arc;
+use std::time::Duration;
 use tim_core::id::{AccountId, RoomId, SessionId};
 use tim_core::time::Moment;
 
+/// How long a check of permissions holds for transient frames.
+pub const ROUTE_TTL: Duration = Duration::from_secs(1);
 /// Maximum cached routes per session.
 const ROUTES_MAX: usize = 16;
 
@@ -23,9 +26,25 @@ pub struct Route {
     pub until: Moment,
     /// Whether shared room membership authorised the route instead of friendship.
     pub vouched: bool,
-    pub sessions: Arc<SessionLocations>,
-    /// Sessions to skip: the sender's own.
-    pub without: Vec<SessionId>,
+    pub destination: Destination,
+}
+
+/// Where a route leads.
+#[derive(Debug)]
+pub enum Destination {
+    /// Every node, which finds its own sessions.
+    Nodes(Recipients),
+    /// The sessions of a few accounts, as of the route's latest lookup.
+    Accounts {
+        accounts: Arc<[AccountId]>,
+        sessions: SessionLocations,
+        lookups: u32,
+    },
+    /// The sessions of a large room, without the sender's own.
+    Audience {
+        sessions: Arc<SessionLocations>,
+        without: Vec<SessionId>,
+    },
 }
 
 /// The routes of one session, newest last. Empty unless it sends transient frames.
@@ -69,8 +88,7 @@ mod tests {
             let route = Route {
                 until: Moment(10),
                 vouched: false,
-                sessions: Arc::default(),
-                without: Vec::new(),
+                destination: Destination::Nodes(Recipients::Accounts(Arc::default())),
             };
             routes.remember(account(number), Arc::new(route));
         }

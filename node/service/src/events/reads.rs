@@ -1,130 +1,125 @@
-//! Sends the queued `read` events. A batch needs one presence lookup, and no statement while the memberships are cached.
+//! Gathers and sends `read` events. They need no statement while the memberships are cached.
 
-use super::{COALESCE_FOR, Events, SMALL_ROOM_MEMBERS_MAX, TIMEOUT, event_of, in_room, relay_to, with_peer};
+use super::{Events, event_of, in_room, outgoing, with_peer};
 use crate::chat::Chat;
 use crate::error::Error;
-use futures::StreamExt as _;
-use std::collections::{HashMap, HashSet};
+use crate::send::audience::SMALL_ROOM_MEMBERS_MAX;
+use std::collections::HashMap;
 use std::sync::Arc;
-use tim_core::id::{AccountId, ConversationId, Mid};
+use std::time::Duration;
+use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::inbox::shares_receipts;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
-use tim_node_runtime::{Runtime, Sessions};
-use tim_wire::complete::{TimEvent, event};
+use tim_wire::complete::{TimEvent, TimReceipt, event};
 
-/// Conversations whose members are loaded concurrently.
-const CONCURRENCY: usize = 32;
-/// Conversations per presence lookup.
-const CONVERSATIONS_PER_LOOKUP: usize = 256;
+/// The pause of a busy node after each batch.
+const GATHER_FOR: Duration = Duration::from_millis(250);
 
-type Read = ((AccountId, Chat), Mid);
+/// A queued read position.
+#[derive(Debug, Default)]
+pub(super) struct Position {
+    mid: Mid,
+    /// The accounts that may see it, including the reader.
+    viewers: Arc<[AccountId]>,
+}
 
-/// The events of one conversation.
-struct Addressed {
-    reads: Vec<Read>,
-    /// The accounts that see each other's positions, sorted. Any other reader sees only its own.
-    sharing: Arc<[AccountId]>,
+impl Events {
+    /// Queues a `read` event for those who may see the position. `changes` are those of the request that has moved it.
+    #[crate::boxed]
+    pub async fn notify_read(&self, changes: Changes<'_>, reader: &AccountId, chat: &Chat, mid: Mid) {
+        let metrics = &self.runtime.metrics;
+        // Database errors are reported where they occur.
+        let Ok(viewers) = viewers(&self.runtime, changes, reader, chat).await else {
+            return metrics.client_events(1, event::READ, "failed");
+        };
+        let advance = |queued: &mut Position| {
+            if mid >= queued.mid {
+                *queued = Position { mid, viewers };
+            }
+        };
+        if self.reads.push((reader.clone(), chat.clone()), advance).is_none() {
+            metrics.client_events(1, event::READ, "dropped");
+        }
+    }
+}
+
+async fn viewers(
+    runtime: &Runtime,
+    changes: Changes<'_>,
+    reader: &AccountId,
+    chat: &Chat,
+) -> Result<Arc<[AccountId]>, Error> {
+    let state = runtime
+        .databases
+        .membership(changes, chat.conversation(reader))
+        .await?;
+    match (chat, state.room) {
+        (Chat::Peer(peer), _) if peer != reader && shares_receipts(state.relations) => {
+            return Ok([peer.clone(), reader.clone()].into());
+        }
+        (Chat::Room(_), Some(room)) if room.members <= SMALL_ROOM_MEMBERS_MAX => {
+            let members = runtime.databases.members(changes, &room.id).await?;
+            if members.binary_search(reader).is_ok() {
+                return Ok(members);
+            }
+        }
+        _ => {}
+    }
+    Ok([reader.clone()].into())
 }
 
 /// Never returns.
 pub(super) async fn send_events(events: &Events) {
     let runtime = &events.runtime;
     loop {
-        let mut conversations: HashMap<ConversationId, Vec<Read>> = HashMap::new();
-        for ((reader, chat), mid) in events.reads.take().await {
-            let reads = conversations.entry(chat.conversation(&reader)).or_default();
-            reads.push(((reader, chat), mid));
-        }
-        let changes = runtime.changes().await;
-        let mut conversations = conversations.into_iter();
-        while conversations.len() > 0 {
-            let some = Vec::from_iter(conversations.by_ref().take(CONVERSATIONS_PER_LOOKUP));
-            let load = |(id, reads)| Box::pin(with_recipients(runtime, changes, id, reads));
-            let batch: Vec<_> = futures::stream::iter(some)
-                .map(load)
-                .buffer_unordered(CONCURRENCY)
-                .collect()
-                .await;
-            let batch: Vec<Addressed> = batch.into_iter().flatten().collect();
-            let accounts: HashSet<&AccountId> = batch.iter().flat_map(Addressed::accounts).collect();
-            let sessions = runtime
-                .look_up_shared(accounts.into_iter().cloned().collect())
-                .await;
-            batch
-                .iter()
-                .for_each(|addressed| addressed.send(runtime, &sessions));
-        }
-        tokio::time::sleep(COALESCE_FOR).await;
-    }
-}
-
-async fn with_recipients(
-    runtime: &Runtime,
-    changes: Changes<'_>,
-    id: ConversationId,
-    reads: Vec<Read>,
-) -> Option<Addressed> {
-    let ((reader, chat), _) = reads.first()?;
-    // Database errors are reported where they occur.
-    let sharing = tokio::time::timeout(TIMEOUT, sharing(runtime, changes, id, (reader, chat))).await;
-    let sharing = sharing.ok().and_then(Result::ok);
-    let outcome = if sharing.is_some() { "sent" } else { "failed" };
-    runtime
-        .metrics
-        .client_events(reads.len() as u64, event::READ, outcome);
-    Some(Addressed {
-        reads,
-        sharing: sharing.flatten()?,
-    })
-}
-
-/// Returns [`Addressed::sharing`], or `None` if the room does not exist.
-async fn sharing(
-    runtime: &Runtime,
-    changes: Changes<'_>,
-    id: ConversationId,
-    (reader, chat): (&AccountId, &Chat),
-) -> Result<Option<Arc<[AccountId]>>, Error> {
-    let state = runtime.databases.membership(changes, id).await?;
-    Ok(match (chat, state.room) {
-        (Chat::Peer(peer), _) if peer != reader && shares_receipts(state.relations) => {
-            Some([reader.min(peer).clone(), reader.max(peer).clone()].into())
-        }
-        (Chat::Room(_), None) => None,
-        (Chat::Room(_), Some(room)) if room.members <= SMALL_ROOM_MEMBERS_MAX => {
-            Some(runtime.databases.members(changes, &room.id).await?)
-        }
-        (Chat::Peer(_) | Chat::Room(_), _) => Some(Arc::default()),
-    })
-}
-
-impl Addressed {
-    fn accounts(&self) -> impl Iterator<Item = &AccountId> {
-        self.reads
-            .iter()
-            .map(|((reader, _), _)| reader)
-            .chain(&*self.sharing)
-    }
-
-    fn send(&self, runtime: &Runtime, sessions: &Sessions) {
-        for ((reader, chat), mid) in &self.reads {
-            let event = TimEvent {
-                mid: Some(mid.0.cast_signed()),
-                ..event_of(event::READ, Some(reader))
+        let reads = events.reads.take().await;
+        runtime
+            .metrics
+            .client_events(reads.len() as u64, event::READ, "sent");
+        let mut rooms: HashMap<_, Vec<TimReceipt>> = HashMap::new();
+        for ((reader, chat), Position { mid, viewers }) in reads {
+            let receipt = TimReceipt {
+                account: reader.as_str().to_owned(),
+                mid: mid.0.cast_signed(),
             };
-            let is_shared = self.sharing.binary_search(reader).is_ok();
             match chat {
+                Chat::Room(room) => rooms.entry((room, viewers)).or_default().push(receipt),
                 Chat::Peer(peer) => {
-                    if is_shared {
-                        relay_to(runtime, sessions, [peer], &with_peer(&event, reader));
+                    let event = read_event(&[receipt]);
+                    for viewer in viewers.iter() {
+                        let other = if *viewer == reader { &peer } else { &reader };
+                        runtime.send_event([viewer.clone()].into(), &outgoing(&with_peer(&event, other)));
                     }
-                    relay_to(runtime, sessions, [reader], &with_peer(&event, peer));
                 }
-                Chat::Room(room) if is_shared => {
-                    relay_to(runtime, sessions, &*self.sharing, &in_room(event, room))
-                }
-                Chat::Room(room) => relay_to(runtime, sessions, [reader], &in_room(event, room)),
             }
         }
+        for ((room, viewers), receipts) in rooms {
+            send_to_room(runtime, &room, &viewers, &receipts);
+        }
+        match runtime.databases.request_load.is_busy() {
+            true => tokio::time::sleep(GATHER_FOR).await,
+            false => tokio::task::yield_now().await,
+        }
     }
+}
+
+fn send_to_room(runtime: &Arc<Runtime>, room: &RoomId, viewers: &Arc<[AccountId]>, receipts: &[TimReceipt]) {
+    // An older node, which another data centre may run too, cannot split a batch.
+    let together = if runtime.can_fan_out() { receipts.len() } else { 1 };
+    for receipts in receipts.chunks(together) {
+        runtime.send_event(
+            Arc::clone(viewers),
+            &outgoing(&in_room(read_event(receipts), room)),
+        );
+    }
+}
+
+fn read_event(receipts: &[TimReceipt]) -> TimEvent {
+    let mut event = event_of(event::READ, None);
+    match receipts {
+        [only] => (event.account, event.mid) = (Some(only.account.clone()), Some(only.mid)),
+        several => event.receipts = Some(several.to_vec()),
+    }
+    event
 }

@@ -82,8 +82,18 @@ impl Service {
             read: Some(mid),
             ..MemberStateChange::default()
         };
-        if let (_, Some(position)) = self.change_member_state(principal, chat, change).await? {
-            self.events.notify_read(&principal.account, chat, position);
+        // Together, so that the event does not wait for another cycle.
+        let conversation = chat.conversation(&principal.account);
+        let changes = match principal.is_administered {
+            true => self.runtime.changes_now([&conversation.0[..]]),
+            false => self.runtime.changes([&conversation.0[..]]),
+        };
+        let (changes, changed) =
+            futures::future::join(changes, self.change_member_state(principal, chat, change)).await;
+        if let (_, Some(position)) = changed? {
+            self.events
+                .notify_read(changes, &principal.account, chat, position)
+                .await;
         }
         Ok(())
     }

@@ -15,13 +15,17 @@ impl Service {
         let sender = signal.sender.account();
         let recipient = match signal.scope {
             Scope::Room(name) => {
-                return Box::pin(self.events.show_typing(&sender, &Chat::Room(name.id()))).await;
+                return Box::pin(self.events.show_typing(&sender, &Chat::Room(name.id()), None))
+                    .await
+                    .map(drop);
             }
             Scope::Direct(recipient) => recipient.account(),
         };
         self.access.check_relations(&sender, &recipient, false).await?;
         let Some(presence) = signal.presence else {
-            return Box::pin(self.events.show_typing(&sender, &Chat::Peer(recipient))).await;
+            return Box::pin(self.events.show_typing(&sender, &Chat::Peer(recipient), None))
+                .await
+                .map(drop);
         };
         let presence = TimPresence {
             offline: presence.offline.then_some(true),

@@ -1,19 +1,18 @@
-//! Caches a room's online sessions for transient messages. Concurrent senders share one lookup, because a room may have
-//! 100,000 members.
+//! Caches a large room's online sessions where transient frames cannot go to all nodes: below feature level 4, and with other data
+//! centres. Concurrent senders share one lookup, because a room may have 100,000 members.
 
 use crate::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_core::conversation::Standing;
 use tim_core::id::RoomId;
 use tim_core::time::Moment;
 use tim_node_runtime::expiring::ExpiringCache;
-use tim_node_runtime::session::SessionLocations;
+use tim_node_runtime::session::{ROUTE_TTL, SessionLocations};
 use tim_node_runtime::{Runtime, clock};
 use tokio::sync::OnceCell;
 
-/// How long an audience is cached.
-pub(crate) const AUDIENCE_TTL: Duration = Duration::from_secs(1);
+/// Frames for a larger room do not name its members, and `read` goes only to the reader.
+pub(crate) const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 /// Maximum cached rooms. In further rooms, each sender does its own lookup.
 const ROOMS_MAX: u64 = 256;
 /// Members per presence lookup.
@@ -32,7 +31,7 @@ pub(crate) struct Audience {
 
 impl Default for Audiences {
     fn default() -> Self {
-        Self(ExpiringCache::new(ROOMS_MAX, AUDIENCE_TTL))
+        Self(ExpiringCache::new(ROOMS_MAX, ROUTE_TTL))
     }
 }
 

@@ -48,7 +48,7 @@ impl SendPath {
                 Box::pin(self.commit_prepared(draft)).await
             }
             Prepared::Relay(relay) => {
-                let route = Box::pin(self.route(principal, &relay)).await?;
+                let route = Box::pin(self.route(principal, &relay, None)).await?;
                 self.relay(principal, relay, &route);
                 Ok(Outcome::Relayed)
             }

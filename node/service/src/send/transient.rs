@@ -1,18 +1,23 @@
 //! Messages that are not stored and go straight to the recipients' open sessions.
 //!
-//! A [`Route`] is valid for one second, so a stream costs one lookup per second, and the end of a friendship takes effect within it.
+//! A [`Route`] is valid for one second, so a stream costs one check per second, and the end of a friendship takes effect within it.
 
 use super::SendPath;
-use super::audience::{AUDIENCE_TTL, Audience};
+use super::audience::{Audience, SMALL_ROOM_MEMBERS_MAX};
 use super::mention_rule::mentions_everyone;
 use crate::command::Transient;
 use crate::error::Error;
 use crate::principal::Principal;
 use std::sync::Arc;
-use tim_core::id::RoomId;
-use tim_node_runtime::session::{Receiver, Relayed, Route};
+use tim_core::conversation::Standing;
+use tim_core::id::{AccountId, RoomId};
+use tim_core::time::Moment;
+use tim_node_runtime::session::{Destination, Outgoing, ROUTE_TTL, Receiver, Recipients, Relayed, Route};
 use tim_node_runtime::{clock, random};
 use tim_wire::frame::BigData;
+
+/// Each of the first messages along a route has its own lookup, so that a call signal finds a session that has just logged in.
+const LOOKUPS_PER_ROUTE_MAX: u32 = 20;
 
 /// Transient content that still needs a route.
 #[derive(Debug)]
@@ -21,6 +26,20 @@ pub struct Relay {
     /// The sender was authorised by something other than friendship. A cached route must have the same value.
     pub vouched: bool,
     content: Transient,
+}
+
+impl Relay {
+    /// Whether a cached route must pass through [`SendPath::route`] again.
+    pub fn needs_lookup(&self, route: &Route) -> bool {
+        matches!(self.content, Transient::Message(_))
+            && matches!(
+                route.destination,
+                Destination::Accounts {
+                    lookups: ..LOOKUPS_PER_ROUTE_MAX,
+                    ..
+                }
+            )
+    }
 }
 
 impl SendPath {
@@ -45,31 +64,78 @@ impl SendPath {
         Ok(Relay { to, vouched, content })
     }
 
-    /// Applies the checks that a home makes for stored messages, and finds the recipients' sessions.
+    /// Applies the checks that a home makes for stored messages, unless `cached` has passed them, and finds the recipients.
     #[crate::boxed]
-    pub async fn route(&self, from: &Principal, relay: &Relay) -> Result<Route, Error> {
-        let (runtime, now) = (&self.runtime, clock::now());
-        let (since, sessions, without) = match &relay.to {
+    pub async fn route(
+        &self,
+        from: &Principal,
+        relay: &Relay,
+        cached: Option<Arc<Route>>,
+    ) -> Result<Route, Error> {
+        if let Some(route) = cached.as_deref()
+            && let Destination::Accounts {
+                accounts, lookups, ..
+            } = &route.destination
+        {
+            let destination = self.locate(Arc::clone(accounts), lookups + 1).await;
+            return Ok(Route {
+                destination,
+                ..*route
+            });
+        }
+        let (since, destination) = match &relay.to {
             Receiver::Account(to) => {
+                let since = clock::now();
                 self.access
                     .check_relations(&from.account, to, relay.vouched)
                     .await?;
-                let sessions = runtime.look_up(to).await.into_iter().collect();
-                (now, Arc::new(sessions), Vec::new())
+                (since, self.locate([to.clone()].into(), 1).await)
             }
-            Receiver::Room(room) => {
-                let members = self.access.writable_room(room, &from.account).await?.members;
-                let Audience { since, sessions } = self.audiences.of(runtime, room, members).await?;
-                let own = runtime.look_up(&from.account).await.into_iter();
-                (since, sessions, own.map(|own| own.origin_id()).collect())
-            }
+            Receiver::Room(room) => self.room_destination(room, &from.account).await?,
         };
         Ok(Route {
-            until: since.plus_ms(AUDIENCE_TTL.as_millis() as u64),
+            until: since.plus_ms(ROUTE_TTL.as_millis() as u64),
             vouched: relay.vouched,
-            sessions,
-            without,
+            destination,
         })
+    }
+
+    /// Also returns when the checks began.
+    async fn room_destination(
+        &self,
+        room: &RoomId,
+        sender: &AccountId,
+    ) -> Result<(Moment, Destination), Error> {
+        let (runtime, now) = (&self.runtime, clock::now());
+        let members = self.access.writable_room(room, sender).await?.members;
+        if members <= SMALL_ROOM_MEMBERS_MAX {
+            let mut others = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
+            others.retain(|member| member != sender);
+            return Ok(match runtime.fans_out_to(others.len()) {
+                true => (now, Destination::Nodes(Recipients::Accounts(others.into()))),
+                false => (now, self.locate(others.into(), 1).await),
+            });
+        }
+        if runtime.can_fan_out() {
+            return Ok((
+                now,
+                Destination::Nodes(Recipients::Room(room.clone(), sender.clone())),
+            ));
+        }
+        let Audience { since, sessions } = self.audiences.of(runtime, room, members).await?;
+        let own = runtime.look_up(sender).await.into_iter();
+        let without = own.map(|own| own.origin_id()).collect();
+        Ok((since, Destination::Audience { sessions, without }))
+    }
+
+    async fn locate(&self, accounts: Arc<[AccountId]>, lookups: u32) -> Destination {
+        let found = self.runtime.look_up_all(accounts.to_vec()).await;
+        let sessions = found.into_iter().flat_map(|(_, sessions)| sessions).collect();
+        Destination::Accounts {
+            accounts,
+            sessions,
+            lookups,
+        }
     }
 
     /// Sends along a route that [`Self::route`] returned for the same sender and recipient.
@@ -93,7 +159,11 @@ impl SendPath {
                 }
             }
         };
-        self.runtime
-            .relay(&route.sessions, &route.without, &Arc::new(relayed));
+        let (runtime, relayed) = (&self.runtime, Arc::new(relayed));
+        match &route.destination {
+            Destination::Nodes(to) => runtime.relay_to_all_nodes(to, &Outgoing::prompt(relayed)),
+            Destination::Accounts { sessions, .. } => runtime.relay(sessions, &[], &relayed),
+            Destination::Audience { sessions, without } => runtime.relay(sessions, without, &relayed),
+        }
     }
 }

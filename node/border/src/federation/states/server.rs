@@ -137,6 +137,11 @@ impl Server {
             .databases
             .merge_member_states(peer.number(), &accepted)
             .await?;
+        let changes = self
+            .0
+            .runtime
+            .changes_now(accepted.iter().map(|(id, _)| &id.conversation.0[..]));
+        let changes = changes.await;
         for (((id, _), chat), outcome) in accepted.iter().zip(chats).zip(outcomes) {
             let MemberStateOutcome::Applied {
                 before,
@@ -147,7 +152,11 @@ impl Server {
                 continue;
             };
             if let Some(position) = receipt {
-                self.0.service.events.notify_read(&id.account, &chat, position);
+                self.0
+                    .service
+                    .events
+                    .notify_read(changes, &id.account, &chat, position)
+                    .await;
             }
             if before.differs_in_view(&after) {
                 self.0.service.events.notify_own_change(&id.account, &chat);

@@ -74,15 +74,18 @@ fn relay(
 ) {
     let Some(live) = &connection.live else { return };
     let cached = live.routes.get(&relay.to, clock::now());
-    if let Some(route) = cached.filter(|route| route.vouched == relay.vouched) {
+    let cached = cached.filter(|route| route.vouched == relay.vouched);
+    if let Some(route) = cached.as_ref().filter(|route| !relay.needs_lookup(route)) {
         return connection
             .edge
             .service
             .send_path
-            .relay(&live.principal(), relay, &route);
+            .relay(&live.principal(), relay, route);
     }
     connection.call(
-        |service, principal| async move { Ok((service.send_path.route(&principal, &relay).await?, relay)) },
+        |service, principal| async move {
+            Ok((service.send_path.route(&principal, &relay, cached).await?, relay))
+        },
         |connection, routed| match (routed, &mut connection.live) {
             (Ok((route, relay)), Some(live)) => {
                 let route = Arc::new(route);

@@ -3,17 +3,20 @@
 
 use prost::Message;
 use std::sync::Arc;
-use tim_core::id::SessionId;
-use tim_peer::relays::{relay_request, relayed};
+use tim_peer::relays::{Recipients, recipients, relay_request, relayed};
 use tim_proto::peer::v1::RelayEntry;
 use tim_wire::{Encoding, ServerFrame};
 
 pub(super) fn check(bytes: &[u8]) {
     // tonic rejects invalid protobuf before this code runs.
-    let Some(read) = RelayEntry::decode(bytes).ok().and_then(relayed) else {
+    let decode = |entry: RelayEntry| recipients(&entry).zip(relayed(entry));
+    let Some((to, read)) = RelayEntry::decode(bytes).ok().and_then(decode) else {
         return;
     };
-    let mut sent_on = relay_request(vec![(vec![SessionId(1)], Arc::new(read.clone()))]);
+    let mut sent_on = relay_request(vec![(to.clone(), Arc::new(read.clone()))]);
+    if !matches!(to, Recipients::Sessions(_)) {
+        assert_eq!(sent_on.entries.first().and_then(recipients), Some(to));
+    }
     assert_eq!(sent_on.entries.pop().and_then(relayed).as_ref(), Some(&read));
     for encoding in Encoding::ALL {
         if let Ok(frame) = read.frame(encoding) {
