@@ -172,6 +172,7 @@ mod messenger {
     mod caches;
     mod client;
     mod devices;
+    mod events;
     mod lifecycle;
     mod lists;
     mod local_store;

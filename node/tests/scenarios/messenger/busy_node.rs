@@ -2,18 +2,18 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use super::events::typing_precedes;
 use crate::support::TestCluster;
 use crate::support::caches::{SyncedList, counted};
-use crate::support::messenger::{in_room, with_peer};
+use crate::support::messenger::{in_room, messenger_auth, with_peer};
 use crate::support::people::OPEN;
 use crate::support::person::Person;
 use crate::support::raw::Raw;
 use futures::future::join_all;
 use std::time::Duration;
-use tim_wire::complete::{TimEvent, TimRequest, TimResponse, event, op};
-use tim_wire::extension;
+use tim_wire::Encoding;
+use tim_wire::complete::{TimEvent, TimRequest, event, login, op};
 use tim_wire::structs::business;
-use tim_wire::{Command, Encoding, ServerFrame, WireStruct as _};
 use tokio::time::{Instant, timeout};
 
 /// A node is busy from 24 accounts on.
@@ -40,11 +40,6 @@ fn read(room: &str, mid: i64) -> TimRequest {
         mid: Some(mid),
         ..in_room(op::READ, room)
     }
-}
-
-fn is_typing(frame: &ServerFrame) -> bool {
-    let decode = || TimResponse::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
-    frame.number == extension::COMMAND && decode().event.is_some_and(|found| found.kind == event::TYPING)
 }
 
 /// Reads up to the message with this index, and checks the list before and after.
@@ -130,15 +125,40 @@ impl Room {
     }
 
     /// Returns the message's `mid`.
-    async fn typing_event_precedes_its_message(&mut self) -> i64 {
+    async fn message_overtakes_its_typing_event(&mut self) -> i64 {
         self.make_busy().await;
         self.members[0].send_request(in_room(op::TYPING, &self.id)).await;
         self.members[0].say_in(&self.id, "typed").await;
-        let receiver = &mut self.members[1];
-        let fits = |frame: &ServerFrame| is_typing(frame) || frame.command() == Some(Command::Message);
-        let first = receiver.frame_where(fits).await;
-        assert!(is_typing(&first), "{first:?}");
-        receiver.skip_to_text("typed").await.mid.unwrap()
+        let typist = self.members[0].id.clone();
+        assert!(!typing_precedes(&mut self.members[1], &typist).await);
+        self.members[2].skip_to_text("typed").await.mid.unwrap()
+    }
+
+    async fn reads_share_a_frame_for_a_session_that_opts_in(&mut self, cluster: &TestCluster, mid: i64) {
+        let id = cluster.register(1, "modern").await;
+        let mut auth = messenger_auth("modern", None);
+        auth.extend
+            .get_or_insert_default()
+            .insert(login::BATCHED_READS.to_owned(), "1".to_owned());
+        let mut modern = Box::pin(Raw::logged_in(cluster.port(1), &auth)).await;
+        self.founder
+            .performs(business::PULL_ROOM, &self.id, Some(&id))
+            .await;
+        self.make_busy().await;
+        let readers = self.members[5..].iter_mut();
+        let mut missing = join_all(readers.map(|reader| reader.call(read(&self.id, mid))))
+            .await
+            .len();
+        let mut frames = 0;
+        while missing > 0 {
+            missing -= modern
+                .event(event::READ)
+                .await
+                .receipts
+                .map_or(1, |receipts| receipts.len());
+            frames += 1;
+        }
+        assert!(frames <= 2, "{frames} frames");
     }
 
     /// The syncs arrive one by one, and would each read the journals on an idle node.
@@ -213,8 +233,9 @@ async fn lists_and_events_are_correct_on_a_busy_node() {
     cluster.await_trusted_caches().await;
     room.typing_event_is_deferred_but_arrives().await;
     room.each_member_gets_its_own_list_and_all_read_events().await;
-    let mid = room.typing_event_precedes_its_message().await;
+    let mid = room.message_overtakes_its_typing_event().await;
     let admin_port = cluster.nodes[0].admin_port;
     Box::pin(room.syncs_share_cycles_that_an_interactive_request_does_not_wait_for(admin_port)).await;
     Box::pin(room.removed_member_gets_and_causes_no_events(mid)).await;
+    Box::pin(room.reads_share_a_frame_for_a_session_that_opts_in(&cluster, mid)).await;
 }

@@ -1,0 +1,230 @@
+//! Events and transient messages over slow links and in a large room.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::caches::counted;
+use crate::support::messenger::{in_room, with_peer};
+use crate::support::people::{OPEN, to_room};
+use crate::support::person::{Person, direct};
+use crate::support::raw::Raw;
+use crate::support::{TestCluster, eventually};
+use std::time::Duration;
+use tim_app::{Config, ConversationId, Messenger, Status};
+use tim_core::id::{AccountId, Generation, NodeName};
+use tim_core::placement;
+use tim_core::view::{NodeInfo, View};
+use tim_wire::complete::{TimResponse, event, op};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, ServerFrame, Tid, TimPresence, WireStruct as _, extension};
+use tokio::time::{Instant, timeout};
+
+const TRANSIENT: i8 = 5;
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn log_in(cluster: &TestCluster, node: usize, name: &str) -> Raw {
+    Box::pin(Raw::messenger(cluster.port(node), name, None, Encoding::Thrift)).await
+}
+
+async fn join(cluster: &TestCluster, node: usize, name: &str) -> Person {
+    let id = cluster.register(node, name).await;
+    let mut raw = log_in(cluster, node, name).await;
+    raw.offline().await;
+    Person { id, raw }
+}
+
+fn is_primary(cluster: &TestCluster, node: usize, account: &str) -> bool {
+    let nodes = cluster.nodes.iter().map(|node| NodeInfo {
+        name: NodeName::new(&node.name).unwrap(),
+        zone: String::new(),
+        boot_generation: Generation(1),
+    });
+    let (view, account) = (View::new(nodes.collect()), AccountId::new(account).unwrap());
+    placement::shard_owners_of(&account, &view)
+        .primary
+        .unwrap()
+        .as_str()
+        == cluster.nodes[node].name
+}
+
+/// Adds up a node's series of a metric that contain `label`.
+async fn total(cluster: &TestCluster, node: usize, metric: &str, label: &str) -> u64 {
+    counted(cluster.nodes[node].admin_port, &[metric, label]).await
+}
+
+/// Reads up to a message, and asserts that its `typing` event comes first or not at all. Returns whether it has come.
+pub(super) async fn typing_precedes(receiver: &mut Raw, typist: &str) -> bool {
+    let is_typing = |frame: &ServerFrame| {
+        let decode = || TimResponse::decode_payload(&frame.payload, Encoding::Thrift).unwrap();
+        frame.number == extension::COMMAND
+            && decode()
+                .event
+                .is_some_and(|found| found.kind == event::TYPING && found.account.as_deref() == Some(typist))
+    };
+    let is_either = |frame: &ServerFrame| is_typing(frame) || frame.command() == Some(Command::Message);
+    let has_come = is_typing(&receiver.frame_where(is_either).await);
+    if has_come {
+        receiver.message().await;
+    }
+    let late = timeout(SECOND, receiver.frame_where(is_typing)).await;
+    assert!(late.is_err(), "{late:?}");
+    has_come
+}
+
+/// Alice is on Bob's presence primary, so her lookups would overtake his registration.
+#[tim_macros::scenario]
+async fn user_is_reachable_once_the_login_is_acknowledged() {
+    let cluster = TestCluster::start_for_many_devices(2, &["d0"]).await;
+    let (mut alice, mut name) = (join(&cluster, 0, "alice").await, "bob".to_owned());
+    let mut bob = join(&cluster, 1, &name).await;
+    while !is_primary(&cluster, 0, &bob.id) {
+        name.push('b');
+        bob = join(&cluster, 1, &name).await;
+    }
+    alice.befriend(&mut bob).await;
+    cluster.delay(0, 1, Duration::from_millis(100));
+    let signal = direct(&bob.id, TRANSIENT, None, "caches the route");
+    alice.send_struct(Command::Message, &signal).await;
+    bob.skip_to_text("caches the route").await;
+
+    let mut phone = log_in(&cluster, 1, &name).await;
+    let presence = TimPresence {
+        to_tid: Some(Tid::of(bob.id.as_str())),
+        ..TimPresence::default()
+    };
+    alice.send_struct(Command::Presence, &presence).await;
+    alice
+        .send_struct(Command::Message, &direct(&bob.id, TRANSIENT, None, "signal"))
+        .await;
+    alice.call(with_peer(op::TYPING, &bob.id)).await;
+    assert_eq!(phone.presence().await.from_tid.unwrap().node, alice.id);
+    phone.skip_to_text("signal").await;
+    phone.event(event::TYPING).await;
+
+    drop((bob, phone));
+    drop(log_in(&cluster, 1, &name).await);
+    let departure = timeout(8 * SECOND, alice.presence()).await.unwrap();
+    assert_eq!(departure.offline, Some(true));
+
+    cluster.cut(0, 1);
+    let began = Instant::now();
+    log_in(&cluster, 1, &name).await;
+    assert!(
+        began.elapsed() < 3 * SECOND,
+        "{:?} of virtual time",
+        began.elapsed()
+    );
+}
+
+/// In one of the rounds, the message takes a quicker way through the third node, which is its home.
+#[tim_macros::scenario]
+async fn slow_link_delays_only_its_own_events_and_typing_never_follows_its_message() {
+    let cluster = TestCluster::start(3, &["d0"]).await;
+    let mut people = [
+        join(&cluster, 0, "alice").await,
+        join(&cluster, 1, "bob").await,
+        join(&cluster, 2, "carol").await,
+    ];
+    let [alice, bob, carol] = &mut people;
+    let room = alice.new_room(OPEN, &[&bob.id, &carol.id]).await;
+    alice.say_in(&room, "ready").await;
+    for person in &mut people {
+        person.skip_to_text("ready").await;
+    }
+    let mut overtaken = 0;
+    for node in 0..3 {
+        let [typist, far, near] = &mut people;
+        cluster.delay(node, (node + 1) % 3, SECOND / 2);
+        let began = Instant::now();
+        typist.call(in_room(op::TYPING, &room)).await;
+        near.event(event::TYPING).await;
+        assert!(began.elapsed() < SECOND / 2);
+        cluster.advance(SECOND / 10).await;
+        typist.send_text_in(&room, "typed").await;
+        near.skip_to_text("typed").await;
+        overtaken += usize::from(!typing_precedes(far, &typist.id).await);
+        cluster.heal(node, (node + 1) % 3);
+        people.rotate_left(1);
+    }
+    assert!(overtaken > 0);
+}
+
+/// Returns a room with 100 further members, who are offline.
+async fn large_room(cluster: &TestCluster, founder: &mut Raw, members: &[&str]) -> String {
+    let mut ids = Vec::new();
+    for number in 0..100 {
+        ids.push(cluster.register(0, &format!("offline{number}")).await);
+    }
+    let all = Vec::from_iter(ids.iter().map(String::as_str).chain(members.iter().copied()));
+    founder.new_room(OPEN, &all).await
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn large_room_needs_no_lookup_and_no_receipts_after_a_reconnect() {
+    let cluster = &TestCluster::start_for_many_devices(2, &["d0"]).await;
+    let mut alice = join(cluster, 0, "alice").await;
+    let (mut bob, mut carol) = (join(cluster, 1, "bob").await, join(cluster, 1, "carol").await);
+    let room = large_room(cluster, &mut alice, &[&bob.id, &carol.id]).await;
+    alice.send_text_in(&room, "ready").await;
+    cluster.advance(SECOND).await;
+    let items = async |kind: &str| total(cluster, 0, "tim_peer_items", kind).await;
+    let before = [items("lookup").await, items("transient").await + 1];
+    alice
+        .send_struct(Command::Message, &to_room(&room, TRANSIENT, "both"))
+        .await;
+    alice.call(in_room(op::TYPING, &room)).await;
+    for member in [&mut bob, &mut carol] {
+        member.skip_to_text("both").await;
+        member.event(event::TYPING).await;
+    }
+    assert_eq!([items("lookup").await, items("transient").await], before);
+    alice.has_nothing_of(Command::Message).await;
+
+    alice.performs(business::KICK_ROOM, &room, Some(&carol.id)).await;
+    cluster.advance(SECOND).await;
+    alice
+        .send_struct(Command::Message, &to_room(&room, TRANSIENT, "one"))
+        .await;
+    bob.skip_to_text("one").await;
+    assert!(timeout(SECOND, carol.skip_to_text("one")).await.is_err());
+    Box::pin(reconnect_takes_few_requests(cluster, &mut alice, room)).await;
+}
+
+async fn reconnect_takes_few_requests(cluster: &TestCluster, founder: &mut Raw, room: String) {
+    let store = cluster.directory.path().join("app.db");
+    let config = Config::new(
+        &cluster.client_url(1),
+        store.to_str().unwrap(),
+        tim_app::generate_store_key(),
+    );
+    let app = Messenger::open(config).await.unwrap();
+    Box::pin(app.register("dave".into(), "correct horse".into(), None))
+        .await
+        .unwrap();
+    let dave = app.account().await.unwrap();
+    founder
+        .performs(business::PULL_ROOM, &room, dave.as_deref())
+        .await;
+    let requests = async || {
+        eventually("the app is online", async || app.status() == Status::Online).await;
+        cluster.advance(2 * SECOND).await;
+        let metric = "tim_request_duration_seconds_count";
+        (
+            total(cluster, 1, metric, "").await,
+            total(cluster, 1, metric, op::RECEIPTS).await,
+        )
+    };
+    requests().await;
+    app.set_receipts_on_demand(true).await.unwrap();
+    let timeline = app.timeline(ConversationId::Room { room }).await.unwrap();
+    assert_eq!(requests().await.1, 0);
+    timeline.load_receipts().await.unwrap();
+    app.set_receipts_on_demand(false).await.unwrap();
+    Box::pin(app.suspend()).await;
+    let before = total(cluster, 1, "tim_request_duration_seconds_count", "").await;
+    app.resume().await;
+    let (after, receipts) = requests().await;
+    assert_eq!(receipts, 1);
+    // The fourth is the request for offline messages.
+    assert!((1..=3).contains(&(after - before)), "{}", after - before);
+}
