@@ -12,6 +12,7 @@ mod frames;
 mod posted;
 mod requests;
 mod socket;
+mod typing;
 
 use crate::edge::Edge;
 use crate::outbox::Outbox;
@@ -67,6 +68,7 @@ pub(crate) struct Connection {
     /// Run in order. A message's outcome may queue one while another is running.
     operations: VecDeque<Queued>,
     background: Background,
+    typing: typing::TypingRequests,
     /// Frames read so far. Errors identify a frame by this number.
     pub(crate) frame_number: u64,
     opened: Moment,
@@ -159,6 +161,7 @@ impl Connection {
             tenant_session: None,
             operations: VecDeque::new(),
             background: Background::default(),
+            typing: typing::TypingRequests::default(),
             frame_number: 0,
             opened: clock::now(),
             armed: None,

@@ -49,8 +49,8 @@ pub(crate) struct PendingQueue {
     asked_about_bytes: usize,
     /// The pending bytes of all sessions on this node.
     of_node: Arc<Backlog>,
-    /// Dropped once all messages have their outcome, to wake the waiter.
-    settled: Option<oneshot::Sender<()>>,
+    /// Dropped once all messages have their outcome, to wake the waiters.
+    settled: Vec<oneshot::Sender<()>>,
 }
 
 impl PendingQueue {
@@ -61,7 +61,7 @@ impl PendingQueue {
             bytes: 0,
             asked_about_bytes: 0,
             of_node,
-            settled: None,
+            settled: Vec::new(),
         }
     }
 
@@ -71,7 +71,8 @@ impl PendingQueue {
             return None;
         }
         let (settled, is_settled) = oneshot::channel();
-        self.settled = Some(settled);
+        self.settled.retain(|waiter| !waiter.is_closed());
+        self.settled.push(settled);
         Some(is_settled)
     }
 
@@ -91,9 +92,9 @@ impl PendingQueue {
         let pending = self.waiting.remove(place)?;
         self.give_back(pending.bytes);
         if self.waiting.is_empty() {
-            // An idle session keeps no buffer. Dropping the sender wakes the waiter.
+            // An idle session keeps no buffer. Dropping the senders wakes the waiters.
             self.waiting = VecDeque::new();
-            self.settled = None;
+            self.settled = Vec::new();
         }
         Some(pending)
     }

@@ -45,15 +45,22 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         _ => background::Kind::Interactive,
     };
     let frame_bytes = frame.payload.len();
-    super::after_outcomes(connection, move |connection| {
+    let is_typing = call.policy.name == op::TYPING;
+    // `typing` waits for the earlier messages in the background, so that it holds up no later one.
+    let settled = is_typing.then(|| live.pending.until_settled()).flatten();
+    let start = move |connection: &mut Connection| {
         let Some(live) = &connection.live else { return };
         let ordering = call.policy.ordering;
         if ordering == Ordering::Exclusive {
             return connection
                 .after_background(move |connection| run_exclusive(connection, call, request, bytes_max));
         }
-        let (service, principal) = (Arc::clone(&connection.edge.service), live.principal());
+        let (service, mut principal) = (Arc::clone(&connection.edge.service), live.principal());
+        principal.typing = is_typing.then(|| connection.typing.begin());
         let work = async move {
+            if let Some(settled) = settled {
+                let _ = tokio::time::timeout(super::OUTCOMES_LIMIT, settled).await;
+            }
             service
                 .extension(&principal, request, bytes_max)
                 .await
@@ -63,7 +70,11 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         connection.in_background((frame_bytes, kind), work, |connection, result| {
             call.respond(connection, result)
         });
-    });
+    };
+    match is_typing {
+        true => start(connection),
+        false => super::after_outcomes(connection, start),
+    }
 }
 
 fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, bytes_max: usize) {

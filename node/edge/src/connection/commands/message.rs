@@ -9,7 +9,9 @@ use crate::session::moderation::Moderated;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tim_core::conversation::Operation;
+use tim_core::placement;
 use tim_node_runtime::clock;
+use tim_node_runtime::session::Receiver;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
 use tim_store::Priority;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
@@ -73,6 +75,10 @@ fn relay(
     fail: impl FnOnce(&mut Connection, Error) + Send + 'static,
 ) {
     let Some(live) = &connection.live else { return };
+    connection.typing.note_message(|| match &relay.to {
+        Receiver::Account(to) => placement::direct_conversation(&live.account, to),
+        Receiver::Room(room) => placement::room_conversation(room),
+    });
     let cached = live.routes.get(&relay.to, clock::now());
     let cached = cached.filter(|route| route.vouched == relay.vouched);
     if let Some(route) = cached.as_ref().filter(|route| !relay.needs_lookup(route)) {
@@ -235,5 +241,6 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         refuse(connection, tim_type, client_id, refusal);
         return None;
     }
+    connection.typing.note_message(|| submission.conversation);
     Some(Admitted { trace })
 }
