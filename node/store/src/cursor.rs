@@ -238,7 +238,7 @@ impl Transaction {
         let engine = self.engine();
         let suffix = match engine {
             Engine::Sqlite => "",
-            Engine::Postgres => " ORDER BY m.slot, m.conversation, m.account, m.class FOR UPDATE OF m",
+            Engine::Postgres => " FOR UPDATE OF m",
             Engine::MySql => " FOR UPDATE",
         };
         let columns = [

@@ -55,6 +55,7 @@ pub mod roster;
 pub mod rotation;
 mod sent;
 mod sql;
+mod statistics;
 pub mod token;
 
 #[cfg(feature = "explain")]

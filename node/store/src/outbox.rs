@@ -25,6 +25,7 @@ use crate::keys::RowKey;
 use crate::read;
 use crate::schema::OUTBOX;
 use crate::seal::Place;
+use crate::sql::lookup::target_row;
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -489,7 +490,10 @@ fn remove_text(engine: Engine) -> String {
     let equal = "o.slot = k.slot AND o.event = k.event";
     match engine {
         Engine::MySql => format!("DELETE o FROM {keys} STRAIGHT_JOIN tim_outbox o ON {equal}"),
-        Engine::Postgres => format!("DELETE FROM tim_outbox o USING {keys} WHERE {equal}"),
+        Engine::Postgres => format!(
+            "DELETE FROM tim_outbox o USING {keys} WHERE {}",
+            target_row(OUTBOX.name, "o", equal)
+        ),
         Engine::Sqlite => {
             format!("DELETE FROM tim_outbox WHERE (slot, event) IN (SELECT k.slot, k.event FROM {keys})")
         }

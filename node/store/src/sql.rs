@@ -18,6 +18,7 @@ pub mod fence;
 pub(crate) mod key_state;
 pub mod keys;
 pub(crate) mod large_reads;
+pub(crate) mod lookup;
 pub(crate) mod marks;
 pub(crate) mod packed;
 pub(crate) mod page;

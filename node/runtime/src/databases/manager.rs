@@ -176,6 +176,7 @@ pub(super) async fn keep(manager: Manager) {
     };
     tokio::select! {
         () = Box::pin(stats) => {}
+        () = Box::pin(stats::analyze_outgrown(&manager.databases, &manager.name)) => {}
         () = Box::pin(monitoring) => {}
         () = Box::pin(manager.databases.advance_marks(&manager.name)) => {}
     }

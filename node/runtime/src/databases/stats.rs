@@ -1,4 +1,4 @@
-//! Database statistics for `tim status`, polled in the background.
+//! Database statistics for `tim status` and for the query planner, polled in the background.
 
 use super::Databases;
 use parking_lot::RwLock;
@@ -13,6 +13,10 @@ use tim_store::repartition::Standbys;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 const SIZE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The least time, and the fewest statements, between two checks for grown tables.
+const GROWTH_INTERVAL: Duration = Duration::from_secs(5);
+const GROWTH_STATEMENTS: u64 = 200;
 
 /// Statistics of a database. A field is `None` until its query has succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -74,6 +78,23 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
         let standbys = Box::pin(standbys(&databases, &name)).await;
         known.change(&name, |stats| stats.standbys = standbys);
         tokio::time::sleep(SIZE_INTERVAL).await;
+    }
+}
+
+/// Keeps the planner's statistics current while this node uses the database. Never returns.
+pub(super) async fn analyze_outgrown(databases: &Databases, name: &DatabaseName) {
+    let mut checked_at = 0;
+    loop {
+        tokio::time::sleep(GROWTH_INTERVAL).await;
+        if let Ok(database) = databases.store.database(name)
+            && databases.error_at(name).is_none()
+            && database.statements_sent().abs_diff(checked_at) >= GROWTH_STATEMENTS
+        {
+            checked_at = database.statements_sent();
+            if let Err(error) = database.analyze_outgrown().await {
+                tracing::debug!(database = %name, %error, "grown tables are analysed later");
+            }
+        }
     }
 }
 

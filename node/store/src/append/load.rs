@@ -176,10 +176,10 @@ impl Transaction {
         let mut order: Vec<usize> = (0..prepared.len()).filter(|place| is_read(*place)).collect();
         order.sort_unstable_by_key(|place| (prepared[*place].slot, prepared[*place].conversation));
         let engine = self.engine();
-        // MySQL reads, and so locks, in the order of the key rows; PostgreSQL sorts before it locks.
+        // Servers lock in the order of the key rows.
         let suffix = match engine {
             Engine::Sqlite => "",
-            Engine::Postgres => " ORDER BY c.slot, c.conversation FOR UPDATE OF c",
+            Engine::Postgres => " FOR UPDATE OF c",
             Engine::MySql => " FOR UPDATE",
         };
         let keys = conversation_keys(prepared, order);

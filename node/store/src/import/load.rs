@@ -86,10 +86,10 @@ impl Transaction {
         access: Access,
     ) -> Result<Vec<Loaded>, StoreError> {
         let engine = self.engine();
-        // MySQL locks in the order of the key rows.
+        // Servers lock in the order of the key rows.
         let lock = match (access, engine) {
             (Access::Read, _) | (_, Engine::Sqlite) => "",
-            (_, Engine::Postgres) => " ORDER BY c.slot, c.conversation FOR UPDATE OF c",
+            (_, Engine::Postgres) => " FOR UPDATE OF c",
             (_, Engine::MySql) => " FOR UPDATE",
         };
         let keys = conversation_keys(imports, 0..imports.len());

@@ -8,6 +8,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, MOVING, Table};
+use crate::sql::lookup::target_row;
 use crate::transaction::{Transaction, summary};
 
 /// Most rows that one step deletes.
@@ -184,7 +185,7 @@ fn delete_text(engine: Engine, table: &Table, rows: u64) -> String {
             format!(
                 "DELETE FROM {name} t USING \
                  (SELECT {key} FROM {name} WHERE slot >= ? AND slot < ? ORDER BY {key} LIMIT {rows}) k WHERE {}",
-                equal.join(" AND ")
+                target_row(name, "t", &equal.join(" AND "))
             )
         }
         Engine::Sqlite => format!(

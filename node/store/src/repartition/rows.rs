@@ -9,6 +9,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::read;
 use crate::schema::{Column, Kind, Table};
+use crate::sql::lookup::target_row;
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -170,17 +171,14 @@ impl Transaction {
         if keys.is_empty() {
             return Ok(BTreeMap::new());
         }
-        // MySQL locks in the order of the key rows.
+        // Servers lock in the order of the key rows.
         keys.sort_unstable();
         keys.dedup();
         let lock = match self.engine() {
-            Engine::Postgres => {
-                let order = table.key_list().replace(", ", ", t.");
-                format!(" ORDER BY t.{order} FOR UPDATE OF t")
-            }
-            Engine::Sqlite | Engine::MySql => self.row_lock().to_owned(),
+            Engine::Postgres => " FOR UPDATE OF t",
+            Engine::Sqlite | Engine::MySql => self.row_lock(),
         };
-        let rows = self.read_by_key(table, &keys, &lock).await?.into_iter();
+        let rows = self.read_by_key(table, &keys, lock).await?.into_iter();
         Ok(rows.map(|row| (table.key_of(&row).to_vec(), row)).collect())
     }
 
@@ -212,7 +210,10 @@ impl Transaction {
         let (name, (keys, equal)) = (table.name, key_join(self.engine(), columns()));
         let text = match self.engine() {
             Engine::MySql => format!("DELETE t FROM {keys} STRAIGHT_JOIN {name} t ON {equal}"),
-            Engine::Postgres => format!("DELETE FROM {name} t USING {keys} WHERE {equal}"),
+            Engine::Postgres => format!(
+                "DELETE FROM {name} t USING {keys} WHERE {}",
+                target_row(name, "t", &equal)
+            ),
             Engine::Sqlite => {
                 let names: Vec<&str> = columns().map(|column| column.name).collect();
                 format!(

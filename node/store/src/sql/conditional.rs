@@ -3,6 +3,7 @@
 use sea_orm::Value;
 
 use super::arrays;
+use super::lookup::target_row;
 use crate::error::StoreError;
 use crate::schema::{Column, Kind, Table};
 use crate::statement::Row;
@@ -36,7 +37,7 @@ impl ConditionalUpdate {
             table = self.table.name,
             assignments = self.assignments,
             rows = arrays::select(self.columns),
-            key = key.join(" AND "),
+            key = target_row(self.table.name, "t", &key.join(" AND ")),
             condition = self.condition,
         )
     }

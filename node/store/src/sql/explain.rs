@@ -10,6 +10,7 @@ use sea_orm::{DbErr, QueryResult, Statement, Value};
 
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
+use crate::fence::Access;
 use crate::store::Database;
 use crate::transaction::Summary;
 
@@ -17,7 +18,7 @@ use crate::transaction::Summary;
 const KEY_ROWS: [&str; 2] = ["k", "j"];
 
 /// One statement and its plan.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Explained {
     /// Operation and table, as in spans.
     pub summary: String,
@@ -27,6 +28,7 @@ pub struct Explained {
     pub plan: Vec<String>,
     /// The tables, or their aliases, that are scanned in full.
     pub reads_all_of: Vec<String>,
+    source: (Summary, Vec<Value>),
 }
 
 /// The recorded plans by SQL text; `None` until recording is turned on.
@@ -68,6 +70,17 @@ impl Database {
         all
     }
 
+    /// Returns this database's plans for statements that another has run.
+    pub async fn explain_again(&self, statements: &[Explained]) -> Result<Vec<Explained>, StoreError> {
+        *self.plans().lock() = Some(BTreeMap::new());
+        let transaction = self.begin(Access::Read).await?;
+        for Explained { text, source, .. } in statements {
+            transaction.explain(source.0, text, &source.1).await?;
+        }
+        transaction.rollback().await;
+        Ok(self.explained())
+    }
+
     /// Records the plan of one statement, if [`Plans::wants`] it.
     pub(crate) async fn explain<A>(
         &self,
@@ -94,6 +107,7 @@ impl Database {
             text: text.to_owned(),
             plan: Vec::new(),
             reads_all_of: Vec::new(),
+            source: (summary, values.to_vec()),
         };
         for row in &rows {
             self.read_plan(row, &mut explained)

@@ -102,7 +102,8 @@ pub(crate) fn row_source(engine: Engine, columns: &[Column], rows: Vec<Row>) -> 
     (key_rows(engine, &columns), vec![keys.finish()])
 }
 
-/// Returns the join keyword that makes the engine read the key rows first, and look each up in the table.
+/// Returns the join keyword that makes the engine read the key rows first, and look each up in the table. On PostgreSQL,
+/// [`super::lookup`] enforces that.
 pub(crate) fn join(engine: Engine) -> &'static str {
     match engine {
         Engine::Sqlite => "CROSS JOIN",

@@ -21,6 +21,7 @@ use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
+use crate::sql::lookup::lateral_joins;
 use crate::sql::queue::Queues;
 use crate::sql::state_cache::StateCache;
 use crate::sql::timeline::{Seen, Timelines};
@@ -453,7 +454,11 @@ impl Database {
 
     /// Builds a statement with the engine's placeholders.
     pub(crate) fn statement(&self, text: &str, values: Vec<Value>) -> Statement {
-        Statement::from_sql_and_values(self.backend(), placeholders(self.engine(), text), values)
+        let text = match self.engine() {
+            Engine::Postgres => placeholders(Engine::Postgres, &lateral_joins(text)),
+            engine => placeholders(engine, text),
+        };
+        Statement::from_sql_and_values(self.backend(), text, values)
     }
 
     pub(crate) fn count_statement(&self) {

@@ -1,4 +1,5 @@
-//! Checks the query plans of the hot path on every engine, in filled databases: no statement scans a whole table.
+//! Checks the query plans of the hot path on every engine, in filled databases and on PostgreSQL in empty ones: no statement
+//! scans a whole table.
 
 mod account_keys;
 mod encryption;
@@ -119,8 +120,45 @@ async fn check(engine: Engine) {
     explained.extend(replicated);
     explained.extend(federated(engine).await);
     assert!(explained.len() > 12, "{}", explained.len());
+    check_on_empty_tables(engine, &explained).await;
     explained.retain(reads_too_much);
     assert!(explained.is_empty(), "{explained:#?}");
+}
+
+/// PostgreSQL keeps such plans while the tables grow, so they must not compare every row with every key.
+async fn check_on_empty_tables(engine: Engine, statements: &[Explained]) {
+    if !matches!(engine, Engine::Postgres) {
+        return;
+    }
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    for state in ["never analysed", "analysed"] {
+        let mut plans = database.explain_again(statements).await.unwrap();
+        plans.retain(|one| one.plan.iter().any(|line| line.contains("Nested Loop")));
+        assert!(plans.len() > 5, "{plans:#?}");
+        plans.retain(|one| {
+            let compares = |line: &String| line.contains("Join Filter") && !line.contains("from_slot");
+            one.plan.iter().any(compares) || scans_a_table(one)
+        });
+        assert!(plans.is_empty(), "{state}: {plans:#?}");
+        fresh.sql("VACUUM ANALYZE").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn postgres_analyses_a_table_once_when_it_outgrows_its_statistics() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let database = fresh.node().await;
+    fresh
+        .sql("ALTER TABLE tim_message SET (autovacuum_enabled = off); ANALYZE")
+        .await;
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&database).await;
+    assert!(database.analyze_outgrown().await.unwrap().is_empty());
+    say(&database, &[pair], (1_000, 0)).await;
+    assert_eq!(database.analyze_outgrown().await.unwrap(), ["tim_message"]);
+    assert!(database.analyze_outgrown().await.unwrap().is_empty());
 }
 
 /// Returns the statements of conversations between addresses. They need a database without data centres.
@@ -145,6 +183,10 @@ fn reads_too_much(explained: &Explained) -> bool {
     if is_quadratic || SEARCHES.iter().any(misses) || explained.text.contains(WITHOUT_INDEX) {
         return true;
     }
+    scans_a_table(explained)
+}
+
+fn scans_a_table(explained: &Explained) -> bool {
     if WALKS.iter().any(|walk| explained.text.contains(walk)) {
         return false;
     }

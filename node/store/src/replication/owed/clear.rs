@@ -178,7 +178,7 @@ impl Transaction {
             ];
             let suffix = match engine {
                 Engine::Sqlite => "",
-                Engine::Postgres => " ORDER BY o.slot, o.subject, o.peer FOR UPDATE OF o",
+                Engine::Postgres => " FOR UPDATE OF o",
                 Engine::MySql => " FOR UPDATE",
             };
             format!(

@@ -13,7 +13,7 @@ use tim_store::replication::RemoteRecord;
 use tim_store::{CursorAdvance, Database, Peer, Removal, Retention};
 
 use super::federation::{self, address};
-use super::{PAIRS, analyze, reads_too_much, rooms};
+use super::{PAIRS, analyze, check_on_empty_tables, reads_too_much, rooms};
 use crate::federation::cluster::{Cluster, Request, user};
 use crate::replication::site::now_ns;
 use crate::support::{self, EPOCH, Engine, Fresh, next_key};
@@ -104,6 +104,7 @@ async fn check(engine: Engine) {
     for part in EXPECTED {
         assert!(explained.iter().any(|one| one.text.contains(part)), "{part}");
     }
+    check_on_empty_tables(engine, &explained).await;
     explained.retain(|one| TABLES.iter().any(|table| one.text.contains(table)));
     explained.retain(reads_too_much);
     assert!(explained.is_empty(), "{explained:#?}");
