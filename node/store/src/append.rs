@@ -208,7 +208,7 @@ impl Database {
         prepared: &[Prepared<'_>],
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
-        let mut transaction = self.begin(Access::Write).await?;
+        let mut transaction = self.begin_deferred(Access::Write).await?;
         let rewind_epoch = transaction.rewind_epoch();
         let outcomes = transaction.append_cached(prepared, now).await?;
         if outcomes.changed {

@@ -5,6 +5,7 @@
 //! prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
+mod deferred;
 mod journal;
 mod sqlite;
 mod unlocked;
@@ -522,7 +523,7 @@ impl Database {
     ) -> Result<T, StoreError> {
         let mut transaction = match permit {
             Some(permit) => self.begin_permitted(permit, access, Isolation::Session).await?,
-            None => self.begin(access).await?,
+            None => self.begin_deferred(access).await?,
         };
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
         let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());

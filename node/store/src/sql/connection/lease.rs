@@ -41,6 +41,8 @@ pub(super) struct Remains {
 enum Stage {
     /// Outside a transaction.
     Idle,
+    /// `BEGIN` is sent before the first statement.
+    Deferred,
     Open,
     /// Dropped while open, and being rolled back in the background.
     Abandoned,
@@ -77,15 +79,36 @@ impl Lease {
     }
 
     pub(super) async fn begin(&mut self, isolation: Isolation) -> Result<(), DriverError> {
+        self.send_begin(isolation, "").await.map(drop)
+    }
+
+    /// Turns a new lease of [`Self::unlocked`] into a transaction that begins with its first statement.
+    pub(crate) fn deferred(mut self) -> Self {
+        self.stage = Stage::Deferred;
+        self
+    }
+
+    pub(crate) fn is_deferred(&self) -> bool {
+        self.stage == Stage::Deferred
+    }
+
+    /// Sends the deferred `BEGIN`, followed by plain statements that never wait.
+    pub(crate) async fn begin_deferred(&mut self, more: &str) -> Result<Response, DriverError> {
+        // Nothing has happened yet, so even a timeout is a broken connection, which the caller replaces.
+        let broken = |error: DriverError| DriverError::new(Fault::Connection, error.to_string());
+        self.send_begin(Isolation::Session, more).await.map_err(broken)
+    }
+
+    async fn send_begin(&mut self, isolation: Isolation, more: &str) -> Result<Response, DriverError> {
         let pool = self.pool.clone();
         let connector = pool.connector();
-        let text = connector.begin_text(self.connection()?, isolation);
+        let text = connector.begin_text(self.connection()?, isolation) + more;
         let sent = Instant::now();
         self.stage = Stage::Open;
         match self.request(connector.limits.connect, text, None).await {
             Ok(response) => {
                 self.remains.session = response.number(1).or(self.connection()?.session);
-                self.reject_read_only(&response)
+                self.reject_read_only(&response).map(|()| response)
             }
             Err(error) => {
                 // It broke while it was idle, as those that were idle for longer probably did.
@@ -102,6 +125,9 @@ impl Lease {
         text: String,
         values: Option<Values>,
     ) -> Result<Response, DriverError> {
+        if self.is_deferred() {
+            Box::pin(self.begin_deferred("")).await?;
+        }
         self.request(self.pool.connector().limits.response(), text, values)
             .await
     }
@@ -148,6 +174,12 @@ impl Lease {
     }
 
     async fn end(&mut self, statements: &str, verb: &'static str) -> Result<(), DriverError> {
+        if self.is_deferred() {
+            if statements.is_empty() {
+                return Ok(());
+            }
+            Box::pin(self.begin_deferred("")).await?;
+        }
         let limit = self.pool.connector().limits.response();
         let sent = *self.pending.insert(Instant::now());
         let has_named_lock = self.remains.has_named_lock;
@@ -238,7 +270,7 @@ impl Drop for Lease {
     fn drop(&mut self) {
         let remains = std::mem::take(&mut self.remains);
         match (self.connection.take(), self.stage, Handle::try_current()) {
-            (connection, Stage::Idle, _) => self.pool.release(connection, &remains),
+            (connection, Stage::Idle | Stage::Deferred, _) => self.pool.release(connection, &remains),
             (Some(connection), Stage::Open, Ok(runtime)) if self.can_recover(&connection) => {
                 let mut abandoned = Self::new(self.pool.clone(), connection);
                 (abandoned.stage, abandoned.remains) = (Stage::Abandoned, remains);

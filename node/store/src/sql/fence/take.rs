@@ -195,7 +195,7 @@ impl Transaction {
 
     /// Takes PostgreSQL's advisory locks. The other engines lock when they read the rows.
     async fn hold_shared(&self, starts: &[Slot]) -> Result<(), StoreError> {
-        if self.engine() != Engine::Postgres {
+        if self.engine() != Engine::Postgres || self.begin_with_locks(starts).await? {
             return Ok(());
         }
         let mut keys = KeyRows::new();

@@ -11,7 +11,7 @@ use tim_core::id::Slot;
 use tokio::sync::Mutex;
 
 use super::{Inner, SendBody, SqliteTransaction, Transaction, Work};
-use crate::connection::Connections;
+use crate::connection::{Connections, Lease};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
@@ -46,7 +46,7 @@ impl Database {
                     begun.map_err(|error| self.error(error))?.unlocked(),
                 ))
             }
-            _ => self.begin_unlocked(),
+            _ => self.recent_lease().map(|lease| Inner::Server(Mutex::new(lease))),
         };
         if let Some(inner) = unlocked {
             let mut transaction = self.transaction(inner, permit, self.mark(), Access::Read);
@@ -72,11 +72,11 @@ impl Database {
     }
 
     /// Not on MySQL, where a proxy may send a statement outside a transaction to a replica.
-    fn begin_unlocked(&self) -> Option<Inner> {
+    pub(super) fn recent_lease(&self) -> Option<Lease> {
         let (Connections::Server(pool), Engine::Postgres) = (&self.inner.connections, self.engine()) else {
             return None;
         };
-        Some(Inner::Server(Mutex::new(pool.begin_unlocked()?)))
+        pool.begin_unlocked()
     }
 
     /// Keeps fences that were just read, in place of those that they overlap.
