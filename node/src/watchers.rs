@@ -24,7 +24,7 @@ const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Interval between sweeps of expired login tokens and blocks. Jitter staggers the nodes.
-const SWEEP_INTERVAL_MS: u64 = 60_000;
+const SWEEP_INTERVAL_MS: u64 = 300_000;
 /// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
 /// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
@@ -225,12 +225,14 @@ fn expired(node: &Layers) -> Option<Report> {
     })
 }
 
-/// Periodically deletes expired login tokens and blocks.
+/// Periodically deletes expired login tokens and blocks in the databases that this node owns.
 pub(crate) async fn sweep(node: Arc<Layers>) {
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;
         for name in node.databases.migrated() {
-            node.databases.sweep_expired(&name).await;
+            if node.owns(&[b"sweep\0", name.as_bytes()].concat()) {
+                node.databases.sweep_expired(&name).await;
+            }
         }
     }
 }

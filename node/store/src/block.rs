@@ -114,7 +114,7 @@ impl Database {
         &self,
         query: BlockQuery,
     ) -> Result<(Vec<Block>, Option<BlockCursor>), StoreError> {
-        self.transact(Access::Read, async |transaction| transaction.blocks(query).await)
+        self.read_once(async |transaction| transaction.blocks(query).await)
             .await
     }
 

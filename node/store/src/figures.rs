@@ -6,7 +6,7 @@ use sea_orm::DbErr;
 
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
-use crate::fence::{Access, STATE_CLOSING, STATE_OPEN};
+use crate::fence::{STATE_CLOSING, STATE_OPEN};
 use crate::read::number;
 use crate::store::Database;
 use crate::transaction::summary;
@@ -72,7 +72,7 @@ impl Database {
         text: &str,
         columns: usize,
     ) -> Result<Vec<u64>, StoreError> {
-        let read = self.transact(Access::Read, async |transaction| {
+        let read = self.read_once(async |transaction| {
             let rows = transaction
                 .rows(summary("SELECT", table), text, Vec::new())
                 .await?;

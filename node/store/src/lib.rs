@@ -93,6 +93,7 @@ pub use outbox::{
     Announce, Event, EventBody, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomEvent,
 };
 pub use peer::{DIRECTORY_PEERS_ID, Peer};
+pub use probe::RareRows;
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, RetentionCursor, TrimmedPage};
 pub use rewind::{ChangedConversation, ScanPosition, ScannedPage};

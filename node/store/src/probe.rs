@@ -1,25 +1,64 @@
 //! The health probe: whether a database can store messages right now.
 
+use std::sync::atomic::Ordering;
+
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::sql::timeline;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
-/// Needs the tables, privileges and locks of storing a message, but matches no row and so writes nothing.
-const EMPTY_WRITES: &str = "UPDATE tim_conversation SET version = version WHERE 1 = 0; \
-    UPDATE tim_member SET version = version WHERE 1 = 0; \
-    INSERT INTO tim_message SELECT * FROM tim_message WHERE 1 = 0";
+/// These need the tables, privileges and locks of storing a message, but match no row and so write nothing.
+const EMPTY_WRITES: [&str; 4] = [
+    "UPDATE tim_conversation SET version = version WHERE 1 = 0",
+    "UPDATE tim_member SET version = version WHERE 1 = 0",
+    "INSERT INTO tim_message SELECT * FROM tim_message WHERE 1 = 0",
+    "INSERT INTO tim_journal (tag, step, sealed) SELECT tag, step, sealed FROM tim_journal WHERE 1 = 0",
+];
+
+/// Follows the timeline's columns: the binding, the key state, and a column for each of [`RareRows`].
+const STATE: &str = "b.cluster, b.name, b.key_check, b.schema_minimum, s.required, s.active, s.completed, \
+    (SELECT version FROM tim_account_deletion LIMIT 1), \
+    (SELECT version FROM tim_account_keys WHERE pending = 1 LIMIT 1), \
+    (SELECT NULLIF(COUNT(*), 0) FROM tim_data_center) \
+    FROM tim_timeline t CROSS JOIN tim_binding b LEFT JOIN tim_storage_key s ON s.id = 1 WHERE t.id = 1 AND b.id = 1";
+const BINDING: usize = timeline::COLUMN_COUNT;
+const KEY_STATE: usize = BINDING + 4;
+const RARE_ROWS: usize = KEY_STATE + 3;
+
+/// Rows that a task waits for. The probe looks for them, so that the task need not poll.
+#[derive(Debug, Clone, Copy)]
+pub enum RareRows {
+    Deletions,
+    PendingRekeys,
+    DataCenterRecord,
+}
 
 impl Database {
+    /// Returns `false` if the last successful probe found no such row.
+    #[must_use]
+    pub fn may_have(&self, rows: RareRows) -> bool {
+        !self.inner.lacks[rows as usize].load(Ordering::Relaxed)
+    }
+
     /// Checks over a pooled connection that this is still the cluster's database and that it accepts writes. Fails with
     /// the error that storing a message would get.
     ///
     /// SQLite is only read, because a write would lock the whole file.
     pub async fn probe(&self) -> Result<(), StoreError> {
-        let transaction = self.begin(Access::Read).await?;
-        let checked = transaction.probe().await;
-        transaction.rollback().await;
+        let mut checked = self.probe_once().await;
+        if let Err(StoreError::Engine { .. } | StoreError::DamagedRow { .. }) = checked {
+            // Another cluster's database may lack tables or rows.
+            checked = match self
+                .read_once(async |transaction| transaction.check_binding().await)
+                .await
+            {
+                Ok(true) => checked,
+                Ok(false) => Err(self.damaged("tim_binding")),
+                Err(error) => Err(error),
+            };
+        }
         if let Err(StoreError::AccessDenied { .. }) = checked {
             // MySQL applies a new grant to new connections only.
             self.inner.connections.retire();
@@ -31,18 +70,56 @@ impl Database {
             None => Ok(()),
         }
     }
+
+    async fn probe_once(&self) -> Result<(), StoreError> {
+        if let Some(transaction) = self.begin_unlocked().await? {
+            let checked = transaction.probe().await;
+            // A broken connection says nothing about the database.
+            if transaction.end_unlocked() {
+                return checked;
+            }
+        }
+        let transaction = self.begin(Access::Read).await?;
+        let checked = transaction.probe().await;
+        transaction.rollback().await;
+        checked
+    }
 }
 
 impl Transaction {
+    /// Takes one statement, except on MySQL.
     async fn probe(&self) -> Result<(), StoreError> {
-        self.check_writable().await?;
-        if !self.check_binding().await? {
-            return Err(self.database.damaged("tim_binding"));
+        let (database, mut text) = (
+            &self.database,
+            format!("SELECT {}, {STATE}", self.timeline_columns()),
+        );
+        match self.engine() {
+            Engine::Sqlite => {}
+            Engine::MySql => self.check_writable().await?,
+            Engine::Postgres => {
+                let writes = EMPTY_WRITES
+                    .iter()
+                    .enumerate()
+                    .map(|(index, write)| format!("w{index} AS ({write})"));
+                text = format!("WITH {} {text}", Vec::from_iter(writes).join(", "));
+            }
         }
-        self.check_key_state().await?;
-        self.probe_timeline().await?;
-        if self.engine() != Engine::Sqlite {
-            self.run_plain(summary("INSERT", "tim_message"), EMPTY_WRITES)
+        let rows = self
+            .rows_unexplained(summary("SELECT", "tim_binding"), &text, Vec::new())
+            .await?;
+        let row = rows.first().ok_or_else(|| database.damaged(timeline::TABLE))?;
+        let is_null = |column| match row.try_get_by_index::<Option<i64>>(column) {
+            Ok(value) => Ok(value.is_none()),
+            Err(error) => Err(database.error(error)),
+        };
+        self.adopt_binding(row, BINDING)?;
+        self.adopt_key_state((!is_null(KEY_STATE)?).then_some(row), KEY_STATE)?;
+        self.probe_timeline(row)?;
+        for (index, lacks) in database.inner.lacks.iter().enumerate() {
+            lacks.store(is_null(RARE_ROWS + index)?, Ordering::Relaxed);
+        }
+        if self.engine() == Engine::MySql {
+            self.run_plain(summary("INSERT", "tim_message"), &EMPTY_WRITES.join("; "))
                 .await?;
         }
         Ok(())

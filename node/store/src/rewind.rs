@@ -4,6 +4,7 @@ mod scan;
 
 use std::sync::atomic::Ordering;
 
+use sea_orm::QueryResult;
 use tim_core::id::Slot;
 use tim_core::rewind::{Known, Rewind};
 
@@ -102,8 +103,8 @@ impl Transaction {
     }
 
     /// Adopts the row, or fails with [`StoreError::ServerChanged`].
-    pub(crate) async fn probe_timeline(&self) -> Result<(), StoreError> {
-        let (row, server) = self.timeline("").await?;
+    pub(crate) fn probe_timeline(&self, row: &QueryResult) -> Result<(), StoreError> {
+        let (row, server) = self.decode_timeline(row)?;
         if !row.is_intact(&server, self.mark) {
             return Err(self.database.server_changed());
         }

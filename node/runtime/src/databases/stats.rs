@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
-use tim_store::StoreError;
 use tim_store::repartition::Standbys;
+use tim_store::{RareRows, StoreError};
 
 /// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,6 +44,13 @@ impl StatsCache {
 }
 
 impl Databases {
+    /// See [`tim_store::Database::may_have`].
+    pub fn may_have(&self, name: &DatabaseName, rows: RareRows) -> bool {
+        self.store
+            .database(name)
+            .is_ok_and(|database| database.may_have(rows))
+    }
+
     /// Returns the latest statistics of a database.
     pub fn figures(&self, name: &DatabaseName) -> DatabaseStats {
         self.stats.of(name)

@@ -21,7 +21,7 @@ use tim_federation::Address;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::Urgency;
 use tim_node_runtime::{Runtime, random};
-use tim_store::{Hosting, HostingState, Listed, ListedConversation};
+use tim_store::{Hosting, HostingState, Listed, ListedConversation, RareRows};
 
 /// Submissions in flight: enough for a group commit.
 const REKEYS_AT_ONCE: usize = 32;
@@ -139,7 +139,10 @@ async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
     let mut pending = Vec::new();
     for name in runtime.databases.migrated() {
         let key = [&b"rekey\0"[..], name.as_bytes()].concat();
-        if !runtime.owns(&key) || runtime.databases.error_at(&name).is_some() {
+        if !runtime.owns(&key)
+            || !runtime.databases.may_have(&name, RareRows::PendingRekeys)
+            || runtime.databases.error_at(&name).is_some()
+        {
             continue;
         }
         match runtime.databases.pending_rekeys(&name).await {

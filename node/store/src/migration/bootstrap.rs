@@ -170,10 +170,8 @@ impl Database {
     }
 
     async fn bootstrap_record(&self) -> Result<Option<Record>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.bootstrap_record().await
-        })
-        .await
+        self.read_once(async |transaction| transaction.bootstrap_record().await)
+            .await
     }
 
     /// Writes `wanted` if the copy still is `expected`.

@@ -36,11 +36,8 @@ impl Database {
     /// # Errors
     /// [`StoreError::ServerChanged`] until its timeline is settled.
     pub async fn current_fences(&self) -> Result<Vec<Fence>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            let fences = transaction.all_fences().await?;
-            transaction.check_timeline().await.map(|()| fences)
-        })
-        .await
+        self.read_once(async |transaction| transaction.current_fences().await)
+            .await
     }
 
     /// Applies a repair to the fence `seen`. Returns whether it did.

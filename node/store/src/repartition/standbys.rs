@@ -2,7 +2,6 @@
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::fence::Access;
 use crate::read;
 use crate::store::Database;
 use crate::transaction::summary;
@@ -45,7 +44,7 @@ impl Database {
             Engine::Postgres => POSTGRES,
             Engine::MySql => MYSQL,
         };
-        let rows = self.transact(Access::Read, async |transaction| {
+        let rows = self.read_once(async |transaction| {
             transaction
                 .rows_unexplained(summary("SELECT", ""), text, Vec::new())
                 .await

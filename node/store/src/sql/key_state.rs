@@ -99,13 +99,21 @@ impl Transaction {
 
     /// Reads and adopts the state. Fails if this node lacks the required key, or has retired one that rows may still have.
     pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
-        let database = &self.database;
         let text = "SELECT required, active, completed FROM tim_storage_key WHERE id = 1";
         let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
-        let mut state = KeyState::INITIAL;
-        if let Some(row) = rows.first() {
-            (state.required, state.active) = database.adopt_key(row, 0)?;
-            state.completed = read::number(row, 2).map_err(|error| database.error(error))? as u32;
+        self.adopt_key_state(rows.first(), 0)
+    }
+
+    /// [`Self::check_key_state`] for its three columns, which begin at `column`.
+    pub(crate) fn adopt_key_state(
+        &self,
+        row: Option<&QueryResult>,
+        column: usize,
+    ) -> Result<KeyState, StoreError> {
+        let (database, mut state) = (&self.database, KeyState::INITIAL);
+        if let Some(row) = row {
+            (state.required, state.active) = database.adopt_key(row, column)?;
+            state.completed = read::number(row, column + 2).map_err(|error| database.error(error))? as u32;
         }
         if state.completed <= database.keys().seal.retired {
             return Err(database.missing_key(state.completed));

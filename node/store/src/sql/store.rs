@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
@@ -97,6 +97,8 @@ pub(crate) struct Inner {
     pub(crate) fences: Mutex<Vec<Fence>>,
     pub(crate) level: RwLock<Option<StoredLevel>>,
     pub(crate) key_state: RwLock<Option<KeyState>>,
+    /// For each kind of rare rows, whether the last probe found none.
+    pub(crate) lacks: [AtomicBool; 3],
     pub(crate) timeline: Arc<Seen>,
     /// The active key generation as last seen. Each transaction reads it again.
     pub(crate) active_key: AtomicU32,
@@ -297,6 +299,7 @@ impl Database {
                 fences: Mutex::default(),
                 level: RwLock::default(),
                 key_state: RwLock::default(),
+                lacks: Default::default(),
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
                 statements: Arc::default(),

@@ -19,6 +19,8 @@ use crate::transaction::{Transaction, summary};
 pub(crate) const TABLE: &str = "tim_timeline";
 const COLUMNS: &str = "server, synchronous, mark, marked_ms, rewind_epoch, rewind_cause, intact_ms, \
                        repaired_epoch, repair_since_ms, repair_slot";
+/// The number of [`COLUMNS`], plus the two of the server.
+pub(crate) const COLUMN_COUNT: usize = 12;
 
 /// Returns the SQL expression for [`Server::id`].
 fn server_id(engine: Engine) -> &'static str {
@@ -159,11 +161,7 @@ impl Database {
     /// Reads the row, and adopts it if it is intact. Creates a missing one.
     pub(crate) async fn load_timeline(&self) -> Result<(), StoreError> {
         let known = self.mark();
-        let read = || {
-            self.transact(Access::Read, async |transaction| {
-                transaction.find_timeline("").await
-            })
-        };
+        let read = || self.read_once(async |transaction| transaction.find_timeline("").await);
         let mut found = read().await?;
         if found.is_none() {
             self.transact(Access::Write, async |transaction| {
@@ -241,12 +239,21 @@ impl Transaction {
 
     async fn find_timeline(&self, lock: &str) -> Result<Option<(Timeline, Server)>, StoreError> {
         let text = format!(
-            "SELECT {}, {COLUMNS} FROM tim_timeline WHERE id = 1{lock}",
-            self.server_columns()
+            "SELECT {} FROM tim_timeline WHERE id = 1{lock}",
+            self.timeline_columns()
         );
         let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        let found = rows.first().map(|row| Ok((decode(row)?, decode_server(row, 0)?)));
-        found.transpose().map_err(|error| self.database.error(error))
+        rows.first().map(|row| self.decode_timeline(row)).transpose()
+    }
+
+    /// Returns the [`COLUMN_COUNT`] columns that a row for [`Self::decode_timeline`] begins with.
+    pub(crate) fn timeline_columns(&self) -> String {
+        format!("{}, {COLUMNS}", self.server_columns())
+    }
+
+    pub(crate) fn decode_timeline(&self, row: &QueryResult) -> Result<(Timeline, Server), StoreError> {
+        let error = |error| self.database.error(error);
+        Ok((decode(row).map_err(error)?, decode_server(row, 0).map_err(error)?))
     }
 
     fn server_columns(&self) -> String {

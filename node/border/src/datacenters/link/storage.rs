@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::databases::Databases;
-use tim_store::{Database, StoreError};
+use tim_store::{Database, RareRows, StoreError};
 use tokio::time::{sleep, timeout};
 
 /// A database that takes longer is skipped.
@@ -130,7 +130,10 @@ pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
 pub async fn watch_unconfigured(runtime: Arc<Runtime>) {
     loop {
         sleep(UNCONFIGURED_INTERVAL).await;
-        if let Err(report) = check_unconfigured(&runtime).await {
+        let may_replicate = open(&runtime.databases)
+            .iter()
+            .any(|database| database.may_have(RareRows::DataCenterRecord));
+        if may_replicate && let Err(report) = check_unconfigured(&runtime).await {
             tracing::error!(code = report.cause().code, "{report}");
             return;
         }

@@ -22,7 +22,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::{Runtime, clock, random};
-use tim_store::Deletion;
+use tim_store::{Deletion, RareRows};
 use tokio::sync::Notify;
 
 /// Mean interval between polls for deletions whose notification was missed or whose owner has changed.
@@ -152,23 +152,33 @@ pub async fn run(accounts: Arc<Accounts>) {
     let _ = members
         .wait_for(|members| members.view().contains(&accounts.runtime.name))
         .await;
-    let mut detached = HashSet::new();
+    let (mut detached, mut is_signalled) = (HashSet::new(), true);
     loop {
-        let wait_ms = match Box::pin(poll(&accounts, &mut detached)).await {
+        let wait_ms = match Box::pin(poll(&accounts, &mut detached, is_signalled)).await {
             Some(erasable_in_ms) => random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms),
             None => random::jittered_ms(POLL_INTERVAL_MS),
         };
         let signal = accounts.deletion_signal.begun.notified();
-        let _ = tokio::time::timeout(Duration::from_millis(wait_ms.max(1)), signal).await;
+        is_signalled = tokio::time::timeout(Duration::from_millis(wait_ms.max(1)), signal)
+            .await
+            .is_ok();
     }
 }
 
 /// Polls all databases once and advances this node's deletions. Returns the milliseconds until the next detached
 /// account may be erased, if there is one.
-async fn poll(accounts: &Arc<Accounts>, detached: &mut HashSet<AccountId>) -> Option<u64> {
+async fn poll(
+    accounts: &Arc<Accounts>,
+    detached: &mut HashSet<AccountId>,
+    is_signalled: bool,
+) -> Option<u64> {
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
-        if accounts.runtime.databases.error_at(&name).is_some() {
+        // The last probe may be older than a deletion that this node knows of.
+        let may_have = is_signalled
+            || !detached.is_empty()
+            || accounts.runtime.databases.may_have(&name, RareRows::Deletions);
+        if !may_have || accounts.runtime.databases.error_at(&name).is_some() {
             continue;
         }
         match accounts.runtime.databases.deletions(&name).await {

@@ -22,7 +22,7 @@ use crate::error::{DriverError, Fault};
 /// An idle connection is closed after this long, before a firewall or NAT gateway drops it silently.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A connection that has responded this recently is used without the liveness check of `BEGIN`.
-const RECENT: Duration = Duration::from_secs(1);
+const RECENT: Duration = Duration::from_secs(3);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Backoff after a failed connection attempt. It doubles up to the maximum.

@@ -154,6 +154,21 @@ impl Transaction {
             .collect()
     }
 
+    /// [`Self::all_fences`] with [`Self::check_timeline`], in one statement if there is a fence.
+    pub(crate) async fn current_fences(&self) -> Result<Vec<Fence>, StoreError> {
+        let text = format!(
+            "SELECT {COLUMNS}, {} FROM tim_fence ORDER BY from_slot",
+            mark_column(self.engine())
+        );
+        let rows = self.rows(summary("SELECT", FENCE), &text, Vec::new()).await?;
+        match rows.first() {
+            Some(row) => self.check_mark(row, COLUMN_COUNT)?,
+            None => self.check_timeline().await?,
+        }
+        let fences: Result<Vec<Fence>, _> = rows.iter().map(read).collect();
+        fences.map_err(|error| self.database.error(error))
+    }
+
     /// Writes a fence that is held exclusively, or is new. Fences are few, so they are not batched.
     pub(crate) async fn write_fence(&mut self, fence: &Fence) -> Result<(), StoreError> {
         let columns: Vec<&str> = COLUMNS.split(", ").collect();

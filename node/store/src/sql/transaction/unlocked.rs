@@ -28,7 +28,7 @@ impl Database {
         Box::pin(self.read_work(Box::new(body), false))
     }
 
-    /// [`Self::read`] for a single statement without fences, which needs no transaction on SQLite either.
+    /// [`Self::read`] for statements without fences or a common snapshot, which need no transaction on SQLite either.
     pub(crate) fn read_once<'a, T: Send + 'a, B>(&'a self, body: B) -> BoxFuture<'a, Result<T, StoreError>>
     where
         B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
@@ -39,16 +39,7 @@ impl Database {
 
     async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>, is_single: bool) -> Result<T, StoreError> {
         let mut permit = self.connection_permit(Access::Read).await?;
-        let unlocked = match &self.inner.connections {
-            Connections::Sqlite(pools) if is_single => {
-                let begun = Box::pin(SqliteTransaction::begin(pools.of(Access::Read), Access::Read)).await;
-                Some(Inner::Sqlite(
-                    begun.map_err(|error| self.error(error))?.unlocked(),
-                ))
-            }
-            _ => self.recent_lease().map(|lease| Inner::Server(Mutex::new(lease))),
-        };
-        if let Some(inner) = unlocked {
+        if let Some(inner) = self.unlocked(is_single).await? {
             let mut transaction = self.transaction(inner, permit, self.mark(), Access::Read);
             transaction.is_unlocked = self.engine() != Engine::Sqlite;
             let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
@@ -57,10 +48,7 @@ impl Database {
                 Ok(value) => transaction.confirm_fences().await.map(|()| value),
                 Err(error) => Err(error),
             };
-            let is_connected = match transaction.inner {
-                Inner::Server(lease) => lease.into_inner().end_unlocked(),
-                Inner::Sqlite(_) => true,
-            };
+            let is_connected = transaction.inner.end_unlocked();
             match result {
                 Ok(value) if unknown_keys() == unknown_before => return Ok(value),
                 // The server has ended the statement, and would do so again.
@@ -69,6 +57,26 @@ impl Database {
             }
         }
         self.retry(Access::Read, work, Some(permit)).await
+    }
+
+    /// Takes a connection for statements outside a transaction, if there is one. Unlike [`Self::read_once`], it repeats nothing.
+    #[tim_macros::boxed]
+    pub(crate) async fn begin_unlocked(&self) -> Result<Option<Transaction>, StoreError> {
+        let permit = self.connection_permit(Access::Read).await?;
+        let inner = self.unlocked(true).await?;
+        Ok(inner.map(|inner| self.transaction(inner, permit, self.mark(), Access::Read)))
+    }
+
+    async fn unlocked(&self, is_single: bool) -> Result<Option<Inner>, StoreError> {
+        Ok(match &self.inner.connections {
+            Connections::Sqlite(pools) if is_single => {
+                let begun = Box::pin(SqliteTransaction::begin(pools.of(Access::Read), Access::Read)).await;
+                Some(Inner::Sqlite(
+                    begun.map_err(|error| self.error(error))?.unlocked(),
+                ))
+            }
+            _ => self.recent_lease().map(|lease| Inner::Server(Mutex::new(lease))),
+        })
     }
 
     /// Not on MySQL, where a proxy may send a statement outside a transaction to a replica.
@@ -91,7 +99,21 @@ impl Database {
     }
 }
 
+impl Inner {
+    fn end_unlocked(self) -> bool {
+        match self {
+            Self::Server(lease) => lease.into_inner().end_unlocked(),
+            Self::Sqlite(_) => true,
+        }
+    }
+}
+
 impl Transaction {
+    /// Releases the connection of [`Database::begin_unlocked`]. Returns whether it is still usable.
+    pub(crate) fn end_unlocked(self) -> bool {
+        self.inner.end_unlocked()
+    }
+
     /// The error that repeats the read in a transaction.
     pub(crate) fn needs_transaction(&self) -> StoreError {
         StoreError::Contention {
