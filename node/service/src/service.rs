@@ -8,7 +8,8 @@ use crate::events::Events;
 use crate::history::History;
 use crate::import::Importer;
 use crate::limits::budget::Budgets;
-use crate::limits::ceiling;
+use crate::limits::ceiling::sums::SumService;
+use crate::limits::ceiling::{self, Ceiling};
 use crate::limits::throttle::Throttle;
 use crate::lists::Lists;
 use crate::mailboxes::Mailboxes;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_proto::peer::v1::ceilings_server::CeilingsServer;
 
 /// The entry point for adapters. A feature with state is a field. Stateless operations that combine features are methods.
 #[derive(Debug)]
@@ -96,10 +98,21 @@ impl Service {
     /// Measures the total size of attachments and of mailboxes, if they have a limit. Never returns.
     #[crate::boxed]
     pub async fn measure_ceilings(self: Arc<Self>) {
-        let ceilings = vec![
+        ceiling::run(&self.runtime, self.ceilings()).await;
+    }
+
+    /// Returns the service of the peer listener that sums the pools for other nodes.
+    pub fn ceilings_service(&self) -> CeilingsServer<SumService> {
+        CeilingsServer::new(SumService {
+            runtime: Arc::clone(&self.runtime),
+            ceilings: self.ceilings(),
+        })
+    }
+
+    fn ceilings(&self) -> Vec<Arc<Ceiling>> {
+        vec![
             Arc::clone(&self.attachments.ceiling),
             Arc::clone(&self.mailboxes.ceiling),
-        ];
-        ceiling::run(&self.runtime, ceilings).await;
+        ]
     }
 }

@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         "proto/tim/peer/v1/coordinates.proto",
         "proto/tim/peer/v1/directory.proto",
         "proto/tim/peer/v1/mailboxes.proto",
+        "proto/tim/peer/v1/ceilings.proto",
         "proto/tim/control/v1/node.proto",
         "proto/tim/border/v1/link.proto",
         "proto/tim/border/v1/replication.proto",

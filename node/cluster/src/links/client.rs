@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::NodeName;
+use tim_proto::peer::v1::ceilings_client::CeilingsClient;
 use tim_proto::peer::v1::coordinates_client::CoordinatesClient;
 use tim_proto::peer::v1::delivery_client::DeliveryClient;
 use tim_proto::peer::v1::directory_client::DirectoryClient;
@@ -130,6 +131,11 @@ impl Link {
     /// Returns the client for announcing changed mailboxes.
     pub fn mailboxes(&self) -> MailboxesClient<Channel> {
         MailboxesClient::new(self.channel.clone())
+    }
+
+    /// Returns the client for the sums of the storage ceilings.
+    pub fn ceilings(&self) -> CeilingsClient<Channel> {
+        CeilingsClient::new(self.channel.clone())
     }
 
     /// Returns the client for the cluster overview.

@@ -26,6 +26,12 @@ impl Ceiling {
         self.measured
     }
 
+    /// Returns whether it has stored something that the last measurement may lack.
+    #[must_use]
+    pub fn has_stored(&self) -> bool {
+        self.stored > 0
+    }
+
     /// Reserves space until [`Self::settle`]. A node's first write may exceed its share, or a large file would never fit.
     ///
     /// # Errors

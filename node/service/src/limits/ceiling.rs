@@ -1,4 +1,6 @@
-//! Enforces `attachments.total_bytes_max` and `mailboxes.total_bytes_max`. Every node measures the whole cluster.
+//! Enforces `attachments.total_bytes_max` and `mailboxes.total_bytes_max`.
+
+pub(crate) mod sums;
 
 use crate::error::Error;
 use parking_lot::Mutex;
@@ -12,12 +14,10 @@ use tim_store::Pool;
 use tim_telemetry::{attribute, names, observe_u64};
 use tim_wire::ErrorCode;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// The least pause between two measurements.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The pause is at least this multiple of the time that the last measurement took.
-const PAUSE_FACTOR: u32 = 20;
 /// The further pause, which a refusal ends.
 const IDLE_PAUSE: Duration = Duration::from_secs(10);
 /// How often [`Ceiling::reserve_soon`] waits for [`PAUSE_MIN`].
@@ -31,6 +31,7 @@ pub(crate) struct Ceiling {
     limit: u64,
     state: Mutex<budget::Ceiling>,
     refused: Notify,
+    sum: tokio::sync::Mutex<Option<sums::Sum>>,
 }
 
 /// Reserved space. Dropping it returns the space.
@@ -68,6 +69,7 @@ impl Ceiling {
             limit,
             state: Mutex::default(),
             refused: Notify::new(),
+            sum: tokio::sync::Mutex::default(),
         })
     }
 
@@ -131,23 +133,26 @@ impl Ceiling {
     }
 
     async fn follow(&self, runtime: &Runtime) {
+        let mut has_refused = false;
         loop {
-            let begun = Instant::now();
             // Before that, the databases may not be open.
-            let is_measured = runtime.takes_logins() && self.measure(runtime).await;
-            sleep(PAUSE_MIN.max(begun.elapsed() * PAUSE_FACTOR).min(30 * IDLE_PAUSE)).await;
-            if is_measured {
-                let _ = timeout(IDLE_PAUSE, self.refused.notified()).await;
+            let age = match runtime.takes_logins() {
+                true => self.measure(runtime, has_refused).await,
+                false => None,
+            };
+            sleep(PAUSE_MIN).await;
+            if let Some(age) = age {
+                has_refused = timeout(IDLE_PAUSE.saturating_sub(age), self.refused.notified())
+                    .await
+                    .is_ok();
             }
         }
     }
 
-    /// Returns whether it has succeeded. `Databases` reports the error.
-    async fn measure(&self, runtime: &Runtime) -> bool {
+    /// Returns how old the measurement may be, or `None` if it has failed.
+    async fn measure(&self, runtime: &Runtime, has_refused: bool) -> Option<Duration> {
         let before = *self.state.lock();
-        let Ok(bytes) = runtime.databases.measure_pool(self.pool).await else {
-            return false;
-        };
+        let (bytes, age) = self.sum(runtime, has_refused || before.has_stored()).await?;
         self.state.lock().record_measurement(&before, bytes);
         let (name, key) = self.names();
         let report = (bytes >= self.limit - self.limit / 10).then(|| {
@@ -157,7 +162,7 @@ impl Ceiling {
         runtime
             .health
             .observe(Component::Ceiling(name), Effect::Told, report);
-        true
+        Some(age)
     }
 }
 
