@@ -23,6 +23,7 @@ pub mod limits;
 mod listing;
 pub mod lists;
 pub mod mailboxes;
+mod marks;
 pub mod messenger;
 pub mod network;
 pub mod outbox;

@@ -34,6 +34,8 @@ struct Entry {
     stamp: SecurityStamp,
     /// The session is raising the account's stamp itself and must not be logged out for that.
     is_changing_password: bool,
+    /// Whether its stamp has been compared since the login. A revocation can overtake a login.
+    is_checked: bool,
     token: TokenUse,
     proof: Proof,
     /// The class of the device whose ID the login gave.
@@ -91,6 +93,7 @@ impl Grants {
             account,
             stamp,
             is_changing_password: false,
+            is_checked: false,
             token: TokenUse::None,
             proof,
             named,
@@ -102,13 +105,25 @@ impl Grants {
         }
     }
 
-    /// Returns every session with its account.
-    pub(super) fn sessions(&self) -> Vec<(SessionId, AccountId)> {
-        let entries = self.entries.lock();
-        let sessions = entries.iter();
-        sessions
-            .map(|(session, entry)| (*session, entry.account.clone()))
-            .collect()
+    /// Returns the sessions that are unchecked or whose account is due, and counts them as checked.
+    pub(super) fn take_due(&self, is_due: impl Fn(&AccountId) -> bool) -> Vec<(SessionId, AccountId)> {
+        let mut due = Vec::new();
+        for (session, entry) in self.entries.lock().iter_mut() {
+            if !std::mem::replace(&mut entry.is_checked, true) || is_due(&entry.account) {
+                due.push((*session, entry.account.clone()));
+            }
+        }
+        due
+    }
+
+    /// Makes sessions due again after a failed check.
+    pub(super) fn postpone(&self, sessions: &[(SessionId, AccountId)]) {
+        let mut entries = self.entries.lock();
+        for (session, _) in sessions {
+            if let Some(entry) = entries.get_mut(session) {
+                entry.is_checked = false;
+            }
+        }
     }
 
     /// Returns the stamp under which a session was granted.
@@ -146,7 +161,7 @@ impl Grants {
     /// Moves the session to the stamp that its change produced, if the change succeeded.
     pub(super) fn end_password_change(&self, session: SessionId, stamp: Option<SecurityStamp>) {
         if let Some(entry) = self.entries.lock().get_mut(&session) {
-            entry.is_changing_password = false;
+            (entry.is_changing_password, entry.is_checked) = (false, false);
             if let Some(stamp) = stamp {
                 (entry.stamp, entry.proof) = (stamp, Proof::Password);
             }

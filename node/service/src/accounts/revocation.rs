@@ -1,12 +1,13 @@
 //! Revocation of an account's sessions and login tokens.
 //!
 //! A password change, a forced logout and a block all raise the account's [`SecurityStamp`] and then notify every node. Tokens
-//! are checked against the stamp when they are presented. Sessions are checked periodically, for nodes that missed the
-//! notification.
+//! are checked against the stamp when they are presented. For nodes that missed the notification, a session is checked
+//! after its login and after the journal has marked its account.
 
 use super::online::{self, LoggedOut};
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::marks::AccountMarks;
 use crate::withdrawal;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,8 @@ use tim_store::{Account, SecurityStamp};
 
 /// Mean interval between checks of this node's sessions.
 const CHECK_INTERVAL_MS: u64 = 30_000;
+/// Every this many checks, about daily, all sessions are covered. That finds rows that were edited outside the cluster.
+const FULL_CHECK_EVERY: u64 = 2_880;
 /// Mean wait before a failed check after a rewind is repeated.
 const REWOUND_RETRY_MS: u64 = 2_000;
 /// Sessions per query.
@@ -59,7 +62,8 @@ pub async fn follow(accounts: Arc<Accounts>) {
     let mut rewinds = accounts.runtime.databases.store().rewinds();
     // Set until a check after a rewind has covered every session.
     let mut is_rewound = false;
-    loop {
+    let marks = AccountMarks::listen(&accounts.runtime);
+    for round in 1_u64.. {
         let wait_ms = random::jittered_ms(if is_rewound {
             REWOUND_RETRY_MS
         } else {
@@ -69,7 +73,12 @@ pub async fn follow(accounts: Arc<Accounts>) {
             accounts.forget_all();
             is_rewound = true;
         }
-        let mut sessions = accounts.grants.sessions();
+        let mut marked = marks.take(&accounts.runtime);
+        marked.is_all |= is_rewound || round.is_multiple_of(FULL_CHECK_EVERY);
+        // An address also depends on its host row and its owner.
+        let mut sessions = accounts
+            .grants
+            .take_due(|account| marked.contains(account.as_bytes()) || accounts.is_address(account));
         // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the others.
         sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
         let mut has_failed = false;
@@ -80,6 +89,7 @@ pub async fn follow(accounts: Arc<Accounts>) {
             }
             if let Err(report) = checked {
                 has_failed = true;
+                accounts.grants.postpone(batch);
                 tracing::debug!(%report, "the check for revoked sessions is postponed");
             }
         }

@@ -82,7 +82,14 @@ async fn node_finds_a_revocation_that_it_was_not_notified_of() {
     let mut changer = cluster.login(0, "bob").await;
     changer.change_password("secret", "changed").await;
 
-    let open = sessions(&cluster, "secret").await;
+    let mut open = sessions(&cluster, "secret").await;
+    // Past the check that follows each login.
+    for _ in 0..5 {
+        cluster.advance(std::time::Duration::from_secs(10)).await;
+        for session in open.iter_mut().chain([&mut changer]) {
+            session.ping().await;
+        }
+    }
     // Writes the revocation as a node would that cannot reach this one.
     let (database, epoch) = Databases::of(&cluster).await.at(alice.as_bytes());
     let revoke = |account: &mut Account| {
