@@ -146,6 +146,14 @@ pub enum Operation {
     WithoutGrowth(Box<Operation>),
 }
 
+impl Operation {
+    /// Returns whether it can give the mailbox's subscribers something to read.
+    #[must_use]
+    pub fn wakes_readers(&self) -> bool {
+        !matches!(self, Self::Touch | Self::Trim(_))
+    }
+}
+
 /// Why an operation is refused. Nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {

@@ -5,6 +5,7 @@ mod announce;
 mod client;
 mod errors;
 mod expiry;
+mod readers;
 mod request;
 mod subscribers;
 mod subscriptions;
@@ -13,6 +14,8 @@ mod tokens;
 use crate::error::Error;
 use crate::limits::ceiling::Ceiling;
 use admission::Admission;
+use parking_lot::Mutex;
+use readers::Readers;
 use std::sync::Arc;
 use subscribers::Subscribers;
 use tim_cluster::membership::MemberState;
@@ -35,6 +38,8 @@ pub struct Mailboxes {
     admission: Admission,
     pub(crate) ceiling: Arc<Ceiling>,
     subscribers: Subscribers,
+    readers: Mutex<Readers>,
+    send_queues: Mutex<announce::SendQueues>,
     token_keys: TokenKeys,
 }
 
@@ -49,6 +54,11 @@ impl Mailboxes {
             admission: Admission::new(&runtime.config),
             ceiling: Ceiling::new(Pool::Mailboxes, runtime.config.mailboxes.total_bytes_max),
             subscribers: Subscribers::new(runtime.config.mailboxes.subscriptions_per_node_max),
+            // On average, a node owns as many subscribed mailboxes as it has subscriptions.
+            readers: Mutex::new(Readers::new(
+                2 * runtime.config.mailboxes.subscriptions_per_node_max as usize,
+            )),
+            send_queues: Mutex::default(),
             token_keys: TokenKeys::default(),
             runtime,
         }

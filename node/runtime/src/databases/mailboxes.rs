@@ -157,7 +157,7 @@ impl Databases {
         for (index, (id, operation)) in changes.iter().enumerate() {
             // After an error, the commit may have succeeded.
             let is_refused = result.as_ref().is_ok_and(|outcomes| outcomes[index].is_err());
-            if !is_refused && !matches!(operation, Operation::Touch | Operation::Trim(_)) {
+            if !is_refused && operation.wakes_readers() {
                 self.mailbox_changes.push(*id, |()| ());
             }
         }

@@ -1,4 +1,6 @@
-//! Announces changed mailboxes to every node, so that no registry has to know where a mailbox's reader is.
+//! Announces changed mailboxes to the nodes of their subscribers, which register with each mailbox's owner node.
+//!
+//! Anything here may be lost, because the journal reveals the change too. Below feature level 4, every node gets every change.
 
 use super::Mailboxes;
 use bytes::Bytes;
@@ -8,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::NodeName;
 use tim_core::mailbox::MailboxId;
+use tim_core::placement;
+use tim_core::view::View;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::peers::caller;
@@ -18,57 +22,173 @@ use tonic::{Request, Response, Status};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(500);
+/// How often the view is checked for new owners, and how many mailboxes then register again per [`RETRY`].
+const VIEW_INTERVAL: Duration = Duration::from_secs(1);
+const REGISTRATIONS_AT_ONCE: usize = 5_000;
 
-/// If a full queue drops an announcement, the subscribers' periodic check finds the change.
-type Queue = CoalescingQueue<MailboxId, ()>;
+/// What one node has yet to learn about a mailbox.
+#[derive(Debug, Default)]
+struct Notice {
+    /// A change, for its subscribers.
+    wakes: bool,
+    /// A change, for the owner.
+    is_changed: bool,
+    is_registered: Option<bool>,
+}
 
-pub(super) async fn run(mailboxes: &Mailboxes) {
-    let (runtime, mut tasks) = (&mailboxes.runtime, JoinSet::new());
-    let mut peers: HashMap<NodeName, (Arc<Queue>, AbortHandle)> = HashMap::new();
-    loop {
-        let changed = runtime.databases.mailbox_changes.take().await;
-        mailboxes.subscribers.notify(changed.keys().copied());
-        let view = runtime.view.load_full();
-        for (_, (_, task)) in peers.extract_if(|node, _| !view.may_have_sessions(node)) {
-            task.abort();
+type Queue = CoalescingQueue<MailboxId, Notice>;
+
+/// The queue and the sending task of each peer.
+#[derive(Debug, Default)]
+pub(super) struct SendQueues {
+    peers: HashMap<NodeName, (Arc<Queue>, AbortHandle)>,
+    tasks: JoinSet<()>,
+}
+
+fn owner<'a>(id: &MailboxId, view: &'a View) -> Option<&'a NodeName> {
+    placement::best(&id.0, view).map(|node| &node.name)
+}
+
+pub(super) async fn run(mailboxes: &Arc<Mailboxes>) {
+    let weak = Arc::downgrade(mailboxes);
+    mailboxes.runtime.journal.listen(move |_, update| {
+        if let Some(mailboxes) = weak.upgrade() {
+            mailboxes.subscribers.repair(update);
         }
-        while tasks.try_join_next().is_some() {}
-        for node in view.with_sessions().filter(|node| **node != runtime.name) {
-            let (queue, _) = peers.entry(node.clone()).or_insert_with(|| {
-                let queue = Arc::<Queue>::default();
-                let task = tasks.spawn(send(Arc::clone(runtime), node.clone(), Arc::clone(&queue)));
-                (queue, task)
-            });
-            for id in changed.keys() {
-                queue.push(*id, |()| ());
+    });
+    tokio::join!(
+        mailboxes.announce_changes(),
+        mailboxes.register(),
+        mailboxes.follow_view()
+    );
+}
+
+impl Mailboxes {
+    fn queue(&self, node: &NodeName, id: MailboxId, update: impl FnOnce(&mut Notice)) {
+        let mut queues = self.send_queues.lock();
+        let SendQueues { peers, tasks } = &mut *queues;
+        let (queue, _) = peers.entry(node.clone()).or_insert_with(|| {
+            let queue = Arc::<Queue>::default();
+            let task = tasks.spawn(send(Arc::clone(&self.runtime), node.clone(), Arc::clone(&queue)));
+            (queue, task)
+        });
+        queue.push(id, update);
+    }
+
+    /// Passes a change on to the registered nodes, except the one that has made it.
+    fn forward(&self, id: MailboxId, from: &NodeName) {
+        let nodes = self.readers.lock().of(&id);
+        for node in nodes.iter().filter(|node| *node != from) {
+            self.queue(node, id, |notice| notice.wakes = true);
+        }
+    }
+
+    async fn announce_changes(&self) {
+        let runtime = &self.runtime;
+        loop {
+            let changed = runtime.databases.mailbox_changes.take().await;
+            let view = runtime.view.load_full();
+            for id in changed.into_keys() {
+                self.subscribers.notify(id);
+                match owner(&id, &view).filter(|_| runtime.journal.is_active()) {
+                    Some(owner) if *owner == runtime.name => self.forward(id, owner),
+                    Some(owner) => self.queue(owner, id, |notice| notice.is_changed = true),
+                    None => {
+                        for node in view.with_sessions().filter(|node| **node != runtime.name) {
+                            self.queue(node, id, |notice| notice.wakes = true);
+                        }
+                    }
+                }
             }
         }
     }
+
+    async fn register(&self) {
+        let runtime = &self.runtime;
+        loop {
+            let ids = self.subscribers.registrations.take().await;
+            let view = runtime.view.load_full();
+            for id in ids.into_keys().filter(|_| runtime.journal.is_active()) {
+                if let Some(owner) = owner(&id, &view).filter(|owner| **owner != runtime.name) {
+                    let is_registered = Some(self.subscribers.contains(id));
+                    self.queue(owner, id, |notice| notice.is_registered = is_registered);
+                }
+            }
+        }
+    }
+
+    /// Forgets the nodes that have left, and registers with new owners.
+    async fn follow_view(&self) {
+        let (runtime, mut previous) = (&self.runtime, Arc::new(View::new(Vec::new())));
+        loop {
+            tokio::time::sleep(VIEW_INTERVAL).await;
+            let view = runtime.view.load_full();
+            self.send_queues.lock().retain(&view);
+            if !runtime.journal.is_active() || Arc::ptr_eq(&view, &previous) {
+                continue;
+            }
+            self.readers
+                .lock()
+                .retain(|id, node| view.may_have_sessions(node) && owner(id, &view) == Some(&runtime.name));
+            let mut moved = self.subscribers.mailboxes();
+            moved.retain(|id| owner(id, &view) != owner(id, &previous));
+            for ids in moved.chunks(REGISTRATIONS_AT_ONCE) {
+                for id in ids {
+                    self.subscribers.register(*id);
+                }
+                tokio::time::sleep(RETRY).await;
+            }
+            previous = view;
+        }
+    }
+}
+
+impl SendQueues {
+    fn retain(&mut self, view: &View) {
+        for (_, (_, task)) in self.peers.extract_if(|node, _| !view.may_have_sessions(node)) {
+            task.abort();
+        }
+        while self.tasks.try_join_next().is_some() {}
+    }
+}
+
+fn encode(notices: &HashMap<MailboxId, Notice>) -> AnnounceMailboxesRequest {
+    let ids = |is_wanted: fn(&Notice) -> bool| {
+        let wanted = notices.iter().filter(|(_, notice)| is_wanted(notice));
+        wanted.map(|(id, _)| Bytes::copy_from_slice(&id.0)).collect()
+    };
+    AnnounceMailboxesRequest {
+        ids: ids(|notice| notice.wakes),
+        changed: ids(|notice| notice.is_changed),
+        registered: ids(|notice| notice.is_registered == Some(true)),
+        unregistered: ids(|notice| notice.is_registered == Some(false)),
+    }
+}
+
+fn decode(ids: &[Bytes]) -> impl Iterator<Item = MailboxId> {
+    ids.iter().filter_map(|id| id[..].try_into().ok().map(MailboxId))
 }
 
 /// Sends a queue to one node, with one call at a time.
 fn send(runtime: Arc<Runtime>, node: NodeName, queue: Arc<Queue>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         loop {
-            let changed = queue.take().await;
-            let ids = changed.keys().map(|id| Bytes::copy_from_slice(&id.0)).collect();
+            let notices = queue.take().await;
             let call = async {
                 let link = runtime.peers.links().link(&node).await.ok()?;
-                link.mailboxes()
-                    .announce(AnnounceMailboxesRequest { ids })
-                    .await
-                    .ok()
+                link.mailboxes().announce(encode(&notices)).await.ok()
             };
             if let Ok(Some(_)) = tokio::time::timeout(CALL_TIMEOUT, Box::pin(call)).await {
                 continue;
             }
-            for id in changed.into_keys() {
-                queue.push(id, |()| ());
+            for (id, failed) in notices {
+                queue.push(id, |newer| {
+                    newer.wakes |= failed.wakes;
+                    newer.is_changed |= failed.is_changed;
+                    newer.is_registered = newer.is_registered.or(failed.is_registered);
+                });
             }
             tokio::time::sleep(RETRY).await;
-            if !runtime.view.load().may_have_sessions(&node) {
-                drop(queue.take().await);
-            }
         }
     })
 }
@@ -88,10 +208,22 @@ impl mailboxes_server::Mailboxes for Receiver {
         &self,
         request: Request<AnnounceMailboxesRequest>,
     ) -> Result<Response<AnnounceMailboxesReply>, Status> {
-        caller(&request)?;
-        let ids = request.get_ref().ids.iter();
-        let ids = ids.filter_map(|id| id[..].try_into().ok().map(MailboxId));
-        self.0.subscribers.notify(ids);
+        let (mailboxes, from, request) = (&self.0, caller(&request)?, request.get_ref());
+        for (ids, is_registered) in [(&request.registered, true), (&request.unregistered, false)] {
+            for id in decode(ids) {
+                mailboxes.readers.lock().set(id, &from, is_registered);
+            }
+        }
+        for id in decode(&request.changed) {
+            mailboxes.subscribers.notify(id);
+            mailboxes.forward(id, &from);
+        }
+        for id in decode(&request.ids) {
+            if !mailboxes.subscribers.notify(id) {
+                // The owner has a stale entry.
+                mailboxes.subscribers.register(id);
+            }
+        }
         Ok(Response::new(AnnounceMailboxesReply {}))
     }
 }

@@ -84,7 +84,7 @@ impl<T: Send + 'static> Client<T> {
             place: Place::take(mailboxes, address, inbox)?,
             mailboxes: Arc::clone(mailboxes),
             proofs: Proofs::new(),
-            subscriptions: Subscriptions::new(),
+            subscriptions: Subscriptions::new(mailboxes),
             held: None,
             read_turn: None,
             running: FuturesUnordered::new(),
@@ -115,7 +115,7 @@ impl<T: Send + 'static> Client<T> {
     pub fn poll(&mut self, context: &mut Context<'_>, may_read: bool) -> Poll<Output<T>> {
         loop {
             self.start_held(context, may_read);
-            self.subscriptions.poll(context);
+            self.subscriptions.poll(&self.mailboxes, context);
             while may_read
                 && self.free_reads > 0
                 && (self.read_turn.as_mut()).is_none_or(|turn| turn.poll_unpin(context).is_ready())
@@ -254,7 +254,7 @@ impl<T: Send + 'static> Client<T> {
             }
             Err(error) if error.is_temporary() => {
                 self.subscriptions.resume(id, position, false);
-                self.subscriptions.check_soon();
+                self.subscriptions.check_soon(id);
                 None
             }
             Err(_) => {

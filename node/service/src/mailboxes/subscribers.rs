@@ -2,30 +2,65 @@
 
 use super::Mailboxes;
 use crate::error::Error;
+use crate::marks::marked;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::task::Context;
+use tim_core::journal::{Kind, Update};
 use tim_core::mailbox::MailboxId;
+use tim_core::placement;
+use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_telemetry::{UpDownCounter, names, up_down_counter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 #[derive(Debug)]
 pub(super) struct Subscribers {
-    inboxes: Mutex<HashMap<MailboxId, Vec<Arc<Inbox>>>>,
+    subscribed: Mutex<BTreeMap<Key, Subscribed>>,
+    /// The mailboxes whose owner must learn whether this node has subscribers.
+    pub(super) registrations: CoalescingQueue<MailboxId, ()>,
     places: Arc<Semaphore>,
     count: UpDownCounter,
+}
+
+/// A mailbox with its hash, by which the journal names it.
+type Key = (u64, MailboxId);
+
+fn key(id: MailboxId) -> Key {
+    (placement::hash(&id.0), id)
+}
+
+#[derive(Debug, Default)]
+struct Subscribed {
+    inboxes: Vec<Arc<Inbox>>,
+    /// Whether a change has been announced since the journal's last mark.
+    is_announced: bool,
 }
 
 /// The mailboxes that one connection must read again.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
     changed: Mutex<HashSet<MailboxId>>,
+    /// These can wait for its next check.
+    doubtful: Mutex<HashSet<MailboxId>>,
     waker: AtomicWaker,
 }
 
 impl Inbox {
+    fn wake(&self, id: MailboxId) {
+        self.changed.lock().insert(id);
+        self.waker.wake();
+    }
+
+    pub(super) fn doubt(&self, id: MailboxId) {
+        self.doubtful.lock().insert(id);
+    }
+
+    pub(super) fn take_doubtful(&self) -> HashSet<MailboxId> {
+        std::mem::take(&mut *self.doubtful.lock())
+    }
+
     /// Takes the changed mailboxes, and registers the task to be woken for more.
     pub(super) fn take(&self, context: &Context<'_>) -> HashSet<MailboxId> {
         self.waker.register(context.waker());
@@ -36,18 +71,53 @@ impl Inbox {
 impl Subscribers {
     pub(super) fn new(subscriptions_max: u32) -> Self {
         Self {
-            inboxes: Mutex::default(),
+            subscribed: Mutex::default(),
+            registrations: CoalescingQueue::default(),
             places: Arc::new(Semaphore::new(subscriptions_max as usize)),
             count: up_down_counter(&names::MAILBOX_SUBSCRIPTION_COUNT),
         }
     }
 
-    pub(super) fn notify(&self, ids: impl Iterator<Item = MailboxId>) {
-        let inboxes = self.inboxes.lock();
-        for id in ids {
-            for inbox in inboxes.get(&id).into_iter().flatten() {
-                inbox.changed.lock().insert(id);
-                inbox.waker.wake();
+    pub(super) fn contains(&self, id: MailboxId) -> bool {
+        self.subscribed.lock().contains_key(&key(id))
+    }
+
+    pub(super) fn mailboxes(&self) -> Vec<MailboxId> {
+        self.subscribed.lock().keys().map(|(_, id)| *id).collect()
+    }
+
+    /// Queues an update of the mailbox's owner.
+    pub(super) fn register(&self, id: MailboxId) {
+        self.registrations.push(id, |()| ());
+    }
+
+    /// Wakes a mailbox's subscribers, and returns whether it has any.
+    pub(super) fn notify(&self, id: MailboxId) -> bool {
+        let mut all = self.subscribed.lock();
+        let Some(subscribed) = all.get_mut(&key(id)) else {
+            return false;
+        };
+        subscribed.is_announced = true;
+        for inbox in &subscribed.inboxes {
+            inbox.wake(id);
+        }
+        true
+    }
+
+    /// Wakes the subscribers of changes that were not announced. A mark that follows an announcement is most likely the same change,
+    /// so it waits for the next check, which also spreads the reads after a reset.
+    pub(super) fn repair(&self, update: &Update) {
+        // Several commits may have the same mark.
+        for hashes in marked(update, Kind::Mailbox).collect::<HashSet<_>>() {
+            let keys = (*hashes.start(), MailboxId([0; 32]))..=(*hashes.end(), MailboxId([u8::MAX; 32]));
+            for ((_, id), subscribed) in self.subscribed.lock().range_mut(keys) {
+                if subscribed.is_announced || matches!(update, Update::Reset) {
+                    subscribed.inboxes.iter().for_each(|inbox| inbox.doubt(*id));
+                } else {
+                    subscribed.inboxes.iter().for_each(|inbox| inbox.wake(*id));
+                    self.register(*id);
+                }
+                subscribed.is_announced = false;
             }
         }
     }
@@ -72,11 +142,13 @@ impl Registration {
             ))
         })?;
         subscribers
-            .inboxes
+            .subscribed
             .lock()
-            .entry(id)
+            .entry(key(id))
             .or_default()
+            .inboxes
             .push(Arc::clone(inbox));
+        subscribers.register(id);
         subscribers.count.add(1, &[]);
         Ok(Self {
             mailboxes: Arc::clone(mailboxes),
@@ -90,11 +162,12 @@ impl Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         let subscribers = &self.mailboxes.subscribers;
-        let mut inboxes = subscribers.inboxes.lock();
-        if let Some(others) = inboxes.get_mut(&self.id) {
-            others.retain(|inbox| !Arc::ptr_eq(inbox, &self.inbox));
-            if others.is_empty() {
-                inboxes.remove(&self.id);
+        let mut all = subscribers.subscribed.lock();
+        if let Some(others) = all.get_mut(&key(self.id)) {
+            others.inboxes.retain(|inbox| !Arc::ptr_eq(inbox, &self.inbox));
+            if others.inboxes.is_empty() {
+                all.remove(&key(self.id));
+                subscribers.register(self.id);
             }
         }
         subscribers.count.add(-1, &[]);

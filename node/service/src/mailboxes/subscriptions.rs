@@ -17,7 +17,7 @@ use tokio::time::{Instant, Sleep};
 
 /// The most subscriptions of a connection.
 pub(super) const SUBSCRIPTIONS_MAX: usize = 4_096;
-/// The mean time after which all are read anyway, because a node can fail between its commit and its announcement.
+/// The mean time between checks, which read the mailboxes whose announcement may have been lost: all of them without the journal.
 const CHECK_MS: u64 = 50_000;
 /// The mean time until that check after a failed read.
 const RETRY_MS: u64 = 3_000;
@@ -43,6 +43,8 @@ pub(super) struct Subscriptions {
     queue: VecDeque<MailboxId>,
     inbox: Arc<Inbox>,
     check: Pin<Box<Sleep>>,
+    /// The day on which all were last read. That keeps them from expiring as unused.
+    read_day: u32,
     last_number: u64,
 }
 
@@ -51,12 +53,13 @@ fn after(mean_ms: u64) -> Instant {
 }
 
 impl Subscriptions {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(mailboxes: &Mailboxes) -> Self {
         Self {
             all: HashMap::new(),
             queue: VecDeque::new(),
             inbox: Arc::default(),
             check: Box::pin(tokio::time::sleep_until(after(CHECK_MS))),
+            read_day: mailboxes.context().today,
             last_number: 0,
         }
     }
@@ -94,11 +97,16 @@ impl Subscriptions {
     }
 
     /// Queues the subscriptions that have become due, and registers the task to be woken for more.
-    pub(super) fn poll(&mut self, context: &mut Context<'_>) {
+    pub(super) fn poll(&mut self, mailboxes: &Mailboxes, context: &mut Context<'_>) {
         let mut changed = self.inbox.take(context);
         while self.check.poll_unpin(context).is_ready() {
             self.check.as_mut().reset(after(CHECK_MS));
-            changed.extend(self.all.keys());
+            changed.extend(self.inbox.take_doubtful());
+            let today = mailboxes.context().today;
+            if std::mem::replace(&mut self.read_day, today) != today || !mailboxes.runtime.journal.is_active()
+            {
+                changed.extend(self.all.keys());
+            }
         }
         for id in changed {
             if let Some(subscription) = self.all.get_mut(&id).filter(|one| !one.is_due) {
@@ -126,7 +134,8 @@ impl Subscriptions {
         }
     }
 
-    pub(super) fn check_soon(&mut self) {
+    pub(super) fn check_soon(&mut self, id: MailboxId) {
+        self.inbox.doubt(id);
         let deadline = self.check.deadline().min(after(RETRY_MS));
         self.check.as_mut().reset(deadline);
     }

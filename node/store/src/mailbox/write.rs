@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use sea_orm::Value;
 use tim_core::id::{DataCenterNumber, Epoch};
+use tim_core::journal::Kind;
 use tim_core::mailbox::{self, Context, Effects, Mailbox, MailboxId, Operation, Position, Refusal, Stamp};
 
 use super::{Location, VERSION};
@@ -89,7 +90,6 @@ impl Transaction {
             uses.push((at.0, *epoch));
         }
         let admitted = self.admit(&uses, Access::Write).await?;
-        self.written.narrow(changes.iter().map(|((id, _), _)| &id.0[..]));
         let keys = locations.iter().zip(&admitted).filter(|(_, one)| one.is_ok());
         let keys = keys.map(|(at, _)| at.key()).collect();
         let mut rows = self.lock_in_order(&MAILBOX, keys).await?;
@@ -116,6 +116,12 @@ impl Transaction {
         self.insert_new(&MAILBOX_ENTRY, entries).await?;
         let changed = Box::pin(self.write_mailboxes(held, context.today)).await?;
         self.owe(&changed, from).await?;
+        let record = self.written.report(&[Kind::Mailbox]);
+        for (((id, operation), _), outcome) in changes.iter().zip(&outcomes) {
+            if operation.wakes_readers() && matches!(outcome, Ok(Ok(_))) {
+                record.add_mark(Kind::Mailbox, &id.0);
+            }
+        }
         Ok(outcomes)
     }
 

@@ -55,6 +55,36 @@ async fn draining_node_serves_mailbox_connections_until_it_closes_them_in_turn()
     assert!(times.len() >= 3, "{times:?}");
 }
 
+#[tim_macros::scenario]
+async fn owner_forwards_a_change_at_once_and_the_journal_repairs_a_lost_one() {
+    let cluster = TestCluster::start(3, &["d0"]).await;
+    let mut alice = account(&cluster).await;
+    let (mut writer, mut reader) = (
+        Visitor::connect(&cluster, 0).await,
+        Visitor::connect(&cluster, 1).await,
+    );
+    // Enough for every node to own one.
+    let mailboxes = 1..=8;
+    for mailbox in mailboxes.clone() {
+        writer.create(&mut alice, mailbox, None).await;
+        reader.fetch(mailbox, Some(true)).await;
+    }
+    cluster.advance(Duration::from_secs(5)).await;
+    let mut delay = async |mailbox, entry: &[u8]| {
+        assert_eq!(writer.put(mailbox, entry).await, 0);
+        let stored = Instant::now();
+        assert_eq!(reader.event().await.entries[0].data, entry);
+        stored.elapsed()
+    };
+    for mailbox in mailboxes {
+        assert!(delay(mailbox, b"announced").await < Duration::from_millis(200));
+    }
+    cluster.advance(Duration::from_secs(2)).await;
+    cluster.cut(1, 0);
+    cluster.cut(1, 2);
+    assert!(delay(1, b"lost").await < Duration::from_secs(3));
+}
+
 /// Returns a port whose connections reach the first node over TLS, because [`Raw`] speaks none.
 async fn tls_tunnel(cluster: &TestCluster) -> u16 {
     let mut roots = rustls::RootCertStore::empty();
