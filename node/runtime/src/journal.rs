@@ -86,6 +86,14 @@ impl Journal {
         self.read_at(&names, clock::now()).await;
     }
 
+    /// Starts a read of every journal, without waiting for it.
+    pub fn read_all_now(&self) {
+        let waiter = Arc::new(oneshot::channel().0);
+        for (follower, _) in self.followers.borrow().values() {
+            follower.demand.add(clock::now(), &waiter);
+        }
+    }
+
     /// Waits until a read of each journal that begins at `due` or later has ended or stalled.
     pub(crate) async fn read_at(&self, names: &[DatabaseName], due: Moment) {
         let (waiter, released) = oneshot::channel();

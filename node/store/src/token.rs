@@ -4,6 +4,7 @@
 //! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in the row.
 
 use tim_core::id::Epoch;
+use tim_core::journal::Kind;
 use tim_core::{placement, push};
 
 use crate::admit::Admitted;
@@ -175,6 +176,10 @@ impl Database {
                     && let Some((mut row, version)) = transaction.lock_token(token).await?
                 {
                     if change(&mut row) {
+                        // Nodes cache the rows that never expire.
+                        if row.expires_ms == i64::MAX {
+                            transaction.written.report(&[]).add_mark(Kind::Account, token);
+                        }
                         changed.push(transaction.database.token_row(token, &row, version + 1)?);
                     }
                     answers[place] = Ok(Some(row));

@@ -31,6 +31,9 @@ fn decode(stored: &[u8]) -> Result<BotWebhooks, Report> {
 }
 
 impl Databases {
+    /// The ID under which the journal marks a change of the webhooks, like that of an account.
+    pub const BOT_WEBHOOKS_ID: &[u8] = KEY;
+
     #[crate::boxed]
     pub async fn bot_webhooks(&self) -> Result<BotWebhooks, Report> {
         let found = self.at(KEY, false, |database, epoch| async move {

@@ -125,7 +125,8 @@ impl Databases {
     }
 
     /// Returns an account's list with its device classes.
-    pub(super) async fn list_of(&self, account: &AccountId) -> Result<AccountList, Report> {
+    #[crate::boxed]
+    pub async fn list_of(&self, account: &AccountId) -> Result<AccountList, Report> {
         let lists = self
             .of_each(
                 std::slice::from_ref(account),

@@ -37,6 +37,17 @@ impl Databases {
         let mut conversations: Vec<ConversationId> = listed.map(|listed| listed.conversation).collect();
         // Every account has a system conversation, so it is not listed.
         conversations.push(placement::system_conversation(account));
+        self.waiting_among(account, (class, is_new), conversations).await
+    }
+
+    /// [`Self::waiting`] for some conversations. A class is new unless the account's list has it.
+    #[crate::boxed]
+    pub async fn waiting_among(
+        &self,
+        account: &AccountId,
+        (class, is_new): (DeviceClass, bool),
+        conversations: Vec<ConversationId>,
+    ) -> Result<Vec<Waiting>, Report> {
         let positions = self
             .of_each(
                 &conversations,

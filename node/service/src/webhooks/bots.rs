@@ -1,14 +1,17 @@
 //! The webhooks of bots. Each is served like one more device of its bot, from delivery cursors instead of the outbox.
 //!
-//! One node runs a task per bot, so an endpoint that fails delays no other.
+//! Each bot has a task on its owner node, so an endpoint that fails delays no other.
 
 mod backlog;
 mod feed;
+mod owned;
+mod watch;
 
 use super::request::Poster;
 use crate::error::Error;
 use crate::service::Service;
-use feed::Feed;
+use feed::{Feed, Shared};
+use owned::Owned;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +25,15 @@ use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, random};
 use tim_wire::ErrorCode;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
-/// The most bots with a webhook, because each polls its conversations.
-const WEBHOOKS_MAX: usize = 100;
+/// The most bots with a webhook below feature level 4, where each polls its conversations.
+const POLLING_MAX: usize = 100;
+/// The size of all IDs, URLs and secrets, which are one row.
+const STORED_BYTES_MAX: usize = 4 << 20;
+/// After an event, the journals are read at this interval for a while, so that a dialogue gets quick replies.
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(400);
+const ACTIVE_FOR: Duration = Duration::from_mins(1);
 const URL_BYTES_MAX: usize = 2_048;
 /// How soon a new, changed or removed webhook takes effect.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,18 +65,29 @@ impl Service {
         }
         let secret = hexadecimal(&random::bytes::<32>());
         let webhook = BotWebhook { url, secret };
+        let is_polled = !self.runtime.journal.is_active();
         let set = |all: &mut BotWebhooks| {
-            let fits = all.len() < WEBHOOKS_MAX || all.contains_key(bot);
+            let after = all
+                .iter()
+                .filter(|(other, _)| *other != bot)
+                .chain([(bot, &webhook)]);
+            let sizes = after.map(|(bot, one)| bot.as_bytes().len() + one.url.len() + one.secret.len());
+            let fits = match is_polled {
+                true => sizes.count() <= POLLING_MAX,
+                false => sizes.sum::<usize>() <= STORED_BYTES_MAX,
+            };
             if fits {
                 all.insert(bot.clone(), webhook.clone());
             }
             fits
         };
         let all = self.runtime.databases.change_bot_webhooks(&set).await?;
-        if !all.contains_key(bot) {
-            let detail = format!(
-                "{WEBHOOKS_MAX} bots have a webhook already: remove one, or let this bot log in with an SDK"
-            );
+        if all.get(bot) != Some(&webhook) {
+            let limit = match is_polled {
+                true => format!("{POLLING_MAX} bots have a webhook already, the limit below feature level 4"),
+                false => format!("the URLs and secrets of all bots would exceed {STORED_BYTES_MAX} bytes"),
+            };
+            let detail = format!("{limit}: remove a webhook, or let this bot log in with an SDK");
             return Err(Error::refused(ErrorCode::OverEntry, &REFUSED_BY_A_RULE, detail));
         }
         Ok(webhook.secret)
@@ -94,9 +114,16 @@ struct Running {
 }
 
 impl Running {
-    fn start(runtime: &Arc<Runtime>, poster: Poster, bot: AccountId, webhook: BotWebhook) -> Self {
+    fn start(
+        runtime: &Arc<Runtime>,
+        shared: &Arc<Shared>,
+        poster: Poster,
+        bot: AccountId,
+        webhook: BotWebhook,
+    ) -> Self {
         let feed = Arc::new(Feed {
             runtime: Arc::clone(runtime),
+            shared: Arc::clone(shared),
             poster,
             bot,
             webhook,
@@ -117,23 +144,42 @@ impl Running {
 /// Serves the webhooks while this node owns them, until the process ends.
 #[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>) {
+    let shared = Arc::<Shared>::default();
+    let watches = Arc::clone(&shared.watches);
+    runtime.journal.listen(move |_, update| watches.apply(update));
+    tokio::join!(
+        run_feeds(&runtime, &shared),
+        read_journals_while_active(&runtime, &shared)
+    );
+}
+
+async fn read_journals_while_active(runtime: &Runtime, shared: &Shared) {
+    loop {
+        shared.activity.notified().await;
+        let since = Instant::now();
+        while since.elapsed() < ACTIVE_FOR {
+            tokio::time::sleep(ACTIVE_INTERVAL).await;
+            runtime.journal.read_all_now();
+        }
+    }
+}
+
+async fn run_feeds(runtime: &Arc<Runtime>, shared: &Arc<Shared>) {
+    let mut owned = Owned::new(runtime);
     let timeout = Duration::from_millis(runtime.config.webhooks.timeout_millis);
     let mut poster: Option<Poster> = None;
     let mut running: BTreeMap<AccountId, Running> = BTreeMap::new();
     loop {
         tokio::time::sleep(REFRESH_INTERVAL).await;
-        let wanted = match runtime.takes_logins() && runtime.owns(b"bot webhooks") {
-            true => Box::pin(active(&runtime)).await,
-            false => Ok(BotWebhooks::new()),
-        };
+        running.retain(|bot, _| owned::owns(runtime, bot));
         // A database's outage is reported elsewhere.
-        if let Ok(wanted) = wanted {
+        if let Ok(wanted) = owned.active(runtime).await {
             running.retain(|bot, task| wanted.get(bot) == Some(&task.feed.webhook));
             for (bot, webhook) in wanted {
                 let poster = poster.get_or_insert_with(|| Poster::new(timeout));
                 running
                     .entry(bot.clone())
-                    .or_insert_with(|| Running::start(&runtime, poster.clone(), bot, webhook));
+                    .or_insert_with(|| Running::start(runtime, shared, poster.clone(), bot, webhook));
             }
         }
         let problem = running.values().find_map(Running::problem);
@@ -141,24 +187,4 @@ pub async fn run(runtime: Arc<Runtime>) {
             .health
             .observe(Component::Webhook("bots"), Effect::Told, problem);
     }
-}
-
-/// Returns the webhooks of the bots that are not blocked, and removes those of deleted bots.
-async fn active(runtime: &Runtime) -> Result<BotWebhooks, Report> {
-    let mut webhooks = runtime.databases.bot_webhooks().await?;
-    if webhooks.is_empty() {
-        return Ok(webhooks);
-    }
-    let bots: Vec<AccountId> = webhooks.keys().cloned().collect();
-    let stamps = runtime.databases.security_stamps(&bots).await?;
-    let blocked = runtime.databases.are_blocked(&bots).await?;
-    for ((bot, stamp), is_blocked) in bots.into_iter().zip(stamps).zip(blocked) {
-        if stamp.is_none() {
-            remove(runtime, &bot).await?;
-        }
-        if stamp.is_none() || is_blocked {
-            webhooks.remove(&bot);
-        }
-    }
-    Ok(webhooks)
 }

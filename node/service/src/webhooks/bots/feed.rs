@@ -2,6 +2,7 @@
 
 use super::backlog::{Backlog, Queued};
 use super::hexadecimal;
+use super::watch::{Watch, Watches};
 use crate::outbox::pause;
 use crate::tim::stored_message;
 use crate::webhooks::body;
@@ -10,23 +11,42 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, RoomId, Seq};
-use tim_core::placement;
 use tim_core::time::Moment;
 use tim_core::webhook::{Kind, Outcome, Schedule, Step, backoff_ms};
 use tim_node_runtime::databases::BotWebhook;
+use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock};
+use tim_store::{Listed, Priority};
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// The class of the webhook's cursors. A bot's sessions have those of named devices.
 const CLASS: DeviceClass = DeviceClass(63);
 /// The most events that one step reads from a conversation.
 const PAGE_EVENTS_MAX: u32 = 100;
+/// How often everything is read: with the journal, and without it. Entries are then read at every step.
+const FULL_READ_MS: u64 = 86_400_000;
 const INVITATIONS_INTERVAL_MS: u64 = 2_000;
+/// The shortest time between two steps that the journal causes.
+const GATHER_MS: u64 = 60;
+/// A list that keeps changing is read at no more than this many entries per millisecond.
+const LIST_ENTRIES_PER_MS: u64 = 20;
+
+/// What the feeds of a node share.
+#[derive(Default)]
+pub(super) struct Shared {
+    pub(super) watches: Arc<Watches>,
+    /// Notified when an endpoint has accepted events.
+    pub(super) activity: Notify,
+}
 
 pub(super) struct Feed {
     pub(super) runtime: Arc<Runtime>,
+    pub(super) shared: Arc<Shared>,
     pub(super) poster: Poster,
     pub(super) bot: AccountId,
     pub(super) webhook: BotWebhook,
@@ -35,12 +55,15 @@ pub(super) struct Feed {
 }
 
 /// The state of a feed. Losing it only repeats events.
-#[derive(Default)]
 struct Progress {
+    watch: Watch,
+    /// Whether the list lacks [`CLASS`].
+    is_new: bool,
+    list_due: Moment,
     backlog: Backlog,
     /// The rooms whose open invitation has been queued.
     invited: HashSet<RoomId>,
-    invitations_due: Moment,
+    full_read_due: Moment,
 }
 
 /// Completes an event with the ID and time of its entry.
@@ -98,10 +121,18 @@ impl Feed {
     async fn until_rewind(&self) {
         let epoch = self.runtime.databases.rewind_epoch();
         let mut schedule: Schedule<u64> = Schedule::new(self.runtime.config.webhooks.batch_max);
-        let (mut progress, mut errors) = (Progress::default(), 0_u32);
+        let mut progress = Progress {
+            watch: Watch::new(&self.shared.watches, &self.bot),
+            is_new: true,
+            list_due: Moment(0),
+            backlog: Backlog::default(),
+            invited: HashSet::new(),
+            full_read_due: Moment(0),
+        };
+        let mut errors = 0_u32;
         loop {
             let (due, step) = schedule.next_step();
-            pause(due.since_ms(clock::now())).await;
+            self.wait(&progress, due).await;
             if self.runtime.databases.rewind_epoch() != epoch {
                 return;
             }
@@ -119,15 +150,60 @@ impl Feed {
         }
     }
 
+    /// Waits for the next step. Without queued events, that follows the journal instead of the schedule.
+    async fn wait(&self, progress: &Progress, due: Moment) {
+        let wait_ms = due.since_ms(clock::now());
+        if !progress.backlog.is_empty() || !self.runtime.journal.is_active() {
+            return pause(wait_ms).await;
+        }
+        pause(wait_ms.min(GATHER_MS)).await;
+        let until = if progress.watch.due.is_empty() {
+            progress.full_read_due
+        } else {
+            due
+        };
+        let _ = timeout(
+            Duration::from_millis(until.since_ms(clock::now())),
+            progress.watch.changed(),
+        )
+        .await;
+    }
+
+    /// Reads what is due. It stays due after an error.
+    async fn read(&self, progress: &mut Progress) -> Result<(), Report> {
+        let (now, is_polled) = (clock::now(), !self.runtime.journal.is_active());
+        progress.watch.collect();
+        if progress.full_read_due <= now {
+            progress.watch.make_all_due(true);
+            progress.full_read_due = now.plus_ms(if is_polled {
+                INVITATIONS_INTERVAL_MS
+            } else {
+                jittered_ms(FULL_READ_MS)
+            });
+        } else if is_polled {
+            progress.watch.make_all_due(false);
+        }
+        if progress.watch.due.list && progress.list_due <= now {
+            let list = self.runtime.databases.list_of(&self.bot).await?;
+            progress.is_new = !list.classes.contains(&CLASS);
+            progress.list_due = now.plus_ms(list.conversations.len() as u64 / LIST_ENTRIES_PER_MS);
+            progress.watch.set_list(list.conversations);
+        }
+        Box::pin(self.read_entries(progress)).await?;
+        Box::pin(self.read_invitations(progress)).await
+    }
+
     async fn step(&self, progress: &mut Progress, step: Step<u64>) -> Result<Outcome<u64>, Report> {
-        if let (Kind::Head, Some(deferred)) = (step.kind, step.after) {
-            self.report_dropped(progress.backlog.expire(deferred, clock::now()));
+        if let (Kind::Head, Some(deferred)) = (step.kind, step.after)
+            && let dropped @ 1.. = progress.backlog.expire(deferred, clock::now())
+        {
+            self.report_dropped(dropped);
+            progress.watch.due.entries.extend(progress.backlog.read.keys());
         }
-        Box::pin(self.read_entries(&mut progress.backlog)).await?;
-        if progress.invitations_due <= clock::now() {
-            Box::pin(self.read_invitations(progress)).await?;
-            progress.invitations_due = clock::now().plus_ms(INVITATIONS_INTERVAL_MS);
-        }
+        // All feeds read everything at once when they start and after a reset, which must not delay clients.
+        Priority::Login
+            .scope_for(&self.bot, Box::pin(self.read(progress)))
+            .await?;
         if progress.backlog.is_empty() {
             *self.failure.lock() = None;
         }
@@ -145,6 +221,13 @@ impl Feed {
         Ok(match Box::pin(self.send(events)).await {
             Ok(bytes) => {
                 progress.backlog.remove(first, last);
+                // The next step advances their cursors.
+                progress
+                    .watch
+                    .due
+                    .entries
+                    .extend(batch.iter().map(|one| one.place.0));
+                self.shared.activity.notify_one();
                 self.runtime.metrics.webhook_events(count.into(), "accepted");
                 Outcome::Accepted { last, count, bytes }
             }
@@ -157,24 +240,35 @@ impl Feed {
     }
 
     fn report_dropped(&self, dropped: usize) {
-        if dropped > 0 {
-            self.runtime.metrics.webhook_events(dropped as u64, "dropped");
-            tracing::warn!(
-                code = causes::BOT_WEBHOOK_FAILS.code,
-                dropped,
-                "a bot's endpoint kept failing on events while it accepted later ones; they were dropped"
-            );
-        }
+        self.runtime.metrics.webhook_events(dropped as u64, "dropped");
+        tracing::warn!(
+            code = causes::BOT_WEBHOOK_FAILS.code,
+            dropped,
+            "a bot's endpoint kept failing on events while it accepted later ones; they were dropped"
+        );
     }
 
     /// Advances the cursors over what has been accepted, and queues the entries that follow those already read.
-    async fn read_entries(&self, backlog: &mut Backlog) -> Result<(), Report> {
+    async fn read_entries(&self, progress: &mut Progress) -> Result<(), Report> {
         let (databases, bot) = (&self.runtime.databases, &self.bot);
-        let all = databases.waiting(bot, CLASS).await?;
-        let behind: HashSet<ConversationId> = all.iter().map(|waiting| waiting.conversation).collect();
-        backlog
-            .read
-            .retain(|conversation, _| behind.contains(conversation));
+        let Progress {
+            watch,
+            backlog,
+            is_new,
+            ..
+        } = progress;
+        let listed = databases
+            .active_in_list(bot, watch.listed(&watch.due.entries))
+            .await?;
+        let mut conversations: Vec<ConversationId> = listed.iter().map(|one| one.conversation).collect();
+        conversations.extend(watch.due.entries.get(&watch.system));
+        let all = databases
+            .waiting_among(bot, (CLASS, *is_new), conversations)
+            .await?;
+        let behind = all.iter().map(|waiting| waiting.conversation).collect();
+        for done in std::mem::replace(&mut watch.due.entries, behind).difference(&watch.due.entries) {
+            backlog.read.remove(done);
+        }
         for waiting in all {
             let conversation = waiting.conversation;
             let read = backlog.read.get(&conversation).copied().unwrap_or_default();
@@ -194,6 +288,8 @@ impl Feed {
                 databases
                     .confirm(bot, CLASS, &conversation, (waiting.cursor, settled))
                     .await?;
+            } else if from >= waiting.head() {
+                watch.due.entries.remove(&conversation);
             }
         }
         Ok(())
@@ -202,18 +298,30 @@ impl Feed {
     /// Queues the open invitations that are new to this feed. An invitee receives no entry of the room.
     async fn read_invitations(&self, progress: &mut Progress) -> Result<(), Report> {
         let databases = &self.runtime.databases;
-        let mut open = HashSet::new();
-        for (room, standing) in databases.rooms_of(&self.bot).await? {
-            if standing.is_invited() {
-                open.insert(room);
-            }
-        }
-        progress.invited.retain(|room| open.contains(room));
-        for room in open {
-            if progress.invited.contains(&room) || progress.backlog.is_full() {
+        let mut rooms = progress.watch.listed(&progress.watch.due.standings);
+        rooms.retain(|listed| matches!(listed.what, Listed::Room(_)));
+        let rooms = databases.active_in_list(&self.bot, rooms).await?;
+        let members = rooms
+            .iter()
+            .map(|listed| (listed.conversation, self.bot.clone()))
+            .collect();
+        let standings = databases.standings_of(members).await?;
+        let mut postponed = HashSet::new();
+        for (listed, standing) in rooms.into_iter().zip(standings) {
+            let (conversation, Listed::Room(room)) = (listed.conversation, listed.what) else {
+                continue;
+            };
+            if !standing.is_invited() {
+                progress.invited.remove(&room);
                 continue;
             }
-            let conversation = placement::room_conversation(&room);
+            if progress.invited.contains(&room) {
+                continue;
+            }
+            if progress.backlog.is_full() {
+                postponed.insert(conversation);
+                continue;
+            }
             let row = databases.room_member(&room, &self.bot).await?;
             let invited_at = row.map_or(Seq(0), |row| row.invited_at);
             let entry = databases.entry_at(&conversation, invited_at).await?;
@@ -227,6 +335,7 @@ impl Feed {
             }
             progress.invited.insert(room);
         }
+        progress.watch.due.standings = postponed;
         Ok(())
     }
 

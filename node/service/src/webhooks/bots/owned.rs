@@ -1,0 +1,84 @@
+//! The webhooks that this node serves. With the journal, it reads their rows only after a change.
+
+use super::remove;
+use crate::marks::AccountMarks;
+use std::collections::HashMap;
+use tim_catalogue::Report;
+use tim_core::id::AccountId;
+use tim_node_runtime::databases::{BotWebhooks, Databases};
+use tim_node_runtime::{Runtime, clock};
+
+pub(super) struct Owned {
+    marks: AccountMarks,
+    /// Those of the whole cluster, or `None` if they must be read.
+    all: Option<BotWebhooks>,
+    /// The bots that are known to exist, with the end of their block in Unix milliseconds, or 0.
+    blocked_until_ms: HashMap<AccountId, i64>,
+}
+
+/// Below feature level 4, one node serves all bots, as older nodes expect.
+fn owns_all(runtime: &Runtime) -> bool {
+    runtime.owns(b"bot webhooks")
+}
+
+pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
+    runtime.takes_logins()
+        && match runtime.journal.is_active() {
+            true => runtime.owns(&[b"bot\0", bot.as_bytes()].concat()),
+            false => owns_all(runtime),
+        }
+}
+
+impl Owned {
+    pub(super) fn new(runtime: &Runtime) -> Self {
+        Self {
+            marks: AccountMarks::listen(runtime),
+            all: None,
+            blocked_until_ms: HashMap::new(),
+        }
+    }
+
+    /// Returns the webhooks of this node's bots that are not blocked, and removes those of deleted bots.
+    #[crate::boxed]
+    pub(super) async fn active(&mut self, runtime: &Runtime) -> Result<BotWebhooks, Report> {
+        let marked = self.marks.take(runtime);
+        self.blocked_until_ms
+            .retain(|bot, _| !marked.contains(bot.as_bytes()));
+        self.all.take_if(|_| marked.contains(Databases::BOT_WEBHOOKS_ID));
+        if self.all.is_none() && runtime.takes_logins() && (runtime.journal.is_active() || owns_all(runtime))
+        {
+            self.all = Some(runtime.databases.bot_webhooks().await?);
+        }
+        let mut webhooks = BotWebhooks::new();
+        for (bot, webhook) in self.all.iter().flatten().filter(|(bot, _)| owns(runtime, bot)) {
+            webhooks.insert(bot.clone(), webhook.clone());
+        }
+        self.blocked_until_ms.retain(|bot, _| webhooks.contains_key(bot));
+        let mut unknown: Vec<AccountId> = webhooks.keys().cloned().collect();
+        unknown.retain(|bot| !self.blocked_until_ms.contains_key(bot));
+        self.check(runtime, unknown).await?;
+        webhooks.retain(|bot, _| {
+            self.blocked_until_ms
+                .get(bot)
+                .is_some_and(|until_ms| *until_ms <= clock::wall_ms())
+        });
+        Ok(webhooks)
+    }
+
+    async fn check(&mut self, runtime: &Runtime, bots: Vec<AccountId>) -> Result<(), Report> {
+        let stamps = runtime.databases.security_stamps(&bots).await?;
+        let blocked = runtime.databases.are_blocked(&bots).await?;
+        for ((bot, stamp), is_blocked) in bots.into_iter().zip(stamps).zip(blocked) {
+            if stamp.is_none() {
+                remove(runtime, &bot).await?;
+                continue;
+            }
+            let until_ms = match is_blocked {
+                true => runtime.databases.blocked_until(&bot).await?,
+                false => None,
+            };
+            self.blocked_until_ms.insert(bot, until_ms.unwrap_or(0));
+        }
+        Ok(())
+    }
+}
