@@ -9,8 +9,15 @@ use tim_store::{Listed, ListedConversation, Listing};
 /// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters no other
 /// account's list.
 pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &AccountId) -> Result<(), Error> {
-    list_direct(databases, from, to).await?;
-    list_direct(databases, to, from).await
+    let listed = databases.list_pair((from.clone(), direct(from, to)), (to.clone(), direct(to, from)));
+    require_listed(listed.await?)
+}
+
+fn direct(owner: &AccountId, peer: &AccountId) -> ListedConversation {
+    ListedConversation {
+        conversation: placement::direct_conversation(owner, peer),
+        what: Listed::Direct(peer.clone()),
+    }
 }
 
 /// Lists a direct conversation for one of its accounts.
@@ -19,11 +26,7 @@ pub(crate) async fn list_direct(
     owner: &AccountId,
     peer: &AccountId,
 ) -> Result<(), Error> {
-    let (conversation, what) = (
-        placement::direct_conversation(owner, peer),
-        Listed::Direct(peer.clone()),
-    );
-    list(databases, owner, ListedConversation { conversation, what }).await
+    list(databases, owner, direct(owner, peer)).await
 }
 
 /// Lists an account's conversation with itself.
@@ -37,7 +40,11 @@ pub(crate) async fn list_room(databases: &Databases, owner: &AccountId, room: &R
 }
 
 async fn list(databases: &Databases, owner: &AccountId, listed: ListedConversation) -> Result<(), Error> {
-    match databases.list_conversation(owner, &listed).await? {
+    require_listed(databases.list_conversation(owner, &listed).await?)
+}
+
+fn require_listed(listing: Listing) -> Result<(), Error> {
+    match listing {
         Listing::Listed => Ok(()),
         Listing::Deleted => Err(Error::NoSuchAccount),
     }

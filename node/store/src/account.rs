@@ -196,7 +196,7 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<Option<Account>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
@@ -210,7 +210,7 @@ impl Database {
     pub async fn is_deleted(&self, epoch: Epoch, account: &AccountId) -> Result<bool, StoreError> {
         let key = self.keys().account(account);
         let slot = placement::slot(account.as_bytes()).0 as i32;
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
@@ -229,10 +229,8 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<AccountRow>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.accounts(accounts).await
-        })
-        .await
+        self.read(async |transaction| transaction.accounts(accounts).await)
+            .await
     }
 
     /// Returns the security stamps of accounts in one query, without reading their profiles. An account that is missing or
@@ -241,10 +239,8 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SecurityStamp>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.security_stamps(accounts).await
-        })
-        .await
+        self.read(async |transaction| transaction.security_stamps(accounts).await)
+            .await
     }
 
     /// Changes an account under its row lock, so that no concurrent change is lost. `change` returns whether there is

@@ -70,7 +70,7 @@ impl Database {
         account: &AccountId,
         now_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;

@@ -90,12 +90,22 @@ impl Database {
         &self,
         entries: &[ListEntry],
     ) -> Result<Vec<Admitted<Listing>>, StoreError> {
+        self.list_dependent(entries, &[]).await
+    }
+
+    /// [`Self::list_conversations`], where an entry whose flag is set fails if the one before it does.
+    pub async fn list_dependent(
+        &self,
+        entries: &[ListEntry],
+        needs_previous: &[bool],
+    ) -> Result<Vec<Admitted<Listing>>, StoreError> {
         let rows = entries
             .iter()
             .map(|entry| self.list_row(entry))
             .collect::<Result<Vec<Row>, StoreError>>()?;
         let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
-        self.list(&owners.collect::<Vec<_>>(), &rows, &[]).await
+        self.list(&owners.collect::<Vec<_>>(), &rows, needs_previous, &[])
+            .await
     }
 
     /// Adds device classes to lists. Existing entries are unchanged. Safe to repeat.
@@ -105,7 +115,7 @@ impl Database {
             .map(|entry| self.class_row(&entry.account, entry.class))
             .collect::<Result<Vec<Row>, StoreError>>()?;
         let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
-        self.list(&owners.collect::<Vec<_>>(), &rows, entries).await
+        self.list(&owners.collect::<Vec<_>>(), &rows, &[], entries).await
     }
 
     /// `classes` holds the entries behind `rows` if those are device classes, which are replicated with their accounts.
@@ -113,6 +123,7 @@ impl Database {
         &self,
         owners: &[(&AccountId, Epoch)],
         rows: &[Row],
+        needs_previous: &[bool],
         classes: &[ClassEntry],
     ) -> Result<Vec<Admitted<Listing>>, StoreError> {
         let uses = &Vec::from_iter(owners.iter().map(|(account, epoch)| use_of(account, *epoch)));
@@ -122,7 +133,7 @@ impl Database {
                 .written
                 .narrow(owners.iter().map(|(account, _)| account.as_bytes()));
             let deleted = transaction.deleted_among(rows, &admitted).await?;
-            let answers: Vec<Admitted<Listing>> = admitted
+            let mut answers: Vec<Admitted<Listing>> = admitted
                 .into_iter()
                 .enumerate()
                 .map(|(place, admitted)| {
@@ -132,6 +143,11 @@ impl Database {
                     })
                 })
                 .collect();
+            for place in 1..answers.len() {
+                if needs_previous.get(place) == Some(&true) && answers[place - 1] != Ok(Listing::Listed) {
+                    answers[place] = answers[place - 1].clone();
+                }
+            }
             let mut admitted_rows: Vec<Row> = rows
                 .iter()
                 .zip(&answers)
@@ -181,10 +197,17 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
         rows_max: Option<usize>,
     ) -> Result<Option<Vec<Admitted<AccountList>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.lists_of(accounts, rows_max).await
-        })
-        .await
+        self.read(async |transaction| transaction.lists_of(accounts, rows_max).await)
+            .await
+    }
+
+    /// Returns the number of conversations in each account's list.
+    pub async fn list_lengths(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<u64>>, StoreError> {
+        self.read(async |transaction| transaction.list_lengths(accounts).await)
+            .await
     }
 
     fn list_row(&self, entry: &ListEntry) -> Result<Row, StoreError> {
@@ -285,6 +308,30 @@ impl Transaction {
         places
             .collect::<Result<_, _>>()
             .map_err(|error| self.database.error(error))
+    }
+
+    async fn list_lengths(
+        &mut self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<u64>>, StoreError> {
+        let wanted = self.database.wanted_accounts(accounts);
+        let query = |transaction: &Self, keys| {
+            let engine = transaction.engine();
+            Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
+                format!(
+                    "SELECT k.place, COUNT(*) FROM {keys} {join} tim_account_conversation l \
+                     ON l.slot = k.slot AND l.account = k.account AND l.listed = {CONVERSATION} GROUP BY k.place",
+                    keys = key_rows(engine, &BY_ACCOUNT),
+                    join = join(engine),
+                )
+            })
+        };
+        let (rows, mut lengths) = self.admit_each::<u64, 1>(&wanted, query).await?;
+        for row in rows {
+            let error = |error| self.database.error(error);
+            lengths[read::place(&row, 0).map_err(error)?] = Ok(read::number(&row, 1).map_err(error)?);
+        }
+        Ok(lengths)
     }
 
     async fn lists_of(

@@ -107,31 +107,4 @@ impl Databases {
         )
         .await
     }
-
-    /// Adds a conversation to an account's list, durably.
-    #[crate::boxed]
-    pub async fn list_conversation(
-        &self,
-        account: &AccountId,
-        listed: &ListedConversation,
-    ) -> Result<Listing, Report> {
-        self.at(account.as_bytes(), true, |database, epoch| async move {
-            let entry = ListEntry {
-                account: account.clone(),
-                epoch,
-                listed: listed.clone(),
-            };
-            let listed = database.list_conversations(&[entry]).await?;
-            match listed.into_iter().next() {
-                Some(Err(refused)) => Err(StoreError::FenceRefused {
-                    database: database.name().clone(),
-                    slot: tim_core::placement::slot(account.as_bytes()),
-                    refused,
-                }),
-                Some(Ok(listing)) => Ok(listing),
-                None => Ok(Listing::Listed),
-            }
-        })
-        .await
-    }
 }

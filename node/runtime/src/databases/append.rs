@@ -1,8 +1,7 @@
 //! The storage operations of homes: loading conversation versions, and the group commit.
 
 use super::Databases;
-use tim_catalogue::Report;
-use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome, ConversationState};
+use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
 use tim_core::feature::Feature;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch};
@@ -67,31 +66,5 @@ impl Databases {
             }
         }
         batch_result(result)
-    }
-
-    /// Returns a conversation's state, for permission checks.
-    #[crate::boxed]
-    pub async fn conversation_state(
-        &self,
-        conversation: &ConversationId,
-    ) -> Result<ConversationState, Report> {
-        let (name, epoch) = self.place(&conversation.0);
-        let database = self.database(&name)?;
-        let result = database.open_conversations(&[(*conversation, epoch)]).await;
-        self.note(&name, &result, false);
-        let states = result.map_err(|error| error.report())?;
-        match states.into_iter().next() {
-            Some(Ok(state)) => Ok(state),
-            Some(Err(refused)) => {
-                self.need_map.notify_one();
-                Err(StoreError::FenceRefused {
-                    database: name,
-                    slot: tim_core::placement::slot(&conversation.0),
-                    refused,
-                }
-                .report())
-            }
-            None => Ok(ConversationState::default()),
-        }
     }
 }

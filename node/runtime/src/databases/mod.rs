@@ -41,6 +41,7 @@ mod new_classes;
 mod presence;
 mod push;
 mod reads;
+mod relationships;
 mod remote_storage;
 mod repair;
 mod replication;
@@ -154,6 +155,7 @@ struct Queues {
     last_cursors: Arc<Batcher<MoveJob>>,
     cursor_failure: cursors::LastFailure,
     member_states: Arc<Batcher<MemberStateJob>>,
+    relationships: relationships::Queues,
     mailboxes: mailboxes::Queues,
     inbox: inbox::Reads,
     memberships: memberships::Reads,
@@ -172,6 +174,7 @@ impl Default for Queues {
             last_cursors: Arc::new(Batcher::new(1)),
             cursor_failure: cursors::LastFailure::default(),
             member_states: Arc::new(Batcher::new(1)),
+            relationships: relationships::Queues::default(),
             mailboxes: mailboxes::Queues::default(),
             inbox: inbox::Reads::default(),
             memberships: memberships::Reads::default(),

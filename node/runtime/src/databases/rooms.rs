@@ -48,13 +48,7 @@ impl Databases {
     #[crate::boxed]
     pub async fn rooms(&self, rooms: &[RoomId]) -> Result<Vec<Option<Arc<Room>>>, Report> {
         let conversations: Vec<ConversationId> = rooms.iter().map(placement::room_conversation).collect();
-        let states = self
-            .of_each(
-                &conversations,
-                |conversation| &conversation.0[..],
-                |database, asked| async move { database.open_conversations(&asked).await },
-            )
-            .await?;
+        let states = self.conversation_states(&conversations).await?;
         Ok(states.into_iter().map(|state| state.room).collect())
     }
 

@@ -47,13 +47,7 @@ impl Databases {
                 Listed::Room(_) => None,
             })
             .unzip();
-        let states = self
-            .of_each(
-                &conversations,
-                |conversation| &conversation.0[..],
-                |database, asked| async move { database.open_conversations(&asked).await },
-            )
-            .await?;
+        let states = self.conversation_states(&conversations).await?;
         let mut known: Vec<Acquaintance> = peers
             .into_iter()
             .zip(states)
@@ -108,13 +102,7 @@ impl Databases {
             .iter()
             .map(|other| placement::direct_conversation(one, other))
             .collect();
-        let states = self
-            .of_each(
-                &conversations,
-                |conversation| &conversation.0[..],
-                |database, asked| async move { database.open_conversations(&asked).await },
-            )
-            .await?;
+        let states = self.conversation_states(&conversations).await?;
         Ok(states.into_iter().map(|state| state.relations).collect())
     }
 

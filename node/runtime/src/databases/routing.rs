@@ -4,7 +4,7 @@ use super::Databases;
 use super::forward::forward;
 use std::collections::HashMap;
 use tim_catalogue::Report;
-use tim_core::conversation::{ConversationState, RoomMember};
+use tim_core::conversation::RoomMember;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Holders, Participant};
 use tim_store::replication::{Backlog, CursorId, OwedPeer, Resend, Routed, Subject};
@@ -40,20 +40,6 @@ impl Databases {
             participant.record = host.map(|host| host.record);
         }
         Ok(all)
-    }
-
-    /// [`Self::conversation_state`] for each conversation, with one query per database.
-    #[crate::boxed]
-    pub async fn conversation_states(
-        &self,
-        conversations: &[ConversationId],
-    ) -> Result<Vec<ConversationState>, Report> {
-        self.of_each(
-            conversations,
-            |conversation| &conversation.0[..],
-            |database, asked| async move { database.open_conversations(&asked).await },
-        )
-        .await
     }
 
     /// Makes the heads of conversations owed to one cluster, or to those that new events go to. The shipper goes back in the

@@ -118,7 +118,11 @@ impl Accounts {
             let deleted = self.runtime.databases.is_deleted(account).await;
             (!deleted? && self.users.exists(account).await?).then_some(false)
         } else {
-            self.find(account).await?.as_ref().map(bots::is_bot)
+            let row = self.runtime.databases.account_row(account).await?;
+            match row.account() {
+                Some(found) => Some(bots::is_bot(found)),
+                None => Box::pin(self.fetch(account)).await?.as_ref().map(bots::is_bot),
+            }
         };
         if let Some(is_bot) = found {
             self.cache_existing(account, is_bot);

@@ -6,9 +6,8 @@
 use crate::error::{Error, Limit};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::conversation::{Relation, Side};
+use tim_core::conversation::{Relation, Relations, Side};
 use tim_core::id::AccountId;
-use tim_core::placement;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::{Runtime, clock};
 use tokio::sync::Mutex;
@@ -44,10 +43,9 @@ impl OpenRequests {
         runtime: &Runtime,
         sender: &AccountId,
         addressee: &AccountId,
+        relations: Relations,
     ) -> Result<(), Error> {
         let (databases, arrived) = (&runtime.databases, clock::ordered_now());
-        let conversation = placement::direct_conversation(sender, addressee);
-        let relations = databases.conversation_state(&conversation).await?.relations;
         let side = Side::of(sender, addressee);
         // An acceptance or a repeat opens no further request.
         if relations.get(side.other()) == Relation::Added || relations.waits(side) {
@@ -59,7 +57,7 @@ impl OpenRequests {
         );
         let half = value as usize / 2;
         // Accounts with few contacts are not cached, so requests to them cannot evict the others.
-        if !self.0.contains_key(addressee) && databases.listed(addressee).await?.len() < half {
+        if !self.0.contains_key(addressee) && databases.list_length(addressee).await? < half as u64 {
             return Ok(());
         }
         let shared = self.0.get_with(addressee.clone(), Arc::default);

@@ -40,10 +40,27 @@ impl SendPath {
                 Box::pin(self.require_friend_request(&peer, &from.account)).await?;
             }
             self.accounts.require(&peer).await?;
-            if operation == Operation::AddFriend && !from.is_administered {
-                Box::pin(self.open_requests.admit(&self.runtime, &from.account, &peer)).await?;
+            let mut is_listed = false;
+            if operation == Operation::AddFriend {
+                let conversation = placement::direct_conversation(&from.account, &peer);
+                let relations = self
+                    .runtime
+                    .databases
+                    .conversation_state(&conversation)
+                    .await?
+                    .relations;
+                if !from.is_administered {
+                    Box::pin(
+                        self.open_requests
+                            .admit(&self.runtime, &from.account, &peer, relations),
+                    )
+                    .await?;
+                }
+                // The request that this accepts has listed the conversation for both.
+                is_listed = contact.is_none() && relations.waits(Side::of(&peer, &from.account));
             }
             match is_silent {
+                false if is_listed => {}
                 true => list_direct(&self.runtime.databases, &from.account, &peer).await?,
                 false => list_both(&self.runtime.databases, &from.account, &peer).await?,
             }
@@ -79,12 +96,15 @@ impl SendPath {
 
     /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A block is never refused.
     async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
+        let limit = self.runtime.config.limits.blocks_from_non_friends_max;
+        if self.runtime.databases.list_length(blocked).await? < u64::from(limit) {
+            return Ok(false);
+        }
         let listed = self.runtime.databases.listed(blocked).await?;
         let mut peers = listed.iter().filter_map(|listed| match &listed.what {
             Listed::Direct(peer) => Some(peer),
             Listed::Room(_) => None,
         });
-        let limit = self.runtime.config.limits.blocks_from_non_friends_max;
         let exceeds = peers.clone().count() >= limit as usize && peers.all(|peer| peer != blocker);
         if exceeds {
             self.runtime

@@ -162,6 +162,14 @@ impl SendPath {
     ) -> Result<(), Error> {
         let limits = &self.runtime.config.limits;
         let (by_non_friends, joined) = (limits.rooms_from_non_friends_max, limits.rooms_per_account_max);
+        let lowest = if sender == owner {
+            joined
+        } else {
+            joined.min(by_non_friends)
+        };
+        if self.runtime.databases.list_length(owner).await? < u64::from(lowest) {
+            return Ok(());
+        }
         let count = self.listed_rooms(owner).await?.len();
         if let Some(room) = room
             && sender != owner

@@ -307,6 +307,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
         .await
         .unwrap();
     database.conversations_of(&both).await.unwrap();
+    assert_eq!(database.list_lengths(&both).await.unwrap(), [Ok(1), Ok(1)]);
     list(database, &Pair::new("one-0", "other-1")).await;
     say(database, &pairs[..8], (3, ROUNDS)).await;
     take_back(database, pair).await;
