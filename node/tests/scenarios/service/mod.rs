@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod calls;
+mod cost;
 mod inbox;
 mod messenger;
 mod tenant_settings;
