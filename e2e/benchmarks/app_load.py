@@ -13,7 +13,7 @@ from .seed import Accounts
 from .servers import Server
 from .support import Figures, percentile
 
-CLIENTS = ("bare", "app", "predicting")
+CLIENTS = ("bare", "app", "predicting", "batching")
 RAMP_FACTOR = 1.1
 RAMP_STEPS_MAX = 20
 

@@ -37,7 +37,7 @@ mod strangers;
 
 pub use report::BenchDocument;
 
-use crate::arguments::{BenchArguments, BenchLoad, Global};
+use crate::arguments::{BenchArguments, BenchClients, BenchLoad, Global};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
@@ -205,9 +205,10 @@ impl<'a> Bench<'a> {
         let existing = Existing::read(arguments)?;
         let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait, existing);
         let accounts = if arguments.load == BenchLoad::App {
-            open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?.opted_in()
+            open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?
+                .opted_in(arguments.clients == Some(BenchClients::Batching))
         } else if arguments.sync_lists {
-            open(&key)?.opted_in()
+            open(&key)?.opted_in(false)
         } else {
             open(&key)?
         };

@@ -44,6 +44,8 @@ pub enum BenchClients {
     App,
     /// Like app, but do not sync after messages and read events, as the TypeScript SDK of 0.4.0
     Predicting,
+    /// Like predicting, and receive a conversation's read events in one frame, as the TypeScript SDK of 0.5.0
+    Batching,
     /// Only send messages and confirm deliveries
     Bare,
 }

@@ -102,9 +102,14 @@ impl BenchAccounts {
     }
 
     /// Makes logins opt in to the messenger extension and name their device, as the chat page does.
-    pub(super) fn opted_in(self) -> Self {
+    pub(super) fn opted_in(self, has_batched_reads: bool) -> Self {
+        let options = MessengerOptions::default().device("tim-bench");
         Self {
-            messenger: Some(MessengerOptions::default().device("tim-bench")),
+            messenger: Some(if has_batched_reads {
+                options.batched_reads()
+            } else {
+                options
+            }),
             ..self
         }
     }

@@ -49,7 +49,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let (mut stops, mut tasks) = (Vec::new(), Vec::new());
     let changes_per_second = match options.clients {
         BenchClients::App => options.changes_per_second(),
-        BenchClients::Predicting | BenchClients::Bare => 0.0,
+        BenchClients::Predicting | BenchClients::Batching | BenchClients::Bare => 0.0,
     };
     for (account, numbers) in accounts.into_iter().zip(shared.schedule.by_sender()) {
         let first_sync = behaviour::first_sync(account.number, changes_per_second);

@@ -73,7 +73,7 @@ pub struct Setting {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppSetting {
-    /// Client behaviour: `app`, `predicting` or `bare`.
+    /// Client behaviour: `app`, `predicting`, `batching` or `bare`.
     pub clients: String,
     /// Friends per account.
     pub friends: u32,
