@@ -8,12 +8,13 @@ use crate::support::people::{OPEN, to_room};
 use crate::support::person::{Person, direct};
 use crate::support::raw::Raw;
 use crate::support::{TestCluster, eventually};
+use futures::future::join_all;
 use std::time::Duration;
 use tim_app::{Config, ConversationId, Messenger, Status};
 use tim_core::id::{AccountId, Generation, NodeName};
 use tim_core::placement;
 use tim_core::view::{NodeInfo, View};
-use tim_wire::complete::{TimResponse, event, op};
+use tim_wire::complete::{TimRequest, TimResponse, event, op};
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, ServerFrame, Tid, TimPresence, WireStruct as _, extension};
 use tokio::time::{Instant, timeout};
@@ -227,4 +228,64 @@ async fn reconnect_takes_few_requests(cluster: &TestCluster, founder: &mut Raw, 
     assert_eq!(receipts, 1);
     // The fourth is the request for offline messages.
     assert!((1..=3).contains(&(after - before)), "{}", after - before);
+}
+
+/// Sends to a room and a friend in turn, each with `typing` and `read`.
+async fn chat(user: &mut Raw, (room, friend): (&str, &str), times: impl Iterator<Item = (u32, Instant)>) {
+    for (number, time) in times {
+        tokio::time::sleep_until(time).await;
+        let text = format!("{friend} {time:?}");
+        let (echo, mut read) = match number % 2 {
+            0 => (user.send_text_in(room, &text).await, in_room(op::READ, room)),
+            _ => (user.send_text(friend, &text).await, with_peer(op::READ, friend)),
+        };
+        let op = op::TYPING.to_owned();
+        user.send_request(TimRequest { op, ..read.clone() }).await;
+        read.mid = echo.mid;
+        user.send_request(read).await;
+    }
+}
+
+/// Each of four nodes gets 100 messages a second, half of them for rooms with members on all nodes.
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_app_message_takes_at_most_four_peer_writes() {
+    const USERS: u32 = 96;
+    const ROUNDS: u32 = 4;
+    let cluster = TestCluster::start_for_many_devices(4, &["d0", "d1", "d2", "d3"]).await;
+    let (mut users, mut rooms) = (Vec::new(), Vec::new());
+    for number in 0..USERS as usize {
+        users.push(join(&cluster, number % 4, &format!("user{number}")).await);
+    }
+    let ids = Vec::from_iter(users.iter().map(|user| user.id.clone()));
+    for [one, other] in users.as_chunks_mut::<2>().0 {
+        one.befriend(other).await;
+    }
+    for (members, ids) in users.chunks_mut(8).zip(ids.chunks(8)) {
+        let others = Vec::from_iter(ids[1..].iter().map(String::as_str));
+        rooms.push(members[0].new_room(OPEN, &others).await);
+    }
+    let mut writes = [0; 2];
+    // The first pass opens the lanes and makes the nodes busy.
+    for sum in &mut writes {
+        let (began, mut chats) = (Instant::now(), Vec::new());
+        for (index, user) in users.iter_mut().enumerate() {
+            // Scatters the members of a room over the round.
+            let turn = index as u32 * 37 % USERS;
+            let times = (0..ROUNDS)
+                .map(move |round| (round + turn / 3, began + (round * USERS + turn) * SECOND / 400));
+            chats.push(Box::pin(chat(
+                user,
+                (rooms[index / 8].as_str(), ids[index ^ 1].as_str()),
+                times,
+            )));
+        }
+        join_all(chats).await;
+        for node in 0..4 {
+            *sum += total(&cluster, node, "tim_peer_writes", "").await;
+        }
+    }
+    let per_message = (writes[1] - writes[0]) as f64 / f64::from(USERS * ROUNDS);
+    eprintln!("{per_message:.2} peer writes per message");
+    assert!((1.0..=4.0).contains(&per_message));
 }
