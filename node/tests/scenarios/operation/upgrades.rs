@@ -7,13 +7,16 @@ mod released_peers;
 mod traffic;
 
 use crate::support::database::{Kind, Server};
+use crate::support::messenger::in_room;
 use crate::support::older_node::OlderNode;
+use crate::support::people::OPEN;
 use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
+use tim_wire::complete::op;
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
 use traffic::Traffic;
@@ -376,8 +379,16 @@ async fn node_without_the_delivery_stream_gets_single_calls() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.spawn(0);
     cluster.ready(0).await;
+    let (mut alice, mut bob) = (cluster.person(0, "alice").await, cluster.person(0, "bob").await);
+    let mut rooms = Vec::new();
+    for _ in 0..2 {
+        rooms.push(alice.new_room(OPEN, &[&bob.id]).await);
+    }
     let older = OlderNode::join(&cluster, 1).await;
-    // These deliveries are heartbeats.
-    older.until_heard("/tim.peer.v1.Delivery/Deliver", 2).await;
+    cluster.see_each_other_at(0, 2).await;
+    for (calls, room) in (1..).zip(&rooms) {
+        bob.call(in_room(op::TYPING, room)).await;
+        older.until_heard("/tim.peer.v1.Delivery/Relay", calls).await;
+    }
     assert_eq!(older.heard("/tim.peer.v1.Exchange/Carry"), 1);
 }
