@@ -198,14 +198,11 @@ pub(crate) fn placeholders(engine: Engine, text: &str) -> String {
         return text.to_owned();
     }
     let mut numbered = String::with_capacity(text.len() + 16);
-    let mut number = 0;
-    for character in text.chars() {
-        if character == '?' {
-            number += 1;
+    for (number, piece) in text.split('?').enumerate() {
+        if number > 0 {
             let _ = write!(numbered, "${number}");
-        } else {
-            numbered.push(character);
         }
+        numbered.push_str(piece);
     }
     numbered
 }
