@@ -1134,6 +1134,20 @@ spec:
                     - urlSecretRef
                     type: object
                 type: object
+              rebalance:
+                description: Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by default.
+                properties:
+                  enabled:
+                    default: false
+                    description: Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the mean.
+                    type: boolean
+                  percentPerMinute:
+                    description: Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults to 30.
+                    format: int64
+                    maximum: 100.0
+                    minimum: 5.0
+                    type: integer
+                type: object
               replicas:
                 default: 1
                 description: Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this field.
