@@ -36,7 +36,8 @@ export class Failover {
       .filter(isWebSocketUrl)
       .map(normalizeUrl)
       .filter((url) => isTls(url) || !needsTls);
-    this.#urls = [...new Set([this.url, ...this.#given, ...usable.slice(0, ROUTED_MAX)])];
+    const following = this.#given.slice(this.#given.indexOf(this.url) + 1);
+    this.#urls = [...new Set([this.url, ...following, ...this.#given, ...usable.slice(0, ROUTED_MAX)])];
   }
 
   /** Selects the next URL and returns the delay in milliseconds. `random` is between 0 and 1. */

@@ -48,6 +48,16 @@ test("failover never leaves TLS, and skips invalid URLs", () => {
   assert.throws(() => new Failover(["http://east/"]), /ws:\/\//);
 });
 
+test("successive drains lead through all given URLs", () => {
+  const failover = new Failover(["ws://a/", "ws://b/", "ws://c/"]);
+  for (const expected of ["ws://b/", "ws://c/", "ws://a/"]) {
+    failover.learn([]);
+    failover.reset();
+    failover.failed(true, 0);
+    assert.equal(failover.url, expected);
+  }
+});
+
 test("backoff doubles up to 5 s, and only the first drain skips it", () => {
   const failover = new Failover(["ws://a/"]);
   const delays = Array.from({ length: 8 }, () => failover.failed(true, 0));
