@@ -1,7 +1,7 @@
 //! Gives a busy node a constant budget of batches for `typing`, `read` and list syncs.
 //!
 //! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle grows with the number
-//! of databases, so batches are as large as with one.
+//! of databases, so batches are at least as large as with one.
 
 use crate::time::Moment;
 
@@ -11,7 +11,9 @@ const WINDOW_MS: u64 = 2_000;
 const BUSY_ACCOUNTS: usize = 24;
 /// It outlasts one quiet window.
 const BUSY_MS: u64 = 3 * WINDOW_MS;
-const MS_PER_DATABASE: u64 = 50;
+const LENGTH_MIN_MS: u64 = 50;
+/// More than keeps the number of batches constant, because nodes with several databases also spend time on their peers.
+const MS_PER_FURTHER_DATABASE: u64 = 150;
 const LENGTH_MAX_MS: u64 = 1_000;
 
 /// A node's recent requests, and the start of its latest cycle.
@@ -46,8 +48,9 @@ impl Cycle {
     /// Returns the shortest time between two cycles, which is 0 unless the node is busy.
     #[must_use]
     pub fn length_ms(&self, now: Moment, databases: usize) -> u64 {
+        let further = databases.saturating_sub(1) as u64;
         match self.is_busy(now) {
-            true => (MS_PER_DATABASE * databases as u64).min(LENGTH_MAX_MS),
+            true => (LENGTH_MIN_MS + MS_PER_FURTHER_DATABASE * further).min(LENGTH_MAX_MS),
             false => 0,
         }
     }
@@ -101,12 +104,12 @@ mod tests {
 
     #[test]
     fn batches_per_second_do_not_grow_with_the_databases() {
-        for databases in [1, 4, 16, 64] {
+        for (databases, length_ms) in [(1, 50), (4, 500), (16, 1_000), (64, 1_000)] {
             let (mut cycle, mut starts) = (Cycle::default(), BTreeSet::new());
             for (now, account) in requests(256, 400) {
                 cycle.count(now, account);
                 let start = cycle.join(now, databases);
-                assert!(start.since_ms(now) <= (50 * databases as u64).min(1_000));
+                assert!(start.since_ms(now) <= length_ms);
                 starts.insert(start);
             }
             let batches = starts.range(Moment(10_000)..Moment(50_000)).count() * databases;

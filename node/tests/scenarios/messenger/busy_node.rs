@@ -163,7 +163,7 @@ impl Room {
 
     /// The syncs arrive one by one, and would each read the journals on an idle node.
     async fn syncs_share_cycles_that_an_interactive_request_does_not_wait_for(&mut self, admin_port: u16) {
-        const CYCLE: Duration = Duration::from_millis(100);
+        const CYCLE: Duration = Duration::from_millis(200);
         let mut lists = join_all(
             self.members
                 .iter_mut()
