@@ -95,6 +95,7 @@ async fn check(engine: Engine) {
     account_keys::fill(&database, &pairs).await;
     let encrypted = encryption::fill(&database).await;
     let mut filled = rooms::fill(&database).await;
+    fill_retention_floors(&fresh).await;
     analyze(&fresh).await;
     database.explain_from_now_on();
     chat(&database, &pairs).await;
@@ -123,6 +124,13 @@ async fn check(engine: Engine) {
     check_on_empty_tables(engine, &explained).await;
     explained.retain(reads_too_much);
     assert!(explained.is_empty(), "{explained:#?}");
+}
+
+/// MySQL scans this table while it is empty. In the next slot, these rows belong to no conversation.
+async fn fill_retention_floors(fresh: &Fresh) {
+    fresh
+        .sql("INSERT INTO tim_trimmed SELECT slot + 1, conversation, 1, 1 FROM tim_conversation")
+        .await;
 }
 
 /// PostgreSQL keeps such plans while the tables grow, so they must not compare every row with every key.

@@ -88,10 +88,7 @@ async fn check(engine: Engine) {
     support::migrate_online(database).await;
     rooms::fill(database).await;
     fill(database).await;
-    // MySQL scans this table while it is empty. In the next slot, these rows belong to no conversation.
-    fresh
-        .sql("INSERT INTO tim_trimmed SELECT slot + 1, conversation, 1, 1 FROM tim_conversation")
-        .await;
+    super::fill_retention_floors(&fresh).await;
     analyze(&fresh).await;
     database.explain_from_now_on();
     use_mailboxes(database).await;
