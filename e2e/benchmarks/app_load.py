@@ -15,6 +15,8 @@ from .support import Figures, percentile
 
 CLIENTS = ("bare", "app", "predicting", "batching")
 RAMP_FACTOR = 1.1
+# Lets the work that follows the set-up end, which a limited server would otherwise do during the first steps.
+RAMP_WARM_UP = "12s"
 RAMP_STEPS_MAX = 20
 
 
@@ -105,7 +107,8 @@ def ramp(server: Server, clients: str, start: int) -> list[Phase]:
     """Raises the rate within one run until the latency stays above its limit, and prints each step."""
     options, title = server.options, f"{clients}, rising"
     steps = [Step(title, round(start * RAMP_FACTOR**n), options.duration) for n in range(RAMP_STEPS_MAX)]
-    phases = run_app(server, f"--clients {clients} --stop-above {options.p99_millis}ms", steps)
+    warm_up = Step("Warm-up", max(1, start // 2), RAMP_WARM_UP)
+    phases = run_app(server, f"--clients {clients} --stop-above {options.p99_millis}ms", [warm_up, *steps])[1:]
     for phase in phases:
         row(server.name, title, *cells(phase))
     if phases[-1].p99() < options.p99_millis:
