@@ -122,7 +122,8 @@ impl Room {
         left.end_mandate(account);
         if was_member {
             left.members = left.members.saturating_sub(1);
-            left.members_since = self.members_since.max(head);
+            // No entry records this removal, so having received the head must not prove membership.
+            left.members_since = head.next();
         }
         if self.founder == *account {
             match successor.filter(|_| !self.cancelled) {
@@ -249,7 +250,7 @@ mod tests {
             (&handed.founder, handed.managers.len(), handed.members),
             (&bob, 0, 2)
         );
-        assert_eq!((handed.members_since, handed.cancelled), (Seq(7), false));
+        assert_eq!((handed.members_since, handed.cancelled), (Seq(8), false));
         let ended = room("alice", &[]).without_account(&alice, true, None, Seq(7));
         assert_eq!((ended.founder, ended.cancelled), (AccountId::system(), true));
         let left = room("bob", &["alice"]).without_account(&alice, true, None, Seq(7));
