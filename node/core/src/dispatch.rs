@@ -175,6 +175,11 @@ impl Dispatcher {
         self.sweep.hurry();
     }
 
+    /// Like [`Self::search`], after the pause that follows the last sweep.
+    pub fn search_later(&mut self, slots: &Slots) {
+        self.sweep.add(slots);
+    }
+
     /// Like [`Self::search`], for slots in which anything may have changed, and a `seq` may be reused.
     pub fn reset(&mut self, slots: &Slots) {
         self.recent.forget(slots);

@@ -9,6 +9,7 @@ use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
 use tim_core::placement;
 use tim_core::session::Event;
+use tim_core::slots::Slots;
 use tim_core::tenant::Tenant;
 use tim_wire::complete::TimEvent;
 use tim_wire::{Encoding, WireStruct as _};
@@ -183,6 +184,8 @@ impl Runtime {
 
     fn forget_tenant(&self, account: &AccountId) {
         self.databases.evict_tenant(account);
+        // Its conversations may no longer be suspended for other accounts.
+        self.sessions.dispatcher.lock().search_later(&Slots::all());
         for session in self.local_accounts.sessions_of(account) {
             let _ = self.sessions.post(session, Input::Close(CloseReason::TryLater));
         }

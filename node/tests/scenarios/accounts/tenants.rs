@@ -258,3 +258,25 @@ async fn domain_reaches_the_other_data_center() {
     let request = with_text(business::ADD_ROSTER, &y);
     assert_eq!(west.is_refused(Command::Business, &request).await, 4106);
 }
+
+#[tim_macros::scenario]
+async fn connected_member_gets_the_messages_of_a_room_that_resumes() {
+    let mut it = Administered::start(1, "").await;
+    let x = register(&it.cluster, "x", "shop").await;
+    let dormant = IdScheme::default().account_id("dormant", "shop");
+    let line = json!({"account": dormant, "passwordHash": HASH});
+    assert_eq!(it.api("POST", "/accounts/import", line).await.0, 200);
+    let mut founder = claiming(&it, &dormant, "shop").await;
+    let room = founder.new_room(OPEN, &[&x]).await;
+    founder.send_text_in(&room, "held").await;
+    drop(founder);
+
+    let on = format!("{}{TENANTS}", it.cluster.extra);
+    restart_with(&mut it, on).await;
+    let mut member = log_in(&it.cluster, "x", "shop").await;
+    assert!(!member.offline_texts().await.contains(&"held".to_owned()));
+    it.cluster.advance(Duration::from_secs(12)).await;
+    // This login proves the founder's domain.
+    let _founder = log_in(&it.cluster, "dormant", "shop").await;
+    member.skip_to_text("held").await;
+}
