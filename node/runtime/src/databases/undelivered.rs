@@ -241,7 +241,9 @@ impl Databases {
         for stand in stands.into_iter().flatten() {
             let search = &mut searches[stand.search];
             search.complete &= stand.done;
-            let is_wanted = |position: &Position| search.job.all || position.cursor < position.head;
+            // A repair must also find what another session with the same cursor has confirmed.
+            let wants_all = search.job.all || search.job.scope.is_some();
+            let is_wanted = |position: &Position| wants_all || position.cursor < position.head;
             search.positions.extend(stand.position.filter(is_wanted));
         }
         self.list_new_classes(name, &mut searches).await;

@@ -280,3 +280,22 @@ async fn connected_member_gets_the_messages_of_a_room_that_resumes() {
     let _founder = log_in(&it.cluster, "dormant", "shop").await;
     member.skip_to_text("held").await;
 }
+
+#[tim_macros::scenario]
+async fn lost_push_is_repaired_although_another_session_has_moved_the_cursor() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
+    cluster.extra = format!("{TENANTS}[sessions]\nper_account_max = 2\nper_device_class_max = 2\n");
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let mut sessions = [cluster.login(0, "bob").await, cluster.login(1, "bob").await];
+    for session in sessions.iter_mut().chain([&mut alice]) {
+        session.offline().await;
+    }
+    cluster.cut(0, 1);
+    cluster.advance(Duration::from_secs(10)).await;
+    alice.send_text(&bob, "hello").await;
+    for session in &mut sessions {
+        session.skip_to_text("hello").await;
+    }
+}
