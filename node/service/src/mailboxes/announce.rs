@@ -131,7 +131,8 @@ impl Mailboxes {
                 .lock()
                 .retain(|id, node| view.may_have_sessions(node) && owner(id, &view) == Some(&runtime.name));
             let mut moved = self.subscribers.mailboxes();
-            moved.retain(|id| owner(id, &view) != owner(id, &previous));
+            // This also compares the boot generations, because a restarted owner has lost its registrations.
+            moved.retain(|id| placement::best(&id.0, &view) != placement::best(&id.0, &previous));
             for ids in moved.chunks(REGISTRATIONS_AT_ONCE) {
                 for id in ids {
                     self.subscribers.register(*id);

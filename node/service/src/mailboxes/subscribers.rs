@@ -104,18 +104,20 @@ impl Subscribers {
         true
     }
 
-    /// Wakes the subscribers of changes that were not announced. A mark that follows an announcement is most likely the same change,
-    /// so it waits for the next check, which also spreads the reads after a reset.
+    /// Wakes the subscribers of all marked mailboxes: an announcement may have been that of another change. After a reset they wait
+    /// for their next check, which spreads the reads.
     pub(super) fn repair(&self, update: &Update) {
         // Several commits may have the same mark.
         for hashes in marked(update, Kind::Mailbox).collect::<HashSet<_>>() {
             let keys = (*hashes.start(), MailboxId([0; 32]))..=(*hashes.end(), MailboxId([u8::MAX; 32]));
             for ((_, id), subscribed) in self.subscribed.lock().range_mut(keys) {
-                if subscribed.is_announced || matches!(update, Update::Reset) {
+                if matches!(update, Update::Reset) {
                     subscribed.inboxes.iter().for_each(|inbox| inbox.doubt(*id));
                 } else {
                     subscribed.inboxes.iter().for_each(|inbox| inbox.wake(*id));
-                    self.register(*id);
+                    if !subscribed.is_announced {
+                        self.register(*id);
+                    }
                 }
                 subscribed.is_announced = false;
             }

@@ -80,6 +80,7 @@ async fn owner_forwards_a_change_at_once_and_the_journal_repairs_a_lost_one() {
         assert!(delay(mailbox, b"announced").await < Duration::from_millis(200));
     }
     cluster.advance(Duration::from_secs(2)).await;
+    delay(1, b"announced in the same second").await;
     cluster.cut(1, 0);
     cluster.cut(1, 2);
     assert!(delay(1, b"lost").await < Duration::from_secs(3));
