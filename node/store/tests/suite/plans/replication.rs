@@ -34,7 +34,10 @@ pub(crate) async fn fill(fresh: &Fresh) -> Site {
         pair.batch(0, requests.into_iter().chain(messages).collect())
     };
     let batches: Vec<_> = (0..PAIRS).map(batch).collect();
-    site.database.append(&batches, now_ns()).await.unwrap();
+    // On a busy machine, encrypting all at once would outlast the server's limit for idle transactions.
+    for some in batches.chunks(20) {
+        site.database.append(some, now_ns()).await.unwrap();
+    }
     site
 }
 
