@@ -217,6 +217,8 @@ pub(crate) enum Request {
     /// Sends a transient message.
     Stream(Chat, Option<RoomNumber>),
     Type(Chat),
+    /// Sends a signal of a call, which is delivered like a message but is in no history.
+    Signal(Chat),
     Edit(Marker),
     React(Marker),
     /// Sends an empty reaction.

@@ -345,6 +345,7 @@ impl<'a> Checker<'a> {
             Action::As(author, _, Request::Edit(target)) => {
                 (user, device) == (author, Device::Modern) && shows(user, target)
             }
+            Action::As(_, _, Request::Signal(_)) => text.recipients.contains(&user),
             _ => action.destination().is_some() && text.recipients.contains(&user),
         };
         let due = self.driver.online.keys().filter(is_due);

@@ -1,7 +1,8 @@
 //! The default seeds, and what their histories must contain. A generator that has stopped producing an allowed or a refused form of
 //! an action would check nothing about it.
 
-use crate::model::action::Policy;
+use crate::model::QUICK_SEEDS;
+use crate::model::action::{Action, Policy, Request};
 use crate::model::generator::{self, STEPS};
 use crate::model::state::Model;
 use std::collections::BTreeSet;
@@ -87,6 +88,25 @@ fn default_seeds_cover_every_action_both_ways() {
         CANDIDATES,
         |seed| cases(seed, 1),
         &(&allowed | &wanted(actions, false)) | &wanted("Limit:AddFriend Limit:Add Limit:Join", false),
+    );
+}
+
+#[test]
+fn default_seeds_have_allowed_and_refused_call_signals() {
+    let rulings = |seed| {
+        let (mut model, mut seen) = (Model::new(Policy::of(seed)), BTreeSet::new());
+        for (marker, action) in generator::history_with_retries(seed) {
+            let next = model.after(marker, action);
+            seen.extend(matches!(action, Action::As(_, _, Request::Signal(_))).then_some(next.is_ok()));
+            model = next.unwrap_or(model);
+        }
+        seen
+    };
+    require(
+        &CLUSTER_SEEDS[..QUICK_SEEDS],
+        CANDIDATES,
+        rulings,
+        [true, false].into(),
     );
 }
 

@@ -142,6 +142,10 @@ impl Driver<'_> {
             Request::Stream(chat, within) => {
                 Frame::Message(Command::Message, message(operation::STREAM, (chat, within)))
             }
+            Request::Signal(chat) => Frame::Message(
+                Command::Message,
+                message(operation::APPLICATION_FIRST, (chat, None)),
+            ),
             Request::Edit(target) => on(Command::Message, EDIT, target),
             Request::React(target) => on(Command::Message, REACTION, target),
             Request::Unreact(target) => {

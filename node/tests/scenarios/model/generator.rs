@@ -50,7 +50,7 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
     steps
 }
 
-/// Returns a [`history`] with retries between its steps. They prefer the messages that the previous step has changed.
+/// Returns a [`history`] with call signals and retries between its steps. Retries prefer the messages that the previous step has changed.
 pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
     let (mut steps, mut generator) = (Vec::new(), Generator::new(seed));
     let mut earlier = Vec::new();
@@ -60,6 +60,7 @@ pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
             continue;
         };
         generator.model = next;
+        steps.extend(signal_after(&generator.model, (marker, action)));
         earlier.extend(is_retryable(action).then_some(marker));
         let target = match (generator.below(8), action.target()) {
             (0..4, Some(target)) => target,
@@ -69,6 +70,16 @@ pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
         steps.push((STEPS + marker, generator.retry(target)));
     }
     steps
+}
+
+/// After every third step in a conversation, one of its users sends a call signal there. Nodes accept those in rooms too.
+fn signal_after(model: &Model, (marker, action): Step) -> Option<Step> {
+    let chat = model.chat_of(action).filter(|_| marker.is_multiple_of(3))?;
+    let user = *model.participants(chat).iter().cycle().nth(marker / 3)?;
+    Some((
+        2 * STEPS + marker,
+        Action::As(user, Device::Modern, Request::Signal(chat)),
+    ))
 }
 
 /// Returns a [`history`] in whose second half a data centre's clock changes three times.

@@ -43,7 +43,7 @@ fn only_if(holds: bool) -> Ruling {
 
 /// Whether the send hook sees an action's text. [`Request::Start`] avoids the texts that it refuses.
 fn is_moderated(action: Action) -> bool {
-    use Request::{AddFriend, Edit, Forward, In, React, Send};
+    use Request::{AddFriend, Edit, Forward, In, React, Send, Signal};
     matches!(
         action,
         Action::As(
@@ -51,6 +51,7 @@ fn is_moderated(action: Action) -> bool {
             _,
             Send(..)
                 | Forward(..)
+                | Signal(_)
                 | Edit(_)
                 | React(_)
                 | AddFriend(..)
@@ -90,7 +91,9 @@ impl Model {
             | Action::Api(_, Call::Greet(user, peer)) => Some(Chat::between(user, peer)),
             _ if action.destination().is_some() => action.destination().map(|(chat, _)| chat),
             _ if action.target().is_some() => action.target().map(|target| self.sent[&target].0),
-            Action::As(_, _, Request::Stream(chat, _) | Request::Start(chat, _)) => Some(chat),
+            Action::As(_, _, Request::Stream(chat, _) | Request::Start(chat, _) | Request::Signal(chat)) => {
+                Some(chat)
+            }
             Action::As(_, _, Request::In(room, _)) => Some(Chat::Room(room)),
             Action::Api(_, call) => call.room().map(Chat::Room),
             _ => None,
@@ -153,6 +156,10 @@ impl Model {
                 require(chat != Chat::Direct(user, user))?;
             }
             Request::Type(chat) => self.may_write(user, chat, None)?,
+            Request::Signal(chat) => {
+                self.may_write(user, chat, None)?;
+                self.store(marker, user, self.participants(chat));
+            }
             Request::Edit(target) | Request::React(target) => self.annotate(marker, user, request, target)?,
             Request::Unreact(target) => self.unreact(user, device, target)?,
             Request::RemoveReaction(target, author) => self.remove_reaction(user, target, author)?,
