@@ -38,6 +38,17 @@ impl Snapshot {
         self.restore("");
     }
 
+    /// Writes the rows to a new file, which only its mark tells from the database.
+    pub fn copy_to(&self, file: &Path) {
+        std::fs::copy(self.copy(), file).unwrap();
+    }
+
+    /// Writes the rows to a new file that seems to be on another server, as a loaded dump does.
+    pub fn load_into(&self, file: &Path) {
+        self.copy_to(file);
+        sqlite::query(file, "UPDATE tim_timeline SET server = 'standby'");
+    }
+
     /// Whether the database's mark has risen since the snapshot, which it does within seconds of a write.
     pub fn has_lower_mark(&self) -> bool {
         let mark = |file: &Path| {
@@ -64,6 +75,14 @@ impl Snapshot {
         }
         virtual_time::settle();
         sqlite::query(&self.file, &format!("{sql}{last} COMMIT"));
+    }
+}
+
+impl TestCluster {
+    /// Points a database's DSN at a SQLite file. Running nodes read it within seconds.
+    pub fn point_dsn(&self, database: &str, file: &Path) {
+        let dsn = format!("sqlite:{}", file.display());
+        super::replace_file(&self.directory.path().join("dsn").join(database), &dsn);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Runs a history with rewinds on the model and on real nodes.
 
+mod mistakes;
+
 use super::event::{Event, Loss, Stage};
 use super::placement::{HIGH_FROM, Placement};
 use super::repartition::{COPY_DELAY, Mover, file};
@@ -36,6 +38,7 @@ struct Runner<'a> {
     world: World,
     /// By database.
     snapshots: Vec<Snapshot>,
+    first_snapshots: Vec<Snapshot>,
     epoch: u64,
 }
 
@@ -55,11 +58,13 @@ pub(super) async fn run(placement: Placement, history: &[Event]) -> Checked {
         mover,
         world: World::new(placement),
         snapshots: Vec::new(),
+        first_snapshots: Vec::new(),
         epoch: 0,
     };
     runner.checker.model = runner.world.model.clone();
     let founders = BTreeSet::from_iter(runner.world.online.iter().map(|online| online.0));
     explained(cluster, "at the start", Box::pin(runner.welcome(founders))).await?;
+    runner.first_snapshots = snapshots(cluster).await;
     let mut since = "before any rewind".to_owned();
     for (number, &event) in (1_usize..).zip(history) {
         let Some(next) = runner.world.after(event) else {
@@ -75,16 +80,24 @@ pub(super) async fn run(placement: Placement, history: &[Event]) -> Checked {
             Box::pin(runner.perform(event, next)),
         )
         .await?;
-        if matches!(event, Event::Rewind(_)) {
+        if matches!(event, Event::Rewind(_) | Event::Mistake(..)) {
             since = format!("after {state}, which lost the users {:?}", runner.world.lost);
         }
     }
+    let world = runner.world.clone();
     explained(
         cluster,
         &format!("at the end, {since}"),
-        Box::pin(runner.finish()),
+        Box::pin(runner.audit(&world)),
     )
     .await
+}
+
+async fn snapshots(cluster: &TestCluster) -> Vec<Snapshot> {
+    vec![
+        Snapshot::take(&file(cluster, 0)).await,
+        Snapshot::take(&file(cluster, 1)).await,
+    ]
 }
 
 /// Adds the place and the nodes' last warnings to a violation. A panic, such as that of a wait, becomes one too, so that it is shrunk.
@@ -160,17 +173,13 @@ impl Runner<'_> {
                 let (repartition, holder) = (self.world.repartition.unwrap(), self.world.holder);
                 Box::pin(self.mover.enter(repartition, holder)).await?;
             }
-            Event::Snapshot => {
-                self.snapshots.clear();
-                for database in [0, 1] {
-                    self.snapshots
-                        .push(Snapshot::take(&file(self.cluster, database)).await);
-                }
-            }
+            Event::Snapshot => self.snapshots = snapshots(self.cluster).await,
+            Event::Mistake(first, mistake) => Box::pin(self.mistake(&before, first, mistake)).await?,
+            Event::Audit => Box::pin(self.audit(&before)).await?,
             Event::Rewind(loss) => Box::pin(self.rewind(&before, loss)).await?,
             Event::Relocate => Box::pin(self.mover.relocate(before.holder)).await?,
         }
-        if before.holder != self.world.holder || matches!(event, Event::Rewind(_)) {
+        if before.holder != self.world.holder || matches!(event, Event::Rewind(_) | Event::Mistake(..)) {
             subject.reload_fences(0).await;
         }
         Ok(())
@@ -275,7 +284,8 @@ impl Runner<'_> {
         }
         let driver = &mut self.checker.driver;
         self.epoch = while_receiving(driver, Box::pin(await_repaired(self.cluster, self.epoch))).await;
-        while_receiving(driver, Box::pin(self.mover.await_cleanup(self.world.holder))).await?;
+        while_receiving(driver, Box::pin(self.mover.await_cleanup())).await?;
+        while_receiving(driver, Box::pin(self.mover.await_holder(self.world.holder))).await;
         while_receiving(driver, Box::pin(sleep(REDELIVERY))).await;
         Box::pin(self.checker.drain(Duration::ZERO)).await;
         self.checker.model = self.world.model.clone();
@@ -290,13 +300,13 @@ impl Runner<'_> {
     }
 
     /// All devices log in and read everything, and no row holds a lost text.
-    async fn finish(&mut self) -> Checked {
+    async fn audit(&mut self, before: &World) -> Checked {
         if self.world.stage() == Stage::CuttingOver {
             return Ok(());
         }
         for device in devices() {
             if !self.world.model.deleted.contains(&device.0) {
-                let due = self.world.due_at_login(device);
+                let due = before.due_at_login(device);
                 Box::pin(self.log_in(device, due)).await?;
             }
         }

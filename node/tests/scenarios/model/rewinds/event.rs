@@ -22,6 +22,44 @@ pub(super) enum Event {
     Rewind(Loss),
     /// Moves the moving range to the other database, without a stop.
     Relocate,
+    /// Points a database's DSN elsewhere, and back. The repartition then ends, and the snapshot is used up.
+    /// The messages that are sent meanwhile are numbered from the marker.
+    Mistake(Marker, Mistake),
+    /// All devices log in and read everything.
+    Audit,
+}
+
+/// The database that a fault hits. Without a repartition, the source is the one with the moving range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    Source,
+    Target,
+    Both,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Mistake(pub(super) Side, pub(super) Wrong, pub(super) Meanwhile);
+
+/// Where a wrong DSN leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wrong {
+    /// The snapshot, loaded on another server.
+    Dump,
+    /// A copy of the file from the start of the history, before all repartitions and earlier mistakes.
+    FirstCopy,
+    Empty,
+    /// The cluster's other database.
+    Sibling,
+}
+
+/// What happens while a DSN is wrong. Each includes the previous ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Meanwhile {
+    Nothing,
+    /// The repartition may go on, strangers try to register the users' names, and users write to the other database.
+    Chat,
+    /// Users also write to the ranges of the wrong one.
+    Divergence,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

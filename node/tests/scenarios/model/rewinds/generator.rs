@@ -2,7 +2,7 @@
 
 use super::event::Route::{OneWay, Rollback, Window};
 use super::event::Stage::{Cleaning, Copying, CuttingOver, Done, Idle, Ready, RollingBack, Switched};
-use super::event::{Event, Loss, Route, Stage};
+use super::event::{Event, Loss, Meanwhile, Mistake, Route, Side, Stage, Wrong};
 use super::placement::Zone::{High, Low, Moving};
 use super::placement::{Placement, ZONES, Zone};
 use super::world::World;
@@ -20,14 +20,6 @@ const EPISODES: usize = 5;
 const FIRST_EXHAUSTIVE_SEED: u64 = 1_000;
 /// The most actions that are tried for one random step.
 const ATTEMPTS_MAX: usize = 30;
-
-/// The database that goes back. Without a repartition, the source is the one with the moving range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
-    Source,
-    Target,
-    Both,
-}
 
 /// A repartition's route, its stages at the snapshot and at the rewind, and what goes back.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +40,64 @@ const SCRIPTS: [[Episode; EPISODES]; 2] = [
         Episode(OneWay, Idle, Copying, Side::Target),
         Episode(OneWay, Copying, CuttingOver, Side::Target),
         Episode(Window, Idle, Switched, Side::Both),
+    ],
+];
+
+/// Together they have every stage and every kind of mistake.
+const MISTAKES: [[(Episode, Wrong, Meanwhile); EPISODES]; 2] = [
+    [
+        (
+            Episode(OneWay, Idle, Idle, Side::Source),
+            Wrong::Dump,
+            Meanwhile::Nothing,
+        ),
+        (
+            Episode(OneWay, Idle, Cleaning, Side::Target),
+            Wrong::Dump,
+            Meanwhile::Divergence,
+        ),
+        (
+            Episode(OneWay, Ready, Ready, Side::Target),
+            Wrong::Empty,
+            Meanwhile::Chat,
+        ),
+        (
+            Episode(OneWay, Copying, Copying, Side::Both),
+            Wrong::Sibling,
+            Meanwhile::Nothing,
+        ),
+        (
+            Episode(Window, Switched, Switched, Side::Source),
+            Wrong::FirstCopy,
+            Meanwhile::Chat,
+        ),
+    ],
+    [
+        (
+            Episode(OneWay, Idle, Idle, Side::Source),
+            Wrong::Empty,
+            Meanwhile::Divergence,
+        ),
+        (
+            Episode(Window, Ready, Switched, Side::Target),
+            Wrong::Dump,
+            Meanwhile::Divergence,
+        ),
+        (
+            Episode(OneWay, Ready, CuttingOver, Side::Source),
+            Wrong::Dump,
+            Meanwhile::Chat,
+        ),
+        (
+            Episode(Rollback, Switched, RollingBack, Side::Source),
+            Wrong::Dump,
+            Meanwhile::Nothing,
+        ),
+        (
+            Episode(OneWay, Ready, Done, Side::Target),
+            Wrong::Dump,
+            Meanwhile::Chat,
+        ),
     ],
 ];
 
@@ -89,33 +139,53 @@ pub(super) fn exhaustive_seeds() -> Vec<u64> {
 }
 
 pub(super) fn history(seed: u64) -> (Placement, Vec<Event>) {
-    let mut random = StdRng::seed_from_u64(!seed);
-    let (mut placement, mut episodes) = (PLACEMENT, SCRIPTS[seed as usize % 2]);
+    let mut episodes = SCRIPTS[seed as usize % 2];
     if seed >= FIRST_EXHAUSTIVE_SEED {
-        for zone in placement.accounts.iter_mut().chain(&mut placement.chats) {
-            *zone = ZONES[random.random_range(0..ZONES.len())];
-        }
         let all = all_episodes();
         episodes = std::array::from_fn(|number| all[(seed as usize * EPISODES + number) % all.len()]);
     }
-    let mut generator = Generator {
-        random,
-        actions: generator::Generator::new(seed),
-        world: World::new(placement),
-        events: Vec::new(),
-    };
-    if seed.is_multiple_of(2) {
-        generator.push(Event::TrustCaches);
-    }
-    generator.step(Action::Api(Role::Admin, Call::AddMember(PRIVATE, 1)));
-    generator.write(Moving);
+    let mut generator = Generator::start(seed, seed.is_multiple_of(2));
     for (number, episode) in episodes.into_iter().enumerate() {
         let is_silent = (seed as usize + number).is_multiple_of(EPISODES);
         generator.episode(number, episode, is_silent);
     }
     generator.push(Event::Relocate);
     generator.write(Moving);
-    (placement, generator.events)
+    (generator.world.placement, generator.events)
+}
+
+/// Returns a history whose episodes end with a corrected mistake instead of a rewind.
+pub(super) fn history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
+    let (mut generator, all) = (Generator::start(seed, seed % 4 == 2), all_episodes());
+    for (number, (mut episode, mut wrong, mut meanwhile)) in
+        MISTAKES[seed as usize % 2].into_iter().enumerate()
+    {
+        if seed >= FIRST_EXHAUSTIVE_SEED {
+            let random = &mut generator.random;
+            episode = all[(seed as usize * EPISODES + number) % all.len()];
+            let places = [
+                Wrong::Dump,
+                Wrong::Dump,
+                Wrong::FirstCopy,
+                Wrong::Empty,
+                Wrong::Sibling,
+            ];
+            wrong = places.into_iter().choose(random).unwrap();
+            let activities = [Meanwhile::Nothing, Meanwhile::Chat, Meanwhile::Divergence];
+            meanwhile = activities.into_iter().choose(random).unwrap();
+        }
+        generator.lead_up(number, episode);
+        generator.push(Event::Mistake(
+            generator.marker(),
+            Mistake(episode.3, wrong, meanwhile),
+        ));
+        for zone in ZONES {
+            generator.write(zone);
+        }
+        generator.push(Event::Audit);
+    }
+    generator.push(Event::Relocate);
+    (generator.world.placement, generator.events)
 }
 
 struct Generator {
@@ -126,6 +196,27 @@ struct Generator {
 }
 
 impl Generator {
+    fn start(seed: u64, trusts_caches: bool) -> Self {
+        let (mut random, mut placement) = (StdRng::seed_from_u64(!seed), PLACEMENT);
+        if seed >= FIRST_EXHAUSTIVE_SEED {
+            for zone in placement.accounts.iter_mut().chain(&mut placement.chats) {
+                *zone = ZONES[random.random_range(0..ZONES.len())];
+            }
+        }
+        let mut generator = Self {
+            random,
+            actions: generator::Generator::new(seed),
+            world: World::new(placement),
+            events: Vec::new(),
+        };
+        if trusts_caches {
+            generator.push(Event::TrustCaches);
+        }
+        generator.step(Action::Api(Role::Admin, Call::AddMember(PRIVATE, 1)));
+        generator.write(Moving);
+        generator
+    }
+
     /// Appends an event unless the model skips it. Returns whether it did.
     fn push(&mut self, event: Event) -> bool {
         let Some(next) = self.world.after(event) else {
@@ -136,9 +227,13 @@ impl Generator {
         true
     }
 
-    /// A step has the number of its event.
+    /// A step has the number of its event. A mistake takes a further number for each zone.
     fn marker(&self) -> Marker {
-        self.events.len() + 1
+        let mistakes = self
+            .events
+            .iter()
+            .filter(|event| matches!(event, Event::Mistake(..)));
+        self.events.len() + mistakes.count() * ZONES.len() + 1
     }
 
     fn step(&mut self, action: Action) -> bool {
@@ -190,8 +285,12 @@ impl Generator {
         Some((user, chat))
     }
 
-    fn episode(&mut self, number: usize, Episode(route, snapshot, rewind, side): Episode, is_silent: bool) {
-        let source = self.world.holder;
+    /// Generates an episode up to its fault. Returns the devices that have gone offline.
+    fn lead_up(
+        &mut self,
+        number: usize,
+        Episode(route, snapshot, rewind, _): Episode,
+    ) -> [(User, Device); 2] {
         // Each founder keeps one device online.
         let away = [(number % 2, Device::Classic), (1 - number % 2, Device::Modern)];
         for &stage in route.stages().iter().filter(|stage| **stage <= rewind) {
@@ -222,7 +321,12 @@ impl Generator {
                 self.write(zone);
             }
         }
-        let database = if side == Side::Target { 1 - source } else { source };
+        away
+    }
+
+    fn episode(&mut self, number: usize, episode: Episode, is_silent: bool) {
+        let (away, side) = (self.lead_up(number, episode), episode.3);
+        let database = self.world.databases(side)[0];
         if side == Side::Both {
             self.push(Event::Rewind(Loss::All));
         } else if !(is_silent && self.push(Event::Rewind(Loss::Silent(database)))) {

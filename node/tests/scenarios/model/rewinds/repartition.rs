@@ -166,7 +166,7 @@ impl<'a> Mover<'a> {
         Ok(())
     }
 
-    async fn await_holder(&self, holder: Database) {
+    pub(super) async fn await_holder(&self, holder: Database) {
         let (name, what) = (
             format!("d{holder}"),
             format!("d{holder} serves slot {MOVING_FROM}"),
@@ -177,8 +177,26 @@ impl<'a> Mover<'a> {
         }
     }
 
-    /// After a rewind's repair, the repartition has ended, another one could start, and `holder` serves the range.
-    pub(super) async fn await_cleanup(&mut self, holder: Database) -> Checked {
+    /// Lets a repartition run to its end. One that has ended refuses that.
+    pub(super) async fn proceed(&mut self, repartition: Repartition) {
+        self.release(1 - repartition.source);
+        let settings = UpdateRepartitionRequest {
+            operation_id: self.id(),
+            approved: true,
+            rollback: repartition.stage == Stage::RollingBack,
+            ..Default::default()
+        };
+        Box::pin(self.control.update_repartition(settings)).await.unwrap();
+    }
+
+    /// Returns the database that the first node routes the range to.
+    pub(super) async fn holder(&self) -> Database {
+        let status = Box::pin(self.cluster.status(0)).await;
+        (moving_range(&status).unwrap()["database"] == "d1").into()
+    }
+
+    /// After a fault, the repartition has ended, and another one could start.
+    pub(super) async fn await_cleanup(&mut self) -> Checked {
         use RepartitionPhase::{Failed, RolledBack, Succeeded};
         // No range begins at this slot, so the request is invalid once it is looked at.
         let probe = StartRepartitionRequest {
@@ -209,7 +227,6 @@ impl<'a> Mover<'a> {
             });
             Box::pin(ended).await;
         }
-        self.await_holder(holder).await;
         Ok(())
     }
 

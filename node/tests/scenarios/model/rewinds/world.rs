@@ -1,9 +1,10 @@
 //! The reference model, with the databases that hold its parts and the messages that wait for offline devices.
 
-use super::event::{Database, Event, Loss, Route, Stage};
+use super::event::{Database, Event, Loss, Meanwhile, Mistake, Route, Side, Stage};
 use super::placement::{Placement, ZONES, Zone};
 use crate::model::action::{
-    Action, Call, Chat, DEVICES, Device, Marker, OPEN, PRIVATE, Policy, Request, RoomRequest, USERS, User,
+    Action, Call, Chat, DEVICES, Device, Marker, OPEN, PRIVATE, Policy, Request, Role, RoomRequest, USERS,
+    User,
 };
 use crate::model::checker::devices;
 use crate::model::rules::Denial;
@@ -132,6 +133,7 @@ impl World {
         match event {
             Event::Advance => self.advance()?,
             Event::Rewind(loss) => self.rewind(loss)?,
+            Event::Mistake(first, mistake) => self.mistake(first, mistake)?,
             _ if self.stage() == Stage::CuttingOver => return None,
             Event::Step(marker, action) => self.step(marker, action)?,
             Event::Register(user) => {
@@ -139,6 +141,11 @@ impl World {
                 self.log_in_anew(user);
             }
             Event::TrustCaches => {}
+            Event::Audit => {
+                for user in &BTreeSet::from_iter(0..USERS) - &self.model.deleted {
+                    self.log_in_anew(user);
+                }
+            }
             Event::Snapshot => {
                 self.snapshot = Some(Saved {
                     model: Rc::new(self.model.clone()),
@@ -156,6 +163,51 @@ impl World {
             }
             Event::Relocate => (self.holder, self.snapshot) = (1 - self.holder, None),
         }
+        Some(())
+    }
+
+    pub(super) fn databases(&self, side: Side) -> Vec<Database> {
+        let source = self
+            .repartition
+            .map_or(self.holder, |repartition| repartition.source);
+        match side {
+            Side::Source => vec![source],
+            Side::Target => vec![1 - source],
+            Side::Both => vec![0, 1],
+        }
+    }
+
+    /// Returns the messages that are sent during a mistake, at most one to each zone.
+    pub(super) fn posts(&self, first: Marker, Mistake(side, _, meanwhile): Mistake) -> Vec<(Marker, Call)> {
+        let post = |(marker, zone): (Marker, Zone)| {
+            let is_hit = self.databases(side).contains(&zone.database(self.holder));
+            let least = if is_hit {
+                Meanwhile::Divergence
+            } else {
+                Meanwhile::Chat
+            };
+            let chats =
+                Chat::all().filter(|chat| meanwhile >= least && self.placement.of_chat(*chat) == zone);
+            let mut writers = chats.flat_map(|chat| {
+                self.model
+                    .participants(chat)
+                    .into_iter()
+                    .map(move |user| (user, chat))
+            });
+            let (user, chat) = writers.find(|(user, chat)| self.model.may_post(*user, *chat).is_ok())?;
+            Some((marker, Call::Post(user, chat)))
+        };
+        (first..).zip(ZONES).filter_map(post).collect()
+    }
+
+    /// A corrected mistake changes nothing. Only the founders, whom every copy knows, stay online.
+    fn mistake(&mut self, first: Marker, mistake: Mistake) -> Option<()> {
+        self.snapshot.take()?;
+        self.online.retain(|online| online.0 <= OPEN);
+        for (marker, call) in self.posts(first, mistake) {
+            self.step(marker, Action::Api(Role::Admin, call))?;
+        }
+        (self.repartition, self.retained) = (None, None);
         Some(())
     }
 
