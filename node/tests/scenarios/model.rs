@@ -20,6 +20,7 @@ mod federation;
 mod frames;
 mod generator;
 mod hook;
+mod imports;
 mod lists;
 mod mailboxes;
 mod partition;
