@@ -3,6 +3,7 @@
 use crate::layers::Layers;
 use crate::repartition::Status;
 use crate::status::{Rewind, resident_bytes};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
@@ -16,6 +17,23 @@ type Readings = Vec<(u64, Vec<KeyValue>)>;
 
 fn plain(value: u64) -> Readings {
     vec![(value, Vec::new())]
+}
+
+fn input_problems(node: &Layers) -> Readings {
+    let mut counts = BTreeMap::new();
+    for problem in node.health.input_problems() {
+        let state = if problem.previous_in_use {
+            "refused"
+        } else {
+            "failing"
+        };
+        *counts.entry((problem.setting, state)).or_insert(0) += 1;
+    }
+    let readings = counts.into_iter().map(|((setting, state), count)| {
+        let setting = attribute(&names::INPUT_SETTING, setting);
+        (count, vec![setting, attribute(&names::INPUT_STATE, state)])
+    });
+    readings.collect()
 }
 
 /// Registers the gauge of suspended relations. It reports for as long as their count is kept.
@@ -64,6 +82,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     );
     observe_u64(&names::WEBHOOK_LAG, of(|node| plain(node.webhooks.lag_seconds())));
     observe_u64(&names::RETENTION_ENDED, of(retention_scans));
+    observe_u64(&names::INPUT_PROBLEMS, of(input_problems));
     observe_u64(&names::QUEUE_LENGTH, of(queues));
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
     observe_u64(&names::PARTITION_EPOCH_METRIC, of(epochs));

@@ -116,6 +116,7 @@ impl Control {
             storage_key: Some(status.storage_key.into()),
             rewind: status.rewind.map(Rewind::reply),
             missing_ranges_from: status.partitions.missing_from,
+            inputs: status.inputs.into_iter().map(Into::into).collect(),
             capacity: status.capacity.into_iter().map(Into::into).collect(),
             rebalance: status.rebalance.map(Into::into),
             zone: status.zone.clone(),

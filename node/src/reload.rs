@@ -1,8 +1,8 @@
 //! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens
 //! added databases and closes removed ones.
 //!
-//! Everything else is read once, at startup. Secret files are reloaded by their users: keys and certificates by
-//! `Trust`, and DSNs by each database's connection manager.
+//! Everything else is read once, at startup. The same loop polls the files of credentials. Keys and certificates are
+//! reloaded by `Trust`, and DSNs by each database's connection manager.
 
 use crate::layers::Layers;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, storage::DATABASE_IN_USE};
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
-use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::health::Component;
 
 /// Longest wait for the bootstrap record to be copied.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,6 +44,7 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let mut replicated_to = Vec::new();
     loop {
         tokio::time::sleep(interval).await;
+        node.health.poll_inputs();
         let texts = source.texts();
         if texts != seen {
             seen = texts;
@@ -65,11 +66,9 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
         }
         let in_use = close_removed(&node, &config).await;
         node.databases.clear_stale_errors();
-        node.health.observe(
-            Component::Configuration,
-            Effect::Told,
-            invalid.clone().or(unusable).or(in_use),
-        );
+        node.health
+            .observe_refusal(Component::Configuration, invalid.clone().or(in_use));
+        node.health.observe_input("federation", unusable);
     }
 }
 

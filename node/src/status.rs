@@ -1,6 +1,7 @@
 //! The node's status, served as JSON at `/status` and to the operator over gRPC.
 
 mod capacity;
+mod inputs;
 mod rewind;
 mod security;
 
@@ -34,6 +35,8 @@ pub(crate) struct Status {
     pub(crate) ready: bool,
     /// Current health problems.
     pub(crate) causes: Vec<Cause>,
+    /// Those that concern a setting.
+    pub(crate) inputs: Vec<inputs::Input>,
     /// Distinguishes this run of the node from earlier ones.
     pub(crate) boot_generation: u64,
     /// Failure zone.
@@ -286,6 +289,7 @@ impl Status {
             },
             ready: node.health.is_ready(),
             causes: causes(&node.health),
+            inputs: node.health.input_problems().into_iter().map(Into::into).collect(),
             boot_generation: own.map_or(0, |own| own.generation.0),
             zone: node.config.node.zone.clone(),
             uptime_seconds: node.started.elapsed().as_secs(),

@@ -1,11 +1,17 @@
 //! Current health problems, at most one per component. Readiness and status report them, and each is logged when it
 //! begins, changes and ends.
 
+mod inputs;
+
+pub use inputs::{InputProblem, setting_of};
+
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tim_catalogue::{Report, Severity, node as causes};
+use tim_config::reloaded::Input;
 use tim_core::tenant::Tenant;
 use tracing::Level;
 
@@ -71,6 +77,8 @@ pub enum Component {
     StorageKey,
     /// The node is being drained.
     Drain,
+    /// The new value of a setting, by its configuration key.
+    Input(String),
 }
 
 impl Component {
@@ -95,10 +103,12 @@ pub enum Effect {
     Told,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 struct Problem {
     report: Report,
     effect: Effect,
+    /// Whether an input was refused, and its previous value still serves.
+    previous_in_use: bool,
 }
 
 /// The node's health registry.
@@ -107,6 +117,8 @@ pub struct HealthRegistry {
     problems: Mutex<BTreeMap<Component, Problem>>,
     /// The number of databases.
     parts: AtomicUsize,
+    /// The reloaded credentials, by setting.
+    inputs: Mutex<BTreeMap<String, Weak<dyn Input>>>,
 }
 
 impl fmt::Display for Component {
@@ -144,6 +156,7 @@ impl fmt::Display for Component {
             Self::Federation => formatter.write_str("federation"),
             Self::StorageKey => formatter.write_str("storage key"),
             Self::Drain => formatter.write_str("drain"),
+            Self::Input(setting) => formatter.write_str(setting),
         }
     }
 }
@@ -172,15 +185,22 @@ fn log(place: &Component, report: &Report, level: Level) {
 impl HealthRegistry {
     /// Records and logs a problem, unless it is already recorded unchanged.
     pub fn raise(&self, place: Component, effect: Effect, report: Report) {
+        self.record(
+            place,
+            Problem {
+                report,
+                effect,
+                previous_in_use: false,
+            },
+        );
+    }
+
+    fn record(&self, place: Component, problem: Problem) {
         let mut problems = self.problems.lock();
-        let known = problems
-            .get(&place)
-            .is_some_and(|trouble| trouble.report == report && trouble.effect == effect);
-        if known {
-            return;
+        if problems.get(&place) != Some(&problem) {
+            log(&place, &problem.report, level(&problem.report));
+            problems.insert(place, problem);
         }
-        log(&place, &report, level(&report));
-        problems.insert(place, Problem { report, effect });
     }
 
     /// Logs the component's problem again, as a warning or an error. Returns whether there is one.

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration, storage};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::health::Component;
 use tim_store::keys::{BadStorageKeys, KeyTag, STORAGE_KEY_BYTES, StorageKey};
 use tim_store::{StorageKeys, Store};
 use zeroize::Zeroizing;
@@ -29,7 +29,7 @@ pub(crate) async fn follow(runtime: Arc<Runtime>, rotation: Arc<Rotation>) {
         rotation.newest_key.store(tag, Ordering::Relaxed);
         runtime
             .health
-            .observe(Component::StorageKey, Effect::Told, newest.err());
+            .observe_refusal(Component::StorageKey, newest.err());
         tokio::time::sleep(Duration::from_millis(trust.reload_interval_millis)).await;
     }
 }

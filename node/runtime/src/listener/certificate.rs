@@ -179,7 +179,11 @@ impl ListenerTls {
             ),
         };
         let observed = format!("listeners.{}: {}; {consequence}", self.section, report.observed());
-        health.raise(place, effect, Report::new(report.cause(), observed));
+        let report = Report::new(report.cause(), observed);
+        match shows {
+            true => health.observe_refusal(place, Some(report)),
+            false => health.raise(place, effect, report),
+        }
     }
 }
 

@@ -102,6 +102,16 @@ causes! {
         remedy: "correct the reported setting and restart",
         severity: Stays,
     }
+
+    INPUT_REFUSED = "TIM-C120" {
+        name: "input_refused",
+        reason: "InputRefused",
+        what: "A node does not use the new value of a key or credential.",
+        why: "The file is unreadable or invalid, or its server refuses the new value and accepts the previous one.",
+        meaning: "The node keeps the previous value in memory, and a restart loses it.",
+        remedy: "correct the file or its Secret, or make the server accept the new value; nodes retry it without a restart",
+        severity: Stays,
+    }
 }
 
 /// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web pages and

@@ -33,6 +33,7 @@ mod push;
 mod rebalance;
 #[cfg(feature = "schema")]
 pub mod reference;
+pub mod reloaded;
 mod retention;
 mod rooms;
 mod search;

@@ -214,6 +214,14 @@ attributes! {
         description: "`sent`, `retry`, `gone` (the registration is deleted), `rejected` (not retried), `cancelled` (no longer needed), `abandoned` (older than 24 h)",
     }
 
+    INPUT_SETTING = "tim.input.setting" {
+        description: "configuration key or section",
+    }
+
+    INPUT_STATE = "tim.input.state" {
+        description: "`refused` if the previous value still serves, otherwise `failing`",
+    }
+
     CERTIFICATE_PURPOSE = "tim.certificate.purpose" {
         description: "`peer`, or `client`, `admin`, `server_api` for externally issued certificates",
     }

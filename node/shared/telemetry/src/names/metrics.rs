@@ -690,6 +690,12 @@ metrics! {
         attributes: [DATABASE_NAME, DATABASE_PRIORITY],
     }
 
+    INPUT_PROBLEMS: Gauge = "tim.input.problems" {
+        unit: "{problem}",
+        description: "problems of a setting's value; absent while it has none",
+        attributes: [INPUT_SETTING, INPUT_STATE],
+    }
+
     DATABASE_REACHABLE: Gauge = "tim.database.reachable" {
         unit: "1",
         description: "1 if the database is reachable",
