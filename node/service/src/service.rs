@@ -14,6 +14,7 @@ use crate::limits::throttle::Throttle;
 use crate::lists::Lists;
 use crate::mailboxes::Mailboxes;
 use crate::network::Addresses;
+use crate::outgoing::signing::{self, Secret};
 use crate::presence::Presence;
 use crate::push::Push;
 use crate::search::Search;
@@ -49,6 +50,8 @@ pub struct Service {
     pub network: Option<Arc<Network>>,
     pub throttle: Arc<Throttle>,
     pub(crate) turn_failures: LogLimit,
+    /// `None` without TURN servers.
+    pub(crate) turn_secret: Option<Secret>,
     pub mailboxes: Arc<Mailboxes>,
 }
 
@@ -71,6 +74,9 @@ impl Service {
             &tenants,
         ));
         let lists = Arc::new(Lists::new(&runtime, &accounts, &access));
+        let calls = &runtime.config.calls;
+        let turn_secret = (!calls.turn_urls.is_empty())
+            .then(|| signing::watch(&runtime.health, "calls.turn_secret_file", &calls.turn_secret_file));
         Self {
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
@@ -91,6 +97,7 @@ impl Service {
             send_path,
             lists,
             runtime,
+            turn_secret,
             turn_failures: LogLimit::default(),
         }
     }

@@ -3,7 +3,6 @@
 //! The rest of a call's signalling is messages between clients; see `docs/clients/calls.md`.
 
 use super::operation::{Declaration, Handler, Reply, declare};
-use crate::outgoing::signing;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -32,13 +31,9 @@ impl Handler for Request {
                 ..TimIceServer::default()
             });
         }
-        if !config.turn_urls.is_empty() {
-            match Box::pin(signing::secret(
-                "calls.turn_secret_file",
-                &config.turn_secret_file,
-            ))
-            .await
-            {
+        if let Some(secret) = &service.turn_secret {
+            secret.reload();
+            match secret.adopt_untried() {
                 Ok(secret) => {
                     let username = username(&secret, principal.account.as_str(), expiry);
                     let credential = password(&secret, &username);

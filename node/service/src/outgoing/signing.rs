@@ -2,6 +2,9 @@
 
 use aws_lc_rs::hmac;
 use std::path::Path;
+use std::sync::Arc;
+use tim_config::reloaded::Reloaded;
+use tim_node_runtime::health::HealthRegistry;
 
 /// Maximum size of a secret.
 const SECRET_BYTES_MAX: usize = 4_096;
@@ -20,16 +23,26 @@ pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&
     ]
 }
 
-/// Reads a secret without its line ending. `key` is the configuration key that names the file.
-pub(crate) async fn secret(key: &str, file: &Path) -> Result<Vec<u8>, String> {
-    let read = tokio::fs::read(file).await;
-    let mut secret = read.map_err(|error| format!("{} ({key}): {error}", file.display()))?;
+/// A shared secret that follows its file.
+pub(crate) type Secret = Arc<Reloaded<Vec<u8>>>;
+
+/// Reads the secret of a setting, and has its problems reported.
+pub(crate) fn watch(health: &HealthRegistry, setting: &str, file: &Path) -> Secret {
+    let file = file.to_owned();
+    let secret = Arc::new(Reloaded::new(move || read(&file)));
+    health.watch(setting, &secret);
+    secret
+}
+
+/// Reads a secret without its line ending.
+fn read(file: &Path) -> Result<Vec<u8>, String> {
+    let mut secret = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
     let end = secret.trim_ascii_end().len();
     secret.truncate(end);
     match secret.len() {
         1..=SECRET_BYTES_MAX => Ok(secret),
         bytes => Err(format!(
-            "{} ({key}): {bytes} bytes; must be 1 to {SECRET_BYTES_MAX}",
+            "{}: {bytes} bytes; must be 1 to {SECRET_BYTES_MAX}",
             file.display()
         )),
     }
@@ -50,14 +63,14 @@ mod tests {
         );
     }
 
-    #[tokio::test]
-    async fn secret_is_read_without_its_line_ending() {
+    #[test]
+    fn secret_is_read_without_its_line_ending() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
         std::fs::write(&file, "hush\n").unwrap();
-        assert_eq!(secret("key", &file).await.unwrap(), b"hush");
+        assert_eq!(read(&file).unwrap(), b"hush");
         std::fs::write(&file, "\n").unwrap();
-        assert!(secret("key", &file).await.unwrap_err().contains("0 bytes"));
-        assert!(secret("key", &folder.path().join("none")).await.is_err());
+        assert!(read(&file).unwrap_err().contains("0 bytes"));
+        assert!(read(&folder.path().join("none")).is_err());
     }
 }

@@ -2,14 +2,16 @@
 
 use super::protocol::{self, Item, RequestBody, Verdict};
 use crate::outgoing::Outgoing;
-use crate::outgoing::signing::{secret, signature};
+use crate::outgoing::signing::{Secret, signature};
 use bytes::Bytes;
 use hyper::Request;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::protocol::HOOK_UNAVAILABLE;
+use tim_config::reloaded::Trial;
 use tim_config::shown_address;
+use tim_http::Response;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, clock};
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
@@ -22,7 +24,6 @@ const INTERVAL: Duration = Duration::from_millis(1);
 const BATCH_BYTES: usize = 256 << 10;
 /// A response may be this much larger than twice its request.
 const RESPONSE_EXTRA_BYTES: usize = 1 << 20;
-const SECRET_CACHED_FOR: Duration = Duration::from_secs(1);
 
 /// A message that waits for its verdict. Dropping it reports a failure.
 #[derive(Debug)]
@@ -42,6 +43,7 @@ struct Endpoint {
     runtime: Arc<Runtime>,
     url: String,
     component: Component,
+    secret: Secret,
     outgoing: Outgoing,
     timeout: Duration,
 }
@@ -51,6 +53,7 @@ pub(super) async fn run(
     runtime: Arc<Runtime>,
     config: tim_config::SendHook,
     component: Component,
+    secret: Secret,
     mut queue: mpsc::Receiver<Job>,
 ) {
     let (requests_max, batch_max) = (config.requests_max as usize, config.batch_max as usize);
@@ -59,11 +62,12 @@ pub(super) async fn run(
         runtime: Arc::clone(&runtime),
         url: config.url.clone(),
         component,
+        secret,
         outgoing: Outgoing::with_idle_connections(timeout, requests_max),
         timeout,
     });
     let permits = Arc::new(Semaphore::new(requests_max));
-    let (mut next_request, mut key_expires, mut key) = (Instant::now(), Instant::now(), Ok(Vec::new()));
+    let mut next_request = Instant::now();
     while let Some(first) = queue.recv().await {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
             return;
@@ -71,19 +75,15 @@ pub(super) async fn run(
         if queue.len() + 1 < batch_max && Instant::now() < next_request {
             tokio::time::sleep_until(next_request).await;
         }
-        if Instant::now() >= key_expires {
-            key = secret("send_hook.secret_file", &config.secret_file).await;
-            key_expires = Instant::now() + SECRET_CACHED_FOR;
-        }
         let jobs = std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
         let batch = Batch::fill(&runtime.config.node.cluster_id, jobs, batch_max);
         if batch.replies.is_empty() {
             continue;
         }
         next_request = Instant::now() + INTERVAL;
-        let (endpoint, key) = (Arc::clone(&endpoint), key.clone());
+        let endpoint = Arc::clone(&endpoint);
         tokio::spawn(async move {
-            endpoint.resolve(batch, key).await;
+            endpoint.resolve(batch).await;
             drop(permit);
         });
     }
@@ -116,8 +116,8 @@ impl Batch {
 
 impl Endpoint {
     /// Sends a batch, passes on its verdicts and reports the endpoint's health.
-    async fn resolve(&self, mut batch: Batch, key: Result<Vec<u8>, String>) {
-        let call = async { protocol::verdicts(&self.post(&batch.body, &key?).await?, batch.replies.len()) };
+    async fn resolve(&self, mut batch: Batch) {
+        let call = async { protocol::verdicts(&self.post(&batch.body).await?, batch.replies.len()) };
         let verdicts = tokio::time::timeout(self.timeout, call).await;
         let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
         let trouble = match verdicts.unwrap_or_else(late) {
@@ -140,21 +140,34 @@ impl Endpoint {
             .observe(self.component.clone(), Effect::Told, trouble);
     }
 
-    async fn post(&self, body: &Bytes, key: &[u8]) -> Result<Bytes, String> {
+    async fn post(&self, body: &Bytes) -> Result<Bytes, String> {
+        let sent = self.secret.attempt(|key| self.send(body, key), trial).await;
+        let response = sent.map_err(|reason| format!("send_hook.secret_file: {reason}"))??;
+        let bytes_max = 2 * body.len() + RESPONSE_EXTRA_BYTES;
+        self.outgoing.content(response, bytes_max).await
+    }
+
+    async fn send(&self, body: &Bytes, key: Vec<u8>) -> Result<Response, String> {
         let request = || {
             let mut request = Request::post(&self.url).header("content-type", "application/json");
-            for (name, value) in signature(key, clock::wall_ms() / 1_000, body) {
+            for (name, value) in signature(&key, clock::wall_ms() / 1_000, body) {
                 request = request.header(name, value);
             }
             let request = request.body(body.clone());
             request.map_err(|error| format!("cannot build the request: {error}"))
         };
-        let response = match self.outgoing.send(request()?).await {
-            Ok(response) => response,
+        match self.outgoing.send(request()?).await {
+            Ok(response) => Ok(response),
             // The endpoint may have closed an idle connection just as it was reused.
-            Err(_) => self.outgoing.send(request()?).await?,
-        };
-        let bytes_max = 2 * body.len() + RESPONSE_EXTRA_BYTES;
-        self.outgoing.content(response, bytes_max).await
+            Err(_) => self.outgoing.send(request()?).await,
+        }
+    }
+}
+
+fn trial(result: &Result<Response, String>) -> Trial {
+    match result.as_ref().map(Response::status) {
+        Ok(status) if status.is_success() => Trial::Worked,
+        Ok(status) => Trial::Failed(format!("the endpoint returned {}", status.as_u16())),
+        Err(_) => Trial::Inconclusive,
     }
 }

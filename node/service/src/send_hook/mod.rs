@@ -7,6 +7,7 @@ pub(crate) use protocol::{Item, Kind};
 pub use protocol::{Verdict, verdicts};
 
 use crate::error::Error;
+use crate::outgoing::signing;
 use crate::tenants::settings::PerTenant;
 use dispatcher::Job;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tim_catalogue::protocol::HOOK_UNAVAILABLE;
 use tim_config::HookFailure;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::health::Component;
+use tim_node_runtime::health::{Component, setting_of};
 use tim_telemetry::{Counter, Histogram, TraceContext, attribute, counter, histogram, names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -49,10 +50,12 @@ impl SendHook {
         }
         let (jobs, queue) = mpsc::channel(QUEUED_MAX);
         let component = Component::SendHook.of(tenant);
+        let setting = setting_of(tenant, "send_hook.secret_file");
         tokio::spawn(dispatcher::run(
             Arc::clone(runtime),
             config.clone(),
             component,
+            signing::watch(&runtime.health, &setting, &config.secret_file),
             queue,
         ));
         Some(Self {

@@ -5,6 +5,7 @@ use crate::outgoing::signing::signature;
 use bytes::Bytes;
 use hyper::{Method, Request};
 use std::time::Duration;
+use tim_config::reloaded::Trial;
 use tim_core::webhook::Failure;
 use tim_node_runtime::{Runtime, clock};
 use tokio::time::Instant;
@@ -28,6 +29,15 @@ impl Refusal {
             Self::Status(status) => Failure::of_status(*status),
             Self::NoResponse(_) => Failure::Unavailable,
         }
+    }
+}
+
+/// Endpoints refuse a signature with any status.
+pub(super) fn trial(result: &Result<usize, Refusal>) -> Trial {
+    match result {
+        Ok(_) => Trial::Worked,
+        Err(Refusal::NoResponse(_) | Refusal::Status(CONTENT_TOO_LARGE)) => Trial::Inconclusive,
+        Err(refusal) => Trial::Failed(format!("the endpoint {refusal}")),
     }
 }
 

@@ -1,11 +1,11 @@
 //! The outbox consumer for one HTTP endpoint.
 
 use super::details::{self, Detailed};
-use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal};
+use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal, trial};
 use super::router::Router;
 use super::{Webhooks, body, name};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
-use crate::outgoing::signing::secret;
+use crate::outgoing::signing::{self, Secret};
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tim_core::id::{DatabaseName, Slot};
 use tim_core::tenant::Tenant;
 use tim_core::webhook::Kind;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::health::{Component, Effect, setting_of};
 use tim_store::{Event, EventBody, Recipient};
 
 /// Concurrent requests to the login state endpoint, which takes one event per request.
@@ -27,7 +27,14 @@ const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
 pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dyn Consumer>> {
     let endpoint =
         |to: Recipient, config: &tim_config::Webhooks, tenant: Option<&Tenant>| -> Arc<dyn Consumer> {
+            // The two endpoints may accept a new secret at different times.
+            let key = match to {
+                Recipient::LoginStates => "webhooks.login_states_url",
+                _ => "webhooks.secret_file",
+            };
+            let file = Some(&config.secret_file).filter(|file| !file.as_os_str().is_empty());
             Arc::new(Endpoint {
+                secret: file.map(|file| signing::watch(&runtime.health, &setting_of(tenant, key), file)),
                 runtime: Arc::clone(runtime),
                 webhooks: Arc::clone(webhooks),
                 poster: Poster::new(Duration::from_millis(config.timeout_millis)),
@@ -59,6 +66,7 @@ struct Endpoint {
     runtime: Arc<Runtime>,
     webhooks: Arc<Webhooks>,
     poster: Poster,
+    secret: Option<Secret>,
     to: Recipient,
     config: tim_config::Webhooks,
     /// `None` for the cluster's endpoints.
@@ -80,18 +88,18 @@ impl Consumer for Endpoint {
     }
 
     async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String> {
-        let file = &self.config.secret_file;
-        let secret = match file.as_os_str().is_empty() {
-            true => None,
-            false => Some(secret("webhooks.secret_file", file).await?),
-        };
+        if let Some(secret) = &self.secret {
+            secret.reload();
+            secret
+                .current()
+                .map_err(|reason| format!("webhooks.secret_file: {reason}"))?;
+        }
         let (accepted, result) = match self.to {
             Recipient::Webhook | Recipient::Router | Recipient::Tenant(_) => {
                 let events = Box::pin(details::add(&self.runtime, events, self.config.include_content)).await;
-                self.send_batches(events.map_err(unreadable)?, secret.as_deref())
-                    .await?
+                self.send_batches(events.map_err(unreadable)?).await?
             }
-            Recipient::LoginStates => self.send_states(events, secret.as_deref(), kind).await,
+            Recipient::LoginStates => self.send_states(events, kind).await,
         };
         if !accepted.is_empty() {
             self.runtime
@@ -145,7 +153,6 @@ impl Endpoint {
     async fn send_batches(
         &self,
         mut events: Vec<Detailed>,
-        secret: Option<&[u8]>,
     ) -> Result<(Vec<Event>, Result<usize, Refusal>), String> {
         let (mut accepted, mut bytes) = (Vec::with_capacity(events.len()), 0);
         // The queue's number may have belonged to another tenant, whose events are discarded.
@@ -158,7 +165,7 @@ impl Endpoint {
                 Err(report) if accepted.is_empty() => return Err(unreadable(report)),
                 Err(report) => return Ok((accepted, Err(Refusal::NoResponse(unreadable(report))))),
             };
-            match self.send_batch(&batch, secret).await {
+            match self.send_batch(&batch).await {
                 Ok(sent) => bytes += sent,
                 Err(refusal) => return Ok((accepted, Err(refusal))),
             }
@@ -168,15 +175,15 @@ impl Endpoint {
     }
 
     /// Returns the request's size.
-    async fn send_batch(&self, events: &[Detailed], secret: Option<&[u8]>) -> Result<usize, Refusal> {
+    async fn send_batch(&self, events: &[Detailed]) -> Result<usize, Refusal> {
         let (config, cluster) = (&self.config, &self.runtime.config.node.cluster_id);
         let mut answer = self
-            .post(&config.url, secret, Vec::new(), body::batch(cluster, events))
+            .post(&config.url, Vec::new(), body::batch(cluster, events))
             .await;
         if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events)
             && let Some(body) = body::without_content(cluster, event)
         {
-            answer = self.post(&config.url, secret, Vec::new(), body).await;
+            answer = self.post(&config.url, Vec::new(), body).await;
             if answer.is_ok() {
                 self.runtime.metrics.webhook_events(1, "content_omitted");
                 tracing::warn!(
@@ -189,12 +196,7 @@ impl Endpoint {
     }
 
     /// Sends one request per event, in order for each account.
-    async fn send_states(
-        &self,
-        events: Vec<Event>,
-        secret: Option<&[u8]>,
-        kind: Kind,
-    ) -> (Vec<Event>, Result<usize, Refusal>) {
+    async fn send_states(&self, events: Vec<Event>, kind: Kind) -> (Vec<Event>, Result<usize, Refusal>) {
         let mut by_account: BTreeMap<Slot, Vec<Event>> = BTreeMap::new();
         for event in events {
             by_account.entry(event.slot()).or_default().push(event);
@@ -207,7 +209,7 @@ impl Endpoint {
                 {
                     let headers = vec![("tim-event-id", event_id(&event))];
                     let url = &self.config.login_states_url;
-                    if let Err(problem) = self.post(url, secret, headers, body).await {
+                    if let Err(problem) = self.post(url, headers, body).await {
                         return (accepted, Err(problem));
                     }
                 }
@@ -239,12 +241,23 @@ impl Endpoint {
     async fn post(
         &self,
         url: &str,
-        secret: Option<&[u8]>,
         headers: Vec<(&'static str, String)>,
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
-        self.poster
-            .post(&self.runtime, (url, secret), headers, body)
-            .await
+        let post = |key: Option<Vec<u8>>| {
+            let (headers, body) = (headers.clone(), body.clone());
+            Box::pin(async move {
+                self.poster
+                    .post(&self.runtime, (url, key.as_deref()), headers, body)
+                    .await
+            })
+        };
+        match &self.secret {
+            Some(secret) => secret
+                .attempt(|key| post(Some(key)), trial)
+                .await
+                .map_err(Refusal::NoResponse)?,
+            None => post(None).await,
+        }
     }
 }

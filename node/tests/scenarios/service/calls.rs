@@ -45,6 +45,8 @@ async fn turn_credential_is_short_lived_per_account_and_follows_the_secret_file(
         let now_seconds = found["serverTime"].as_i64().unwrap() / 1_000;
         assert_eq!(expiry.parse::<i64>().unwrap(), now_seconds + 600);
         pseudonyms.push(pseudonym.to_owned());
+        // An unusable file leaves the secret in use.
+        std::fs::write(&file, "").unwrap();
     }
     assert!(pseudonyms[0] == pseudonyms[1] && pseudonyms[0] != pseudonyms[2]);
 }
