@@ -26,7 +26,7 @@ pub enum Users {
 #[serde(deny_unknown_fields, default)]
 pub struct UserDatabase {
     /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a secret.
-    /// Reloaded when logins fail.
+    /// Reloaded when it changes.
     pub dsn_file: PathBuf,
     /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the login.
     /// With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for the node to

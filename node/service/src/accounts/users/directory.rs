@@ -10,10 +10,12 @@ use crate::accounts::Accounts;
 use crate::accounts::passwords::{self, marks};
 use crate::error::Error;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
+use tim_config::reloaded::{Reloaded, Trial};
 use tim_core::id::AccountId;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::log_limit::LogLimit;
@@ -35,8 +37,9 @@ pub(super) type Statement<'a> = (&'static str, &'a str);
 #[derive(Debug)]
 pub struct Directory {
     pub(super) config: UserDatabase,
-    /// The most recently read DSN, and its pool.
-    open: Mutex<Option<(String, Foreign)>>,
+    dsn: Arc<Reloaded<String>>,
+    /// The pools of the DSN in use and of its replacement.
+    open: Mutex<BTreeMap<String, Foreign>>,
     places: Semaphore,
     backoff_until: Mutex<Option<Instant>>,
     pub(super) too_large: Mutex<Option<TooLarge>>,
@@ -64,9 +67,26 @@ fn unavailable() -> Error {
     )
 }
 
+/// The outer error is that of an invalid DSN.
+fn trial<T>(result: &Result<Result<T, ForeignError>, String>) -> Trial {
+    match result {
+        Ok(Ok(_)) => Trial::Worked,
+        Ok(Err(ForeignError::Rejected(_) | ForeignError::TooMany(_))) => Trial::Inconclusive,
+        Ok(Err(error)) => Trial::Failed(error.to_string()),
+        Err(reason) => Trial::Failed(reason.clone()),
+    }
+}
+
 impl Directory {
     pub(super) fn new(config: &UserDatabase, health: Arc<HealthRegistry>) -> Self {
+        let file = config.dsn_file.clone();
+        let dsn = Arc::new(Reloaded::new(move || match std::fs::read_to_string(&file) {
+            Ok(text) => Ok(text.trim().to_owned()),
+            Err(error) => Err(format!("{}: {error}", file.display())),
+        }));
+        health.watch("accounts.database.dsn_file", &dsn);
         Self {
+            dsn,
             open: Mutex::default(),
             places: Semaphore::new(config.requests_max as usize),
             backoff_until: Mutex::default(),
@@ -213,7 +233,7 @@ impl Directory {
     /// # Errors
     /// The report names the unusable statement, its fault and the remedy.
     pub(super) async fn check(&self) -> Result<(), Report> {
-        let pool = match self.pool() {
+        let pool = match self.dsn.current().and_then(|dsn| self.pool(dsn)) {
             Ok(pool) => pool,
             Err(reason) => {
                 self.failed(&reason);
@@ -298,8 +318,12 @@ impl Directory {
         {
             return Err(unavailable());
         }
-        let pool = self.pool().map_err(|reason| self.failed(&reason))?;
-        match pool.rows(text, parameters, columns).await {
+        if self.backoff_until.lock().take().is_some() {
+            self.dsn.reload();
+        }
+        let run = |dsn| Box::pin(async move { Ok(self.pool(dsn)?.rows(text, parameters, columns).await) });
+        let result = self.dsn.attempt(run, trial).await;
+        match result.flatten().map_err(|reason| self.failed(&reason))? {
             Ok(rows) => {
                 self.health.clear(&Component::UserDatabase);
                 self.answered((key, parameters));
@@ -314,28 +338,24 @@ impl Directory {
         }
     }
 
-    /// Returns the connection pool. The DSN file is read at first use and after each failure.
-    fn pool(&self) -> Result<Foreign, String> {
+    /// Returns the connection pool of a DSN, and closes those of replaced DSNs.
+    fn pool(&self, dsn: String) -> Result<Foreign, String> {
         let mut open = self.open.lock();
-        let failed_before = self.backoff_until.lock().is_some();
-        if let Some((_, pool)) = open.as_ref().filter(|_| !failed_before) {
-            return Ok(pool.clone());
+        if open.len() > 1 {
+            let needed = [self.dsn.replacement(), self.dsn.current().ok()];
+            for (_, old) in open.extract_if(.., |known, _| !needed.iter().flatten().any(|dsn| dsn == known)) {
+                // Closing waits for the running statements.
+                tokio::spawn(async move { old.close().await });
+            }
         }
-        let text = std::fs::read_to_string(&self.config.dsn_file)
-            .map_err(|error| format!("{}: {error}", self.config.dsn_file.display()))?;
-        let dsn = text.trim().to_owned();
-        *self.backoff_until.lock() = None;
-        if let Some((_, pool)) = open.as_ref().filter(|(known, _)| *known == dsn) {
+        if let Some(pool) = open.get(&dsn) {
             return Ok(pool.clone());
         }
         let config = &self.config;
         let timeout = Duration::from_millis(config.timeout_millis);
         let pool = Foreign::open(&dsn, config.connections_max, timeout, config.rows_max as usize);
         let pool = pool.map_err(|error| error.to_string())?;
-        if let Some((_, old)) = open.replace((dsn, pool.clone())) {
-            // Closing waits for the running statements.
-            tokio::spawn(async move { old.close().await });
-        }
+        open.insert(dsn, pool.clone());
         Ok(pool)
     }
 
