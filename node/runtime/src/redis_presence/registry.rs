@@ -69,12 +69,12 @@ impl Registry {
     pub(super) async fn open(
         connection: MultiplexedConnection,
         keys: Arc<Keys>,
-        node: &NodeName,
+        node: &str,
         timeout: Duration,
     ) -> RedisResult<Self> {
         let mut registry = Self {
             connection,
-            counter: keys.counter(node.as_str()),
+            counter: keys.counter(node),
             keys,
             timeout,
             duration: histogram(&names::PRESENCE_REDIS_DURATION),

@@ -15,18 +15,18 @@ use tim_catalogue::{Report, node as causes};
 const VERSION_MIN: (u32, u32) = (6, 2);
 
 /// The contents of the configured files. Not `Debug`, because the URL holds the password.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Target {
     url: String,
     authorities: Option<Vec<u8>>,
 }
 
 impl Target {
-    pub(super) async fn read(redis: &tim_config::Redis) -> Result<Self, Report> {
-        let url = read("presence.redis.url_file", &redis.url_file).await?;
+    pub(super) fn read(redis: &tim_config::Redis) -> Result<Self, String> {
+        let url = read("presence.redis.url_file", &redis.url_file)?;
         let authorities = match redis.ca_file.as_os_str().is_empty() {
             true => None,
-            false => Some(read("presence.redis.ca_file", &redis.ca_file).await?),
+            false => Some(read("presence.redis.ca_file", &redis.ca_file)?),
         };
         let url = String::from_utf8_lossy(&url).trim().to_owned();
         Ok(Self { url, authorities })
@@ -96,11 +96,8 @@ impl Target {
     }
 }
 
-async fn read(key: &str, file: &Path) -> Result<Vec<u8>, Report> {
-    tokio::fs::read(file).await.map_err(|error| {
-        let observed = format!("{key}: cannot read {}: {error}", file.display());
-        Report::new(&causes::REDIS_URL_INVALID, observed)
-    })
+fn read(key: &str, file: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(file).map_err(|error| format!("cannot read {} ({key}): {error}", file.display()))
 }
 
 /// Fails with an I/O error after `timeout`.

@@ -12,13 +12,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tim_catalogue::Report;
+use tim_catalogue::{Report, node as causes};
+use tim_config::reloaded::{Reloaded, Trial};
 use tim_core::backoff::Backoff;
 use tim_core::engine::PeerMessage;
 use tim_core::id::NodeName;
 use tim_core::presence::{Registration, StoreEvent, StoreKind};
 use tim_telemetry::{Counter, counter, names, observe_u64};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 /// A transaction takes no further request once it has this many sessions and accounts, because it blocks the server.
@@ -48,6 +50,9 @@ struct Connection {
 
 struct Task {
     parts: Arc<Parts>,
+    target: Arc<Reloaded<Target>>,
+    /// Tries a changed URL beside the working connection.
+    trial: Option<JoinHandle<()>>,
     queue: mpsc::Receiver<Request>,
     /// Requests that were taken from the queue and have not succeeded yet.
     batch: Vec<(Operation, Reply)>,
@@ -68,7 +73,12 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
     observe_u64(&names::PRESENCE_REDIS_CONNECTED, move || {
         vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
     });
+    let config = parts.config.clone();
+    let target = Arc::new(Reloaded::new(move || Target::read(&config)));
+    parts.health.watch("presence.redis", &target);
     let mut task = Task {
+        target: Arc::clone(&target),
+        trial: None,
         parts: Arc::clone(&parts),
         queue,
         batch: Vec::new(),
@@ -80,7 +90,7 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
     };
     task.resets.add(0, &[]);
     // Requests wait for the first attempt, and for the one after a change of the URL.
-    let (mut attempt, mut failures) = (Box::pin(connect(&parts)).await, 0);
+    let (mut attempt, mut failures) = (Box::pin(connect(&parts, &target)).await, 0);
     loop {
         let begun = Instant::now();
         let outcome = match attempt {
@@ -88,7 +98,7 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
             Err(report) => Err(report),
         };
         let Err(report) = outcome else {
-            attempt = Box::pin(connect(&parts)).await;
+            attempt = Box::pin(connect(&parts, &target)).await;
             continue;
         };
         if begun.elapsed() >= STABLE_AFTER {
@@ -99,17 +109,44 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
         failures = failures.saturating_add(1);
         let reconnect = async {
             tokio::time::sleep(wait).await;
-            connect(&parts).await
+            connect(&parts, &target).await
         };
         attempt = task.use_embedded(Box::pin(reconnect)).await;
     }
 }
 
-async fn connect(parts: &Parts) -> Result<Connection, Report> {
+fn trial<T>(result: &Result<T, Report>) -> Trial {
+    match result {
+        Ok(_) => Trial::Worked,
+        Err(report) => Trial::Failed(report.observed().to_owned()),
+    }
+}
+
+async fn connect(parts: &Parts, target: &Reloaded<Target>) -> Result<Connection, Report> {
+    target.reload();
+    let opened = target
+        .attempt(|target| open(parts, target, parts.name.as_str()), trial)
+        .await;
+    opened.map_err(|reason| Report::new(&causes::REDIS_URL_INVALID, reason))?
+}
+
+/// Adopts or refuses the replacement of `connected`.
+async fn try_replacement(parts: Arc<Parts>, target: Arc<Reloaded<Target>>, connected: Target) {
+    let (parts, connected) = (&*parts, &connected);
+    let check = |target: Target| async move {
+        if target == *connected {
+            return Ok(());
+        }
+        // Under the node's name, it would reset the counter by which the working connection detects data loss.
+        open(parts, target, "/trial").await.map(drop)
+    };
+    drop(target.attempt(check, trial).await);
+}
+
+async fn open(parts: &Parts, target: Target, name: &str) -> Result<Connection, Report> {
     let timeout = Duration::from_millis(parts.config.timeout_millis);
-    let target = Target::read(&parts.config).await?;
     let (connection, address) = target.connect(timeout).await?;
-    let opened = Registry::open(connection, Arc::clone(&parts.keys), &parts.name, timeout).await;
+    let opened = Registry::open(connection, Arc::clone(&parts.keys), name, timeout).await;
     Ok(Connection {
         registry: opened.map_err(|error| explain(&address, error))?,
         target,
@@ -118,7 +155,7 @@ async fn connect(parts: &Parts) -> Result<Connection, Report> {
 }
 
 impl Task {
-    /// Serves requests from Redis. Returns `Ok` when the URL or the certificates have changed.
+    /// Serves requests from Redis. Returns `Ok` when a new URL or new certificates have worked.
     async fn use_redis(&mut self, mut connection: Connection) -> Result<(), Report> {
         self.post(StoreEvent::Reset(StoreKind::External), None);
         self.is_connected.store(true, Ordering::Relaxed);
@@ -144,9 +181,15 @@ impl Task {
                 self.post(StoreEvent::Orphaned(sessions), None);
             }
             if tick <= Instant::now() {
-                let current = Target::read(&self.parts.config).await;
-                if current.is_ok_and(|current| current != *target) {
+                if self.target.current().is_ok_and(|current| current != *target) {
                     return Ok(());
+                }
+                if self.target.replacement().is_some()
+                    && self.trial.as_ref().is_none_or(JoinHandle::is_finished)
+                {
+                    let trial =
+                        try_replacement(Arc::clone(&self.parts), Arc::clone(&self.target), target.clone());
+                    self.trial = Some(tokio::spawn(Box::pin(trial)));
                 }
                 self.report_resets();
                 is_sweeping |= registry.claim_sweep().await?;

@@ -219,6 +219,16 @@ async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart()
     await_account_keys(&redis, 1).await;
     let (_, status) = http::get(cluster.nodes[0].admin_port, "/status").await.unwrap();
     assert!(!status.contains("presence store"), "{status}");
+
+    replace_file(
+        &cluster.redis_url_file(),
+        &format!("redis://limited:{password}@127.0.0.1:{port}"),
+    );
+    await_status(&cluster, "TIM-C120", "zmscore").await;
+    cluster.register(0, "bob").await;
+    let _bob = cluster.login(0, "bob").await;
+    await_account_keys(&redis, 2).await;
+    await_metric(&cluster, "tim_presence_redis_resets_total 0").await;
     assert!(!cluster.log(0).contains(password));
 }
 
