@@ -22,6 +22,7 @@ use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::Provider;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
+use tim_node_runtime::health::setting_of;
 use tim_node_runtime::log_limit::LogLimit;
 use tim_push::{Providers, Refusal};
 use tim_store::Database;
@@ -71,6 +72,11 @@ impl App {
         };
         let providers = Providers::new(config)
             .map_err(|error| Report::new(&configuration::UNREADABLE_FILE, format!("{place}{error}")))?;
+        if let Some(key) = providers.fcm_key() {
+            runtime
+                .health
+                .watch(&setting_of(tenant.as_ref(), "push.fcm.service_account_file"), key);
+        }
         if config.web.has_reserved_subject() {
             let observed = format!("{place}push.web.subject has a reserved domain");
             let report = Report::new(&causes::PUSH_SUBJECT_RESERVED, observed);
@@ -196,6 +202,17 @@ impl Push {
     }
 }
 
+/// Tries changed keys until the process ends.
+async fn try_new_keys(push: Arc<Push>) {
+    let apps: Vec<_> = push.apps.all().cloned().collect();
+    loop {
+        tokio::time::sleep(tim_config::reloaded::TRIAL_INTERVAL).await;
+        for app in &apps {
+            app.providers.try_new_key().await;
+        }
+    }
+}
+
 /// Wakes devices until the process ends.
 #[crate::boxed]
 pub async fn run(push: Arc<Push>) {
@@ -203,6 +220,7 @@ pub async fn run(push: Arc<Push>) {
         return std::future::pending().await;
     }
     push.export_metrics();
+    tokio::spawn(Box::pin(try_new_keys(Arc::clone(&push))));
     let healths: Vec<Arc<Health>> = push.healths().into_values().flatten().collect();
     let mut started = BTreeSet::new();
     loop {

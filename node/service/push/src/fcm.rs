@@ -9,6 +9,8 @@ use crate::{COLLAPSE_KEY, Refusal, TTL_SECONDS};
 use hyper::Request;
 use oauth::{AccessTokens, ServiceAccount};
 use serde_json::{Value, json};
+use std::sync::Arc;
+use tim_config::reloaded::Reloaded;
 use tim_http::Versions;
 
 const ADDRESS_BYTES_MAX: usize = 2_048;
@@ -42,8 +44,16 @@ impl Fcm {
         Ok(Self {
             url: format!("{origin}/v1/projects/{project}/messages:send"),
             client: transport.trusted(Versions::Any)?,
-            tokens: AccessTokens::new(config.service_account_file.clone()),
+            tokens: AccessTokens::new(config.service_account_file.clone(), project),
         })
+    }
+
+    pub(crate) fn key(&self) -> &Arc<Reloaded<Vec<u8>>> {
+        &self.tokens.key
+    }
+
+    pub(crate) async fn try_new_key(&self, now: i64) {
+        self.tokens.try_replacement(&self.client, now).await;
     }
 
     pub(crate) async fn send(&self, address: &str, now: i64) -> Result<(), Failure> {

@@ -21,6 +21,8 @@ use crate::fcm::Fcm;
 use crate::http::Transport;
 use crate::web::Web;
 use std::fmt;
+use std::sync::Arc;
+use tim_config::reloaded::Reloaded;
 use tim_telemetry::{Kind, Span, names};
 
 /// Providers replace an undelivered notification with a newer one that has the same key.
@@ -85,6 +87,19 @@ impl Providers {
     #[must_use]
     pub fn vapid_key(&self) -> Option<&str> {
         self.web.as_ref().map(Web::public_key)
+    }
+
+    /// Returns FCM's key, the only one that is reloaded.
+    #[must_use]
+    pub fn fcm_key(&self) -> Option<&Arc<Reloaded<Vec<u8>>>> {
+        self.fcm.as_ref().map(Fcm::key)
+    }
+
+    /// Adopts or refuses a changed FCM key.
+    pub async fn try_new_key(&self) {
+        if let Some(fcm) = &self.fcm {
+            fcm.try_new_key(jiff::Timestamp::now().as_second()).await;
+        }
     }
 
     /// Checks an address without using the network.

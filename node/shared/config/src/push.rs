@@ -85,7 +85,7 @@ pub struct Apns {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Fcm {
-    /// JSON key of a service account, read at start and for each new access token. Empty disables FCM.
+    /// JSON key of a service account, reloaded when it changes. Empty disables FCM.
     pub service_account_file: PathBuf,
     /// Origin of the service.
     pub url: String,

@@ -2,6 +2,10 @@
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// How often an idle node tries a replacement at a service that bills or limits requests.
+pub const TRIAL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the result of a request shows about its credential.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,6 +7,8 @@ use hyper::{Request, Uri};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tim_config::reloaded::{Reloaded, Trial};
 use tokio::sync::Mutex;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
@@ -68,14 +70,30 @@ impl ServiceAccount {
 
 /// Fetches and caches the access token. Concurrent callers share one request.
 pub(super) struct AccessTokens {
-    file: PathBuf,
+    pub(super) key: Arc<Reloaded<Vec<u8>>>,
     cached: Mutex<Option<Cached<Result<String, Failure>>>>,
 }
 
 impl AccessTokens {
-    pub(super) fn new(file: PathBuf) -> Self {
-        let cached = Mutex::default();
-        Self { file, cached }
+    pub(super) fn new(file: PathBuf, project: String) -> Self {
+        // Parsing makes a signature, which is too slow for every poll.
+        let mut valid = None;
+        let key = Reloaded::new(move || {
+            let bytes = read(&file)?;
+            if valid.as_ref() != Some(&bytes) {
+                if ServiceAccount::parse(&bytes)?.project_id != project {
+                    return Err(format!(
+                        "the key is not for project {project}; another project needs a restart"
+                    ));
+                }
+                valid = Some(bytes.clone());
+            }
+            Ok(bytes)
+        });
+        Self {
+            key: Arc::new(key),
+            cached: Mutex::default(),
+        }
     }
 
     pub(super) async fn get(&self, client: &Client, now: i64) -> Result<String, Failure> {
@@ -104,10 +122,23 @@ impl AccessTokens {
 
     /// Returns a new token and its lifetime in seconds.
     async fn fetch(&self, client: &Client, now: i64) -> Result<(String, i64), Failure> {
-        let file = self.file.clone();
-        let account = tokio::task::spawn_blocking(move || ServiceAccount::read(&file)).await;
-        let account = account.map_err(|error| Failure::brief(error.to_string()))?;
-        let account = account.map_err(|error| Failure::brief(error.to_string()))?;
+        self.key.reload();
+        let fetched = self
+            .key
+            .attempt(|key| Self::exchange(client, key, now), trial)
+            .await;
+        fetched.map_err(Failure::brief)?
+    }
+
+    /// Tries a changed key, without waiting for the token to expire.
+    pub(super) async fn try_replacement(&self, client: &Client, now: i64) {
+        if self.key.replacement().is_some() {
+            drop(self.fetch(client, now).await);
+        }
+    }
+
+    async fn exchange(client: &Client, key: Vec<u8>, now: i64) -> Result<(String, i64), Failure> {
+        let account = ServiceAccount::parse(&key).map_err(Failure::brief)?;
         let claims = json!({
             "iss": account.client_email,
             "scope": SCOPE,
@@ -130,5 +161,16 @@ impl AccessTokens {
             (408 | 429 | 500..=599, _) => Err(response.transient(10, reason)),
             _ => Err(response.denied(reason)),
         }
+    }
+}
+
+/// The key names its token endpoint, so it can cause any failure.
+fn trial<T>(result: &Result<T, Failure>) -> Trial {
+    match result {
+        Ok(_) => Trial::Worked,
+        Err(Failure::Transient { cause, .. } | Failure::Permanent(cause) | Failure::Denied(cause)) => {
+            Trial::Failed(format!("cannot get an access token: {cause}"))
+        }
+        Err(Failure::Gone) => Trial::Inconclusive,
     }
 }

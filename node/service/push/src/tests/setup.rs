@@ -76,3 +76,33 @@ async fn bad_files_are_reported_by_key_without_their_content() {
         std::fs::write(&file, original).unwrap();
     }
 }
+
+#[tokio::test]
+async fn fcm_key_is_kept_until_its_replacement_gets_a_token() {
+    use tim_config::reloaded::Input as _;
+    let fixture = Fixture::start().await;
+    let file = fixture.receiver.file("fcm.json");
+    let right: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    let elsewhere = format!("{}-wrong", right["token_uri"].as_str().unwrap());
+    for (field, value, reason) in [
+        ("private_key", "hunter2", "private_key"),
+        ("project_id", "another", "another project"),
+        ("token_uri", elsewhere.as_str(), "access token"),
+    ] {
+        let (providers, mut wrong) = (fixture.providers(), right.clone());
+        wrong[field] = value.into();
+        std::fs::write(&file, wrong.to_string()).unwrap();
+        fixture.deliver(&providers, "fcm", "ab").await;
+        let key = providers.fcm_key().unwrap();
+        let refusal = key.poll().unwrap();
+        assert!(
+            refusal.previous_in_use && refusal.reason.contains(reason),
+            "{refusal:?}"
+        );
+
+        std::fs::write(&file, format!("{right}{}", " ".repeat(field.len()))).unwrap();
+        assert!(key.poll().is_none() && key.replacement().is_some());
+        providers.try_new_key().await;
+        assert!(key.replacement().is_none());
+    }
+}
