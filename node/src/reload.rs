@@ -4,7 +4,10 @@
 //! Everything else is read once, at startup. The same loop polls the files of credentials. Keys and certificates are
 //! reloaded by `Trust`, and DSNs by each database's connection manager.
 
+mod buckets;
+
 use crate::layers::Layers;
+use buckets::BucketKeys;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,7 +45,10 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let mut seen = Vec::new();
     let mut invalid = None;
     let mut replicated_to = Vec::new();
+    let (mut attachments, mut backups) = (BucketKeys::default(), BucketKeys::default());
     loop {
+        attachments.follow(&node.health, "attachments.s3", &node.config.attachments.s3);
+        backups.follow(&node.health, "backup.s3", &config.backup.s3);
         tokio::time::sleep(interval).await;
         node.health.poll_inputs();
         let texts = source.texts();

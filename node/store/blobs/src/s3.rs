@@ -3,15 +3,19 @@
 mod bucket;
 mod credentials;
 mod http;
+mod keys;
 mod retries;
 
+pub use keys::{StaticKeys, static_keys};
 pub use retries::Retries;
 
 use crate::Error;
 use bucket::Bucket;
 use http::Transport;
+use object_store::ObjectStore as _;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::client::HttpService;
+use object_store::path::Path;
 use tim_config::S3Checksum;
 use tim_http::{Proxies, Roots, Variables};
 
@@ -21,6 +25,14 @@ use tim_http::{Proxies, Roots, Variables};
 /// If the CA file is unusable, or an environment variable that `config.credentials` needs is not set.
 pub fn client(config: &tim_config::S3, retries: Retries) -> Result<AmazonS3, Error> {
     client_with(config, retries, &|name| std::env::var(name).ok())
+}
+
+/// Makes a request that changes nothing, so that changed [`StaticKeys`] are adopted or refused.
+pub async fn try_keys(config: &tim_config::S3) {
+    if let Ok(client) = client(config, Retries::Brief) {
+        let absent = Path::from(format!("{}/.key-trial", config.prefix));
+        drop(client.list_with_delimiter(Some(&absent)).await);
+    }
 }
 
 fn client_with(
@@ -50,7 +62,7 @@ fn client_over(
         .with_region(&config.region)
         .with_credentials(credentials::provider(config, retries, variables)?)
         .with_virtual_hosted_style_request(config.virtual_hosted_style)
-        .with_http_connector(Bucket::new(transport, retries))
+        .with_http_connector(Bucket::new(keys::Rotation::new(transport, config), retries))
         // Some S3-compatible servers lack DeleteObjects.
         .with_disable_bulk_delete(true)
         .with_retry(retries.config());

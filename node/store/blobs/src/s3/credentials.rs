@@ -2,10 +2,10 @@
 
 use super::Retries;
 use super::http::Transport;
+use super::keys;
 use crate::Error;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider};
-use object_store::{CredentialProvider, RetryConfig};
-use std::path::{Path, PathBuf};
+use object_store::RetryConfig;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredentialProvider};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::S3Credentials;
@@ -19,12 +19,8 @@ pub(super) fn provider(
     retries: Retries,
     variables: Variables<'_>,
 ) -> Result<AwsCredentialProvider, Error> {
-    if config.credentials == S3Credentials::Static {
-        return Ok(Arc::new(Files {
-            key_id: config.access_key_id_file.clone(),
-            secret_key: config.secret_access_key_file.clone(),
-            token: config.session_token_file.clone(),
-        }));
+    if let Some(keys) = keys::static_keys(config) {
+        return Ok(Arc::new(keys::Provider(keys)));
     }
     // STS is an external service. The other sources are local to the machine, and respond with secrets in plain HTTP.
     let proxies = match config.credentials {
@@ -93,40 +89,5 @@ pub(super) fn settings(source: S3Credentials, variables: Variables<'_>) -> Resul
             let trimmed = endpoint.map(|(key, url)| (key, url.trim_end_matches('/').to_owned()));
             Ok(trimmed.into_iter().collect())
         }
-    }
-}
-
-/// Reads the keys for each request, so that they can be rotated without a restart.
-#[derive(Debug)]
-struct Files {
-    key_id: PathBuf,
-    secret_key: PathBuf,
-    /// Empty for permanent keys.
-    token: PathBuf,
-}
-
-fn read_key(path: &Path) -> object_store::Result<String> {
-    let text = tim_config::text::read(path).map_err(|error| Error::file(path, error));
-    let key = text.and_then(|text| match text.trim() {
-        key if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(key.to_owned()),
-        _ => Err(Error::file(path, "expected only the key, on one line")),
-    });
-    key.map_err(|error| object_store::Error::Generic {
-        store: "S3",
-        source: error.into(),
-    })
-}
-
-#[async_trait::async_trait]
-impl CredentialProvider for Files {
-    type Credential = AwsCredential;
-
-    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let has_token = !self.token.as_os_str().is_empty();
-        Ok(Arc::new(AwsCredential {
-            key_id: read_key(&self.key_id)?,
-            secret_key: read_key(&self.secret_key)?,
-            token: has_token.then(|| read_key(&self.token)).transpose()?,
-        }))
     }
 }

@@ -351,3 +351,22 @@ async fn closed_port_is_the_cause_in_the_report() {
     let text = tim_catalogue::chain(&error);
     assert!(text.contains("Connection refused"), "{text}");
 }
+
+#[tokio::test]
+async fn later_clients_keep_the_access_key_until_the_bucket_accepts_another() {
+    use tim_config::reloaded::Input as _;
+    let mock = Mock::start(|head| response(if head.contains("=wrong/") { 403 } else { 200 }, "")).await;
+    let config = mock.config();
+    let keys = crate::static_keys(&config).unwrap();
+    for (file, used, is_refused) in [
+        ("wrong", "static-id", true),
+        ("", "static-id", true),
+        ("next", "next", false),
+    ] {
+        std::fs::write(&config.access_key_id_file, file).unwrap();
+        put(&client_with(&config, Retries::Brief, &|_| None).unwrap()).await;
+        let last = mock.requests().pop().unwrap();
+        assert!(last.contains(&format!("credential={used}/")), "{last}");
+        assert_eq!(keys.poll().is_some(), is_refused, "{file}");
+    }
+}
