@@ -94,8 +94,7 @@ impl Objects {
     /// Reports an error with its causes, or a text.
     pub(crate) fn failed(&self, error: impl Into<Box<dyn Error + Send + Sync>>) -> Report {
         let error: Box<dyn Error + Send + Sync> = error.into();
-        // An S3 error can quote a response of several lines.
-        let observed = format!("{}: {}", self.shown, chain(&*error)).replace(['\r', '\n'], " ");
+        let observed = format!("{}: {}", self.shown, tim_blobs::error_summary(&chain(&*error)));
         Report::new(self.cause, observed)
     }
 

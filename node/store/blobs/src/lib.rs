@@ -15,7 +15,7 @@ mod writer;
 pub use check::Check;
 pub use cipher::FileKey;
 pub use download::download;
-pub use s3::{Retries, StaticKeys, client as s3_client, static_keys, try_keys};
+pub use s3::{Retries, StaticKeys, client as s3_client, error_summary, static_keys, try_keys};
 pub use staging::Staging;
 pub use writer::Writer;
 

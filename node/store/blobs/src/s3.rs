@@ -6,6 +6,7 @@ mod http;
 mod keys;
 mod retries;
 
+pub use bucket::error_summary;
 pub use keys::{StaticKeys, static_keys};
 pub use retries::Retries;
 

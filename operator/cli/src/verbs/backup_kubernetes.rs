@@ -5,6 +5,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::target::{KubernetesTarget, Target as _, find_cluster};
 use crate::terminal::Terminal;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::command_line::WAIT_RAN_OUT;
 use tim_catalogue::kubernetes_backup::LAST_BACKUP_FAILED;
@@ -28,32 +29,54 @@ pub async fn run(terminal: &Terminal, global: &Global, cluster: Option<&str>) ->
     terminal.message(format!(
         "Created TimBackup {name}. It continues if this command is interrupted."
     ));
-    let (started, mut shown) = (Instant::now(), None);
+    let (started, mut shown) = (Instant::now(), BTreeSet::new());
     loop {
         let status = target.backup(&name).await?.status;
         let limit = status.as_ref().map_or(Duration::ZERO, |_| timeout) + OPERATOR_WAIT_MAX;
-        let status = status.unwrap_or_default();
+        let (is_seen, status) = (status.is_some(), status.unwrap_or_default());
         if let Some(result) = result(&name, &status) {
             terminal.result(result?);
             return super::backup::check_whole(&format!("TimBackup {name}"), status.loss);
         }
         if let Some(reason) = status
             .phase_reason
-            .as_ref()
-            .filter(|_| status.phase_reason != shown)
+            .as_deref()
+            .filter(|reason| shown.insert(kind(reason).to_owned()))
         {
-            terminal.message(reason.clone());
+            terminal.message(reason);
         }
-        shown = status.phase_reason;
         if started.elapsed() >= global.timeout.unwrap_or(limit) {
-            let remedy = format!(
-                "check that the operator runs, and follow it with kubectl get timbackup {name} --watch"
-            );
-            let failure = Failure::new(&WAIT_RAN_OUT, format!("TimBackup {name} has not finished"));
-            return Err(failure.remedy(remedy).exit(Exit::TimedOut));
+            return Err(unfinished(&name, is_seen, status.phase_reason.as_deref()));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the code of a reason that has one, because its text can differ with each attempt.
+fn kind(reason: &str) -> &str {
+    reason
+        .split(' ')
+        .next()
+        .and_then(tim_catalogue::find)
+        .map_or(reason, |cause| cause.code)
+}
+
+/// Returns the error for a timeout, with the remedy for the backup's obstacle.
+fn unfinished(name: &str, is_seen: bool, reason: Option<&str>) -> Failure {
+    let (state, remedy) = match reason.map(kind).and_then(tim_catalogue::find) {
+        Some(cause) => (format!("is held up by {}", cause.code), cause.remedy.to_owned()),
+        None if is_seen => (
+            "has not finished".to_owned(),
+            format!("follow it with kubectl get timbackup {name} --watch"),
+        ),
+        None => (
+            "has not started".to_owned(),
+            "check that the operator runs".to_owned(),
+        ),
+    };
+    Failure::new(&WAIT_RAN_OUT, format!("TimBackup {name} {state}"))
+        .remedy(remedy)
+        .exit(Exit::TimedOut)
 }
 
 /// Returns the summary or the failure of a backup that has ended.
@@ -75,6 +98,29 @@ fn result(name: &str, status: &TimBackupStatus) -> Option<Outcome<String>> {
                 key.id,
                 key.secret_name
             )))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_catalogue::storage::BACKUP_STORE;
+
+    #[test]
+    fn obstacle_is_shown_once_and_is_not_blamed_on_the_operator() {
+        let [first, second] = [3, 4].map(|millis| format!("{} failed in {millis} ms", BACKUP_STORE.code));
+        assert_eq!(kind(&first), kind(&second));
+        assert!(
+            unfinished("b", true, Some(&first))
+                .to_string()
+                .ends_with(BACKUP_STORE.remedy)
+        );
+        for is_seen in [true, false] {
+            assert_eq!(
+                unfinished("b", is_seen, None).to_string().contains("operator"),
+                !is_seen
+            );
         }
     }
 }

@@ -103,3 +103,39 @@ impl HttpService for Bucket {
         }
     }
 }
+
+/// Returns an error on one line. A refused key's error ends in a long response that differs with each request.
+pub fn error_summary(error: &str) -> String {
+    let codes = [
+        "InvalidAccessKeyId",
+        "SignatureDoesNotMatch",
+        "InvalidToken",
+        "ExpiredToken",
+    ];
+    match codes
+        .iter()
+        .find(|code| error.contains(&format!("<Code>{code}</Code>")))
+    {
+        Some(code) => format!("the bucket refuses the access key ({code})"),
+        None => error.replace(['\r', '\n'], " "),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::error_summary;
+
+    #[test]
+    fn refused_key_is_reported_without_the_response() {
+        let refusal =
+            "GET in 3ms: <Error><Code>SignatureDoesNotMatch</Code>\n<RequestId>17</RequestId></Error>";
+        assert_eq!(
+            error_summary(refusal),
+            "the bucket refuses the access key (SignatureDoesNotMatch)"
+        );
+        assert_eq!(
+            error_summary("needs\n<Code>AccessDenied</Code>"),
+            "needs <Code>AccessDenied</Code>"
+        );
+    }
+}

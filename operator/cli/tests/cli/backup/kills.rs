@@ -205,7 +205,7 @@ fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
     fails(place, &backup("tuesday"), 5, "TIM-S151");
     probe.await_success();
     let wrong_key = verify("monday").replace("file secret", "file id");
-    fails(place, &wrong_key, 1, "403");
+    fails(place, &wrong_key, 1, "the bucket refuses the access key");
 }
 
 #[test]
