@@ -19,7 +19,7 @@ use tim_cluster::control::{ControlGroup, ControlSettings};
 use tim_cluster::keyring::KeyRing;
 use tim_cluster::links::{Handshaker, Links};
 use tim_cluster::membership::{self, Gossip, Members, SystemResolver};
-use tim_cluster::tls::{Trust, watch_files};
+use tim_cluster::tls::Trust;
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::view::View;
@@ -107,7 +107,10 @@ async fn begin_trust(
     let (trust, ring) = (reloader.trust(), reloader.keys());
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
     tls.begin(&trust, reload_interval, health, supervisor);
-    watch_files(reloader, reload_interval, supervisor.stop().token());
+    supervisor.run(
+        "trust files",
+        super::secrets::follow(reloader, reload_interval, Arc::clone(health)),
+    );
     (trust, ring, keys)
 }
 

@@ -1,7 +1,9 @@
-//! Waits until the node's certificate and key files exist and are valid.
+//! Waits until the node's certificate and key files exist and are valid, and then reloads them.
 
 use super::build::RETRY;
 use crate::storage_key;
+use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_cluster::tls::{PeerIdentity, TrustFiles, TrustReloader};
 use tim_config::NodeConfig;
@@ -9,6 +11,7 @@ use tim_core::id::NodeName;
 use tim_node_network::Identity;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_store::StorageKeys;
+use tokio::time::Instant;
 
 /// Waits for the certificates and keys, and returns them.
 pub(super) async fn secrets(
@@ -20,6 +23,24 @@ pub(super) async fn secrets(
     let (file, retired) = (&config.trust.storage_key_file, config.trust.retired_storage_keys);
     let keys = wait_for(health, Component::Trust, || storage_key::load(file, retired)).await;
     (reloader, keys)
+}
+
+/// Reloads the certificate and the key ring until the process ends.
+pub(super) async fn follow(reloader: TrustReloader, interval: Duration, health: Arc<HealthRegistry>) {
+    let reloader = Arc::new(parking_lot::Mutex::new(reloader));
+    let mut has_failed = false;
+    loop {
+        tokio::time::sleep(interval).await;
+        let (reloader, now, is_serving) = (Arc::clone(&reloader), Instant::now(), health.is_ready());
+        // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
+        if let Ok(outcome) = tokio::task::spawn_blocking(move || reloader.lock().look(now, is_serving)).await
+        {
+            // The certificate and its key are not written at the same instant.
+            let is_lasting = std::mem::replace(&mut has_failed, outcome.material.is_some());
+            health.observe_input("trust.tls_directory", outcome.material.filter(|_| is_lasting));
+            health.observe_input("trust.keyring_file", outcome.key_ring);
+        }
+    }
 }
 
 /// Waits for the cluster's key if the section `[federation]` is present.

@@ -46,6 +46,7 @@ pub enum KeyRingError {
 }
 
 /// One key of the ring, in its derived forms.
+#[derive(Clone)]
 pub struct ClusterKey {
     id: String,
     tag: KeyTag,
@@ -191,6 +192,20 @@ impl KeyRing {
     /// Returns the key that is used for encrypting and for handshakes.
     pub fn primary(&self) -> &ClusterKey {
         &self.keys[self.primary]
+    }
+
+    /// Returns the ring to use before `wanted`, if nodes with this ring and with `wanted` could not communicate. The first
+    /// step accepts the new primary key, and the second uses it.
+    pub fn step_towards(&self, wanted: &Self) -> Option<Self> {
+        let old = wanted.keys.iter().position(|key| key.tag == self.primary().tag);
+        let primary = match (self.find(&wanted.primary().tag), old) {
+            (Some(_), Some(_)) => return None,
+            (Some(_), None) => wanted.primary,
+            (None, old) => old.unwrap_or(wanted.keys.len()),
+        };
+        let mut keys = wanted.keys.clone();
+        keys.extend(old.is_none().then(|| self.primary().clone()));
+        Some(Self { primary, keys })
     }
 
     /// Returns the key with this tag, if the ring holds it.

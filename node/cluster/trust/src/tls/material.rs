@@ -1,11 +1,13 @@
 //! Certificate, key and roots, read and checked together.
 
 use super::identity::{IdentityError, PeerIdentity};
-use rustls::RootCertStore;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::CryptoProvider;
+use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
+use rustls::{CertificateError, RootCertStore};
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tim_catalogue::{Cause, node};
@@ -40,6 +42,9 @@ pub enum MaterialError {
         expected: Box<PeerIdentity>,
         found: Box<PeerIdentity>,
     },
+    /// The certificate has expired, is not valid yet, or is from another authority.
+    #[error("peers with this ca.crt would reject the certificate: {0}")]
+    Rejected(&'static str),
     /// The TLS library refused the combination.
     #[error("TLS configuration: {0}")]
     Tls(String),
@@ -115,6 +120,35 @@ impl Material {
             certified: Arc::new(certified),
             identity,
             not_after,
+        })
+    }
+
+    /// Verifies the certificate as a peer with the same roots would.
+    pub(super) fn verify(&self) -> Result<(), MaterialError> {
+        let (chain, algorithms) = (
+            &self.certified.cert,
+            provider().signature_verification_algorithms.all,
+        );
+        let verified = ParsedCertificate::try_from(&chain[0]).and_then(|leaf| {
+            verify_server_cert_signed_by_trust_anchor(
+                &leaf,
+                &self.roots,
+                &chain[1..],
+                UnixTime::now(),
+                algorithms,
+            )
+        });
+        // The library's messages quote the current time, so each would be logged as a new problem.
+        verified.map_err(|error| {
+            MaterialError::Rejected(match error {
+                rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
+                    "it has expired"
+                }
+                rustls::Error::InvalidCertificate(CertificateError::NotValidYetContext { .. }) => {
+                    "it is not valid yet"
+                }
+                _ => "that authority has not issued it for a server",
+            })
         })
     }
 

@@ -17,7 +17,7 @@ mod verifier;
 
 pub use identity::{IdentityError, PeerIdentity};
 pub use material::{Material, MaterialError};
-pub use reload::{ReloadOutcome, TrustFiles, TrustFilesError, TrustReloader, watch_files};
+pub use reload::{ReloadOutcome, TrustFiles, TrustFilesError, TrustReloader};
 pub use server_certificate::{Named, ServerCertificate, ServerCertificateError};
 pub use trust::{Trust, TrustStatus};
 

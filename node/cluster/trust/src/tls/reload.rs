@@ -11,9 +11,12 @@ use aws_lc_rs::digest;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::node;
+use tim_catalogue::{Report, configuration, node};
 use tim_gossip::keyring::{KeyRing, KeyRingError};
-use tokio_util::sync::CancellationToken;
+use tokio::time::Instant;
+
+/// How long each step towards an incompatible key ring lasts. Kubernetes updates all pods' files within this time.
+pub(super) const RING_STEP: Duration = Duration::from_secs(120);
 
 /// The files that hold the certificates and the key ring.
 #[derive(Debug, Clone)]
@@ -48,15 +51,12 @@ impl TrustFilesError {
     }
 }
 
-/// The result of one check of the files.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// Why the previous contents of the files stay in use.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReloadOutcome {
-    /// Certificate, key or roots were replaced.
-    pub material_replaced: bool,
-    /// The key ring was replaced.
-    pub keys_replaced: bool,
-    /// A file is unusable, so the previous contents stay in use.
-    pub failed: bool,
+    /// The certificate, key and roots.
+    pub material: Option<Report>,
+    pub key_ring: Option<Report>,
 }
 
 /// Keeps [`Trust`] and the key ring up to date with their files.
@@ -64,7 +64,10 @@ pub struct TrustReloader {
     files: TrustFiles,
     trust: Trust,
     keys: Arc<ArcSwap<KeyRing>>,
+    /// The files, if all of them are in use.
     seen: Option<Fingerprint>,
+    /// The end of the current step towards the file's key ring.
+    step_until: Option<Instant>,
     expiry_said_for: Option<i64>,
 }
 
@@ -88,6 +91,7 @@ impl TrustReloader {
             trust,
             keys,
             seen: Some(seen),
+            step_until: None,
             expiry_said_for: None,
         };
         reloader.say_expiry();
@@ -104,39 +108,51 @@ impl TrustReloader {
         self.keys.clone()
     }
 
-    /// Checks the files once, and reloads them if they have changed.
-    pub fn look(&mut self) -> ReloadOutcome {
+    /// Checks the files once, and reloads them if they have changed. A node that does not serve takes any key ring at once.
+    pub fn look(&mut self, now: Instant, is_serving: bool) -> ReloadOutcome {
         self.say_expiry();
-        let now = fingerprint(&self.files);
-        if self.seen.as_ref() == Some(&now) {
+        let files = fingerprint(&self.files);
+        if self.seen.as_ref() == Some(&files) {
             return ReloadOutcome::default();
         }
-        let mut looked = ReloadOutcome::default();
-        let material = Material::load(&self.files.tls_directory, &self.files.stem, &self.files.identity);
-        match material.and_then(|material| self.trust.replace(material)) {
-            Ok(()) => looked.material_replaced = true,
-            Err(error) => {
-                looked.failed = true;
-                let code = error.cause().code;
-                tracing::warn!(code, %error, "{code}: cannot load the new certificate files; keeping the previous ones");
-            }
+        let outcome = ReloadOutcome {
+            material: self.reload_material().err().map(|error| {
+                let observed = format!("trust.tls_directory: {error}; the previous certificate stays in use");
+                Report::new(error.cause(), observed)
+            }),
+            key_ring: self.reload_ring(now, is_serving).err(),
+        };
+        self.seen = (outcome == ReloadOutcome::default() && self.step_until.is_none()).then_some(files);
+        if self.seen.is_some() {
+            tracing::info!(primary = self.keys.load().primary().id(), "key ring read");
         }
-        match KeyRing::load(&self.files.keyring_file) {
-            Ok(ring) => {
-                tracing::info!(primary = ring.primary().id(), "key ring read");
-                self.keys.store(Arc::new(ring));
-                looked.keys_replaced = true;
-            }
-            Err(error) => {
-                looked.failed = true;
-                let code = node::KEY_RING_UNREADABLE.code;
-                tracing::warn!(code, %error, "{code}: cannot load the new key ring; keeping the previous one");
-            }
+        outcome
+    }
+
+    fn reload_material(&self) -> Result<(), MaterialError> {
+        let material = Material::load(&self.files.tls_directory, &self.files.stem, &self.files.identity)?;
+        material.verify()?;
+        self.trust.replace(material)
+    }
+
+    fn reload_ring(&mut self, now: Instant, is_serving: bool) -> Result<(), Report> {
+        let wanted = KeyRing::load(&self.files.keyring_file).map_err(|error| {
+            let observed = format!("trust.keyring_file: {error}; the previous key ring stays in use");
+            Report::new(&node::KEY_RING_UNREADABLE, observed)
+        })?;
+        let primary = wanted.primary().tag();
+        if !is_serving || self.step_until.is_none_or(|until| until <= now) {
+            let step = self.keys.load().step_towards(&wanted).filter(|_| is_serving);
+            self.step_until = step.is_some().then(|| now + RING_STEP);
+            self.keys.store(Arc::new(step.unwrap_or(wanted)));
         }
-        // Record the fingerprint even after a failure, so that the same content is logged only once.
-        self.seen = Some(now);
-        self.say_expiry();
-        looked
+        if self.keys.load().primary().tag() == primary {
+            return Ok(());
+        }
+        let observed =
+            "trust.keyring_file: other nodes may lack the new primary key; the previous one stays in use";
+        let remedy = format!("wait {} s, or restore the previous key ring", RING_STEP.as_secs());
+        Err(Report::new(&configuration::INPUT_REFUSED, observed).with_remedy(remedy))
     }
 
     /// Logs an expired certificate, once per certificate.
@@ -153,27 +169,6 @@ impl TrustReloader {
             );
         }
     }
-}
-
-/// Spawns a task that checks the files at every interval until it is cancelled.
-pub fn watch_files(mut reloader: TrustReloader, interval: Duration, cancelled: CancellationToken) {
-    tokio::spawn(async move {
-        loop {
-            tokio::select! {
-                () = cancelled.cancelled() => return,
-                () = tokio::time::sleep(interval) => {}
-            }
-            let looked = tokio::task::spawn_blocking(move || {
-                reloader.look();
-                reloader
-            });
-            match looked.await {
-                Ok(returned) => reloader = returned,
-                // The runtime is shutting down.
-                Err(_) => return,
-            }
-        }
-    });
 }
 
 /// Hashes all the files. A missing file counts as empty.

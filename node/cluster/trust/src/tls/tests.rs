@@ -124,7 +124,8 @@ fn write(directory: &Path, issued: &Issued) {
 }
 
 fn write_ring(path: &Path, id: &str) {
-    let secret = base64::engine::general_purpose::STANDARD.encode([7; 32]);
+    let byte = id.bytes().last().unwrap();
+    let secret = base64::engine::general_purpose::STANDARD.encode([byte; 32]);
     std::fs::write(
         path,
         format!("primary = \"{id}\"\n[[key]]\nid = \"{id}\"\nsecret = \"{secret}\"\n"),
@@ -148,32 +149,58 @@ async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
     let mut reloader = TrustReloader::load(files).unwrap();
     let (server, keys) = (reloader.trust(), reloader.keys());
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
-    assert_eq!(reloader.look(), ReloadOutcome::default(), "nothing has changed");
+    let now = tokio::time::Instant::now();
+    assert_eq!(
+        reloader.look(now, true),
+        ReloadOutcome::default(),
+        "nothing has changed"
+    );
 
     std::fs::write(folder.path().join("chat-0.key"), old.issue(NODE_0).key).unwrap();
     std::fs::write(&keyring_file, "nonsense").unwrap();
-    let failed = ReloadOutcome {
-        failed: true,
-        ..ReloadOutcome::default()
-    };
-    assert_eq!(reloader.look(), failed);
+    let failed = reloader.look(now, true);
+    assert!(failed.material.is_some() && failed.key_ring.is_some());
     assert_eq!(
-        reloader.look(),
-        ReloadOutcome::default(),
-        "the same failure is reported once"
+        reloader.look(now, true),
+        failed,
+        "a changed report would be logged again"
     );
+    for (issued, reason) in [
+        (old.issue_expired(NODE_0), "expired"),
+        (new.issue(NODE_0), "not issued"),
+    ] {
+        let authority = std::fs::read(folder.path().join("ca.crt")).unwrap();
+        write(folder.path(), &issued);
+        std::fs::write(folder.path().join("ca.crt"), authority).unwrap();
+        let refusal = reloader.look(now, true).material.unwrap();
+        assert!(refusal.observed().contains(reason), "{refusal}");
+    }
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
     assert_eq!(keys.load().primary().id(), "k1");
 
     write(folder.path(), &new.issue(NODE_0));
     write_ring(&keyring_file, "k2");
-    assert!(reloader.look().material_replaced);
+    let first_key = keys.load().primary().tag();
+    assert_eq!(reloader.look(now, true).material, None);
     assert_eq!(meet(&server, &new.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
     assert!(
         meet(&server, &old.trust(NODE_1), NODE_0).await.0.is_err(),
         "roots are replaced too"
     );
-    assert_eq!(keys.load().primary().id(), "k2");
+    for (steps, primary, accepts_first) in [
+        (0, "k1", true),
+        (1, "k2", true),
+        (1, "k2", true),
+        (2, "k2", false),
+    ] {
+        let outcome = reloader.look(now + steps * reload::RING_STEP, true);
+        let ring = keys.load();
+        assert_eq!(
+            (ring.primary().id(), ring.find(&first_key).is_some()),
+            (primary, accepts_first)
+        );
+        assert_eq!(outcome.key_ring.is_some(), primary == "k1");
+    }
 }
 
 /// Returns a certificate and key for a DNS name, as an external authority would issue them.
