@@ -218,3 +218,23 @@ async fn replication_begins_only_when_every_node_is_configured() {
         );
     }
 }
+
+#[tim_macros::scenario]
+async fn link_key_that_has_worked_is_replaced_only_in_steps() {
+    let mut sites = Deployment::prepare(&[1, 1]);
+    sites.run(EAST).await;
+    sites.run(WEST).await;
+    let file = sites.link_key_file(WEST);
+    let right = std::fs::read_to_string(&file).unwrap();
+    replace_file(&file, &base64_key(1));
+    sites[WEST].until_text(0, "/status", "TIM-C120").await;
+    sites.kill(EAST);
+    sites.run(EAST).await;
+    sites
+        .until_peer_where(EAST, WEST, "linked", |peer: &Value| peer["state"] == "InSync")
+        .await;
+    replace_file(&file, &format!("{right}\n{}", base64_key(1)));
+    sites[WEST]
+        .until(0, "/status", "no refusal", |_, body| !body.contains("TIM-C120"))
+        .await;
+}

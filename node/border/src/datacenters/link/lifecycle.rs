@@ -9,8 +9,8 @@ use super::tls::Tls;
 use super::{BorderLink, waiting};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, Severity, node as causes};
-use tim_node_runtime::datacenters::{Member, Phase, Topology};
+use tim_catalogue::{Report, Severity, configuration, node as causes};
+use tim_node_runtime::datacenters::{Link, Member, Phase, Topology};
 use tim_node_runtime::health::{Component, Effect};
 use tokio::time::sleep;
 
@@ -48,9 +48,10 @@ impl BorderLink {
 
     /// Returns only if the node must stop.
     pub(super) async fn follow(&self) -> Report {
-        let mut logged = None;
+        let (mut logged, mut has_linked) = (None, false);
         loop {
-            self.reload_key();
+            has_linked = has_linked || self.has_link();
+            self.reload_key(has_linked);
             // Before the record is read: rows that a join has copied must not count as the cluster's own.
             let holds_data = match self.data_centers().phase() {
                 Phase::Inactive => storage::holds_data(&self.border.runtime.databases).await,
@@ -210,15 +211,28 @@ impl BorderLink {
         topology.peer(by).map(|_| report)
     }
 
-    /// Keeps the previous key if the file has become unusable.
-    fn reload_key(&self) {
+    fn has_link(&self) -> bool {
+        let topology = self.data_centers().topology();
+        topology
+            .peers
+            .iter()
+            .any(|peer| matches!(self.data_centers().link(peer.number), Link::Up(_)))
+    }
+
+    /// Keeps the previous keys if the file has become unusable, or has lost all keys after they have worked.
+    fn reload_key(&self, has_linked: bool) {
         let previous = self.tls.load_full();
-        let loaded = Tls::load(&self.config.load().link_key_file, Result::as_ref(&previous).ok());
-        let error = loaded.as_ref().err().cloned();
-        self.border
-            .runtime
-            .health
-            .observe(Component::LinkKey, Effect::Told, error);
+        let mut loaded = Tls::load(&self.config.load().link_key_file, Result::as_ref(&previous).ok());
+        if has_linked && matches!((&loaded, &*previous), (Ok(new), Ok(old)) if !new.shares_key_with(old)) {
+            let observed = "data_center.link_key_file has none of the keys that the other data centres accept; the previous keys stay in use";
+            let remedy = "restore the key and rotate it in steps, or restart the nodes of all data centres";
+            loaded = Err(Report::new(&configuration::INPUT_REFUSED, observed).with_remedy(remedy));
+        }
+        let (health, error) = (&self.border.runtime.health, loaded.as_ref().err().cloned());
+        match previous.is_ok() {
+            true => health.observe_refusal(Component::LinkKey, error),
+            false => health.observe(Component::LinkKey, Effect::Told, error),
+        }
         if loaded.is_ok() || previous.is_err() {
             self.tls.store(Arc::new(loaded));
             self.share_tickets();

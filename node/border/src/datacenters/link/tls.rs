@@ -57,6 +57,12 @@ impl Tls {
         })
     }
 
+    /// Returns whether both files have a key in common, as consecutive steps of a rotation do.
+    pub(super) fn shares_key_with(&self, other: &Self) -> bool {
+        let mut keys = self.source.split_whitespace();
+        keys.any(|key| other.source.split_whitespace().any(|other| other == key))
+    }
+
     fn derive(source: Zeroizing<String>) -> Result<Self, Error> {
         let keys: Vec<_> = source.split_whitespace().collect();
         if !(1..=KEYS_MAX).contains(&keys.len()) {
