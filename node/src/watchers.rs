@@ -1,5 +1,7 @@
 //! Background tasks that watch the membership, the partition map, the clock and the certificate.
 
+mod slow_commits;
+
 use crate::layers::Layers;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -138,11 +140,12 @@ pub(crate) async fn control(node: Arc<Layers>) {
     }
 }
 
-/// Periodically checks the clock, the certificate and the control group.
+/// Periodically checks the clock, the certificate, the commit latency and the control group.
 pub(crate) async fn environment(node: Arc<Layers>) {
     let mut jumps = JumpDetector::start();
     let mut jumped_at = None;
     let mut apart = false;
+    let mut slow = slow_commits::SlowCommits::default();
     let mut outages = OutageDetector::default();
     let mut interval = tokio::time::interval(LOOK_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -166,6 +169,9 @@ pub(crate) async fn environment(node: Arc<Layers>) {
         }
         node.health
             .observe(Component::Trust, Effect::Told, expired(&node));
+        let databases = node.databases.declared().into_iter();
+        let medians = databases.map(|name| (name.to_string(), node.metrics.commits(&name, now).median));
+        slow.observe(&node.health, medians, now);
         let control = node.control.status().borrow().clone();
         node.health
             .observe(Component::Control, Effect::Told, outages.observe(&control, now));

@@ -77,6 +77,8 @@ pub enum Component {
     StorageKey,
     /// The node is being drained.
     Drain,
+    /// The latency of a database's commits.
+    Commits(String),
     /// The new value of a setting, by its configuration key.
     Input(String),
 }
@@ -156,6 +158,7 @@ impl fmt::Display for Component {
             Self::Federation => formatter.write_str("federation"),
             Self::StorageKey => formatter.write_str("storage key"),
             Self::Drain => formatter.write_str("drain"),
+            Self::Commits(name) => write!(formatter, "commits of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),
         }
     }

@@ -17,6 +17,8 @@ pub struct RecentStats {
     pub per_second: f64,
     /// `None` if there were no events.
     pub p99_milliseconds: Option<f64>,
+    /// Zero if there were no events.
+    pub median: Duration,
 }
 
 /// The events of one second.
@@ -78,6 +80,7 @@ impl Recent {
         }
         RecentStats {
             per_second: sum.len() as f64 / span as f64,
+            median: Duration::from_micros(sum.value_at_quantile(0.5)),
             p99_milliseconds: (!sum.is_empty()).then(|| sum.value_at_quantile(0.99) as f64 / 1_000.0),
         }
     }
@@ -111,7 +114,7 @@ mod tests {
             recent.record(took, later(start, number));
         }
         let figures = recent.figures(later(start, 2_000));
-        assert_eq!(figures.per_second, 50.0);
+        assert_eq!((figures.per_second, figures.median.as_millis()), (50.0, 4));
         let p99 = figures.p99_milliseconds.unwrap();
         assert!((80.0..85.0).contains(&p99), "{p99}");
         let figures = recent.figures(later(start, 10_500));

@@ -432,4 +432,14 @@ causes! {
         remedy: "retry; if no node is running, start one",
         severity: Retried,
     }
+
+    SLOW_COMMITS = "TIM-S197" {
+        name: "slow_commits",
+        reason: "SlowCommits",
+        what: "A database is slow.",
+        why: "For 15 s, most of a node's commits have taken more than 250 ms.",
+        meaning: "Messages for its slots are delayed; none is lost.",
+        remedy: "check the database's load, disk, locks and standbys, and the node's CPU and storage.connections_max",
+        severity: Retried,
+    }
 }

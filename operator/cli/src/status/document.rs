@@ -146,7 +146,7 @@ pub struct PartitionRow {
     pub database: String,
     /// Database engine.
     pub kind: String,
-    /// `ok`, `unreachable`, `missing` (no database holds some of its slots) or `repairing` (after a rewind).
+    /// `ok`, `slow`, `unreachable`, `missing` (no database holds some of its slots) or `repairing` (after a rewind).
     pub state: String,
     /// Size of the whole database in bytes, measured within the last minute; null if unknown.
     pub size_bytes: Option<u64>,
@@ -395,6 +395,8 @@ fn partitions(observation: &Observation) -> Vec<PartitionRow> {
                 "missing"
             } else if observation.is_repairing(&range.database) {
                 "repairing"
+            } else if observation.is_slow(&range.database) {
+                "slow"
             } else {
                 "ok"
             }
@@ -438,6 +440,18 @@ mod tests {
             change(index, node.reply.as_mut().unwrap());
         }
         StatusDocument::of(&observed, Timestamp::UNIX_EPOCH)
+    }
+
+    #[test]
+    fn slow_database_is_named() {
+        let status = told(|_, reply| {
+            reply.causes.push(tim_proto::control::v1::Cause {
+                code: tim_catalogue::storage::SLOW_COMMITS.code.into(),
+                detail: "database d1 is slow".into(),
+            });
+        });
+        let states: Vec<_> = status.partitions.iter().map(|row| row.state.as_str()).collect();
+        assert_eq!((status.verdict, states), (Verdict::Degraded, vec!["ok", "slow"]));
     }
 
     #[test]

@@ -202,7 +202,7 @@ fn partitions(status: &StatusDocument) -> Vec<String> {
     for range in &status.partitions {
         let colour = match range.state.as_str() {
             "ok" => Colour::Good,
-            "repairing" => Colour::Caution,
+            "repairing" | "slow" => Colour::Caution,
             _ => Colour::Bad,
         };
         table.row([

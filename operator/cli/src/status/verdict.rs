@@ -113,6 +113,13 @@ impl Observation {
         views.peek().is_some() && views.all(|known| !known.reachable)
     }
 
+    /// Returns whether a node reports slow commits to the database.
+    pub fn is_slow(&self, database: &str) -> bool {
+        let named = format!("database {database} ");
+        let mut causes = self.replies().flat_map(|reply| &reply.causes);
+        causes.any(|cause| cause.code == storage::SLOW_COMMITS.code && cause.detail.starts_with(&named))
+    }
+
     /// Returns each node's report of a database.
     pub fn told_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Database> {
         let all = self.replies().flat_map(|reply| &reply.databases);
