@@ -124,6 +124,7 @@ mod operation {
     mod failures;
     mod gauges;
     mod idle_sessions;
+    mod inputs;
     mod lost_commits;
     mod network_partition;
     mod presence_store;

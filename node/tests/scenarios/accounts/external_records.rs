@@ -66,6 +66,21 @@ async fn imported_hashes_of_every_variant_log_in() {
 }
 
 #[tim_macros::scenario]
+async fn wrong_dsn_leaves_the_user_database_in_use() {
+    let operators = Operators::new(None);
+    people(&operators, "TEXT", &[format!("'1', 'alice', '{BCRYPT}'")]).await;
+    let cluster = node(&operators, LOGIN).await;
+    let root = cluster.directory.path();
+    let wrong = format!("sqlite://{}/absent.db", root.display());
+    crate::support::replace_file(&root.join("users.dsn"), &wrong);
+    crate::support::eventually("the refusal", async || {
+        assert_eq!(log_in(&cluster, "alice", "secret").await.as_deref(), Ok("1"));
+        cluster.status(0).await["inputs"][0]["setting"] == "accounts.database.dsn_file"
+    })
+    .await;
+}
+
+#[tim_macros::scenario]
 async fn an_unusable_row_fails_only_its_own_login() {
     let operators = Operators::new(None);
     let mut usable = HASHES.map(str::to_owned).to_vec();
