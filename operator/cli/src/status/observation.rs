@@ -3,8 +3,10 @@
 use std::time::Duration;
 use tim_proto::control::v1::StatusReply;
 
-/// Timeout after which a node is shown as unresponsive.
+/// Timeout of a node's status request.
 pub const NODE_ANSWER_MAX: Duration = Duration::from_secs(2);
+/// Timeout of the second request to a node that may only be slow.
+pub const SECOND_ANSWER_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Default)]
 pub struct Observation {

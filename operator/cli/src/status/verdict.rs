@@ -207,6 +207,7 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
 pub fn judge(observed: &Observation) -> Assessment {
     stopped_on_purpose(observed)
         .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
+        .or_else(|| silent_processes(observed))
         .or_else(|| unavailable(observed))
         .or_else(|| missing_range(observed))
         .or_else(|| silent_nodes(observed))
@@ -276,6 +277,19 @@ fn not_queried(observed: &Observation) -> Option<Assessment> {
         observed.nodes.len()
     );
     Some(Assessment::new(Verdict::Unknown, reason, meaning).because(&command_line::NODES_NOT_QUERIED))
+}
+
+/// A process that does not respond in time may still serve its clients.
+fn silent_processes(observed: &Observation) -> Option<Assessment> {
+    if observed.serving().next().is_some() || observed.nodes.iter().any(NodeObservation::is_starting) {
+        return None;
+    }
+    let names = observed
+        .names(|node| node.present && node.pid.is_some() && node.reply.is_none() && node.trouble.is_none());
+    let reason = format!("running but not responding: {}", names.join(", "));
+    let meaning = "Clients may still be served. The machine is overloaded, or the nodes hang.";
+    (!names.is_empty())
+        .then(|| Assessment::new(Verdict::Unknown, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
 
 fn unavailable(observed: &Observation) -> Option<Assessment> {

@@ -11,7 +11,9 @@ use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome, chain};
 use crate::status::Observation;
-use crate::status::observation::{Controller, DeclaredDatabase, NODE_ANSWER_MAX, NodeObservation};
+use crate::status::observation::{
+    Controller, DeclaredDatabase, NODE_ANSWER_MAX, NodeObservation, SECOND_ANSWER_MAX,
+};
 use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -230,7 +232,10 @@ impl KubernetesTarget {
         let stored = status.and_then(|status| status.nodes.iter().find(|node| node.name == name));
         let admin = cluster.spec.listener(ListenerName::Admin);
         let reply = match pods.get(&name) {
-            Some(_) => self.ask(&name, (admin.port, admin.tls)).await,
+            Some(pod) => match self.ask(&name, (admin.port, admin.tls), NODE_ANSWER_MAX).await {
+                None if is_ready(pod) => self.ask(&name, (admin.port, admin.tls), SECOND_ANSWER_MAX).await,
+                reply => reply,
+            },
             None => None,
         };
         let present =
@@ -274,14 +279,19 @@ impl KubernetesTarget {
     }
 
     /// Reads the node's status page through the API server, so that nothing but the API server has to be reachable.
-    async fn ask(&self, pod: &str, (port, tls): (u16, bool)) -> Option<tim_proto::control::v1::StatusReply> {
+    async fn ask(
+        &self,
+        pod: &str,
+        (port, tls): (u16, bool),
+        limit: Duration,
+    ) -> Option<tim_proto::control::v1::StatusReply> {
         let scheme = if tls { "https:" } else { "" };
         let path = format!(
             "/api/v1/namespaces/{}/pods/{scheme}{pod}:{port}/proxy/status",
             self.namespace
         );
         let request = hyper::Request::get(path).body(Vec::new()).ok()?;
-        let answer = tokio::time::timeout(NODE_ANSWER_MAX, self.client.request::<AdminStatus>(request)).await;
+        let answer = tokio::time::timeout(limit, self.client.request::<AdminStatus>(request)).await;
         answer.ok()?.ok().map(AdminStatus::reply)
     }
 }

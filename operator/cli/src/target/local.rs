@@ -7,7 +7,7 @@ use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
 use crate::status::observation::{
     ConditionObservation, Controller, DeclaredDatabase, NODE_ANSWER_MAX, NodeObservation,
-    RepartitionObservation,
+    RepartitionObservation, SECOND_ANSWER_MAX,
 };
 use async_trait::async_trait;
 use std::net::SocketAddr;
@@ -101,10 +101,18 @@ impl LocalTarget {
         edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
+    /// Queries the nodes, and once more if a running one is silent although no peer has marked it as failed.
+    async fn view(&self, cluster: &str) -> Outcome<ClusterView> {
+        let mut seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
+        if seen.as_ref().is_ok_and(|seen| has_slow_node(&seen.nodes)) {
+            seen = view::observe(&self.directory, cluster, SECOND_ANSWER_MAX).await;
+        }
+        seen.map_err(|error| objects_failure(&error))
+    }
+
     /// Returns a control API client, and the name and address of a serving node.
     async fn serving_node(&self, cluster: &str) -> Outcome<(Controls, String, SocketAddr)> {
-        let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
-        let seen = seen.map_err(|error| objects_failure(&error))?;
+        let seen = self.view(cluster).await?;
         let serving = seen.nodes.iter().find_map(|one| {
             let serves = one.reply.as_ref()?.state() == NodeState::Serving;
             serves.then_some((one.name.clone(), one.record.as_ref()?.peer_address()))
@@ -119,6 +127,14 @@ impl LocalTarget {
     fn store(&self) -> ObjectStore {
         ObjectStore::new(self.directory.objects())
     }
+}
+
+fn has_slow_node(nodes: &[NodeView]) -> bool {
+    let mut silent = nodes.iter().filter(|node| node.running && node.reply.is_none());
+    silent.any(|silent| {
+        let mut views = nodes.iter().filter_map(|node| node.reply.as_ref()?.view.as_ref());
+        views.all(|view| view.members.iter().any(|member| member.name == silent.name))
+    })
 }
 
 /// Converts an error of the object store.
@@ -144,8 +160,7 @@ impl Target for LocalTarget {
     }
 
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
-        let seen = view::observe(&self.directory, cluster, NODE_ANSWER_MAX).await;
-        let seen = seen.map_err(|error| objects_failure(&error))?;
+        let seen = self.view(cluster).await?;
         Ok(observation(&seen, self.describe(cluster)))
     }
 

@@ -161,7 +161,7 @@ impl Request {
 fn ranges(observed: &Observation) -> Outcome<Vec<ReportedRange>> {
     let Some(map) = observed.newest_map().filter(|map| !map.ranges.is_empty()) else {
         let observed = "no node has reported the partition map yet";
-        return Err(Failure::new(&repartition::SLOT_INVALID, observed)
+        return Err(Failure::new(&tim_catalogue::node::NODE_UNREACHABLE, observed)
             .remedy("check with tim status that the nodes are serving"));
     };
     let reported = map.ranges.iter().map(|range| ReportedRange {

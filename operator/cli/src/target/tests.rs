@@ -87,7 +87,7 @@ fn invalid_split_lists_the_valid_choices() {
         "no target named and none can be made"
     );
     let unknown_map = Request::split(&Observation::default(), 10, declared("d2"));
-    assert_eq!(unknown_map.unwrap_err().code(), "TIM-R102");
+    assert_eq!(unknown_map.unwrap_err().code(), "TIM-N104");
 }
 
 #[test]

@@ -145,7 +145,7 @@ fn first_start_is_progressing_at_every_stage() {
     for node in &mut observed.nodes {
         node.reply = None;
     }
-    assert_eq!(verdict(&observed).0, Verdict::Unavailable, "they had their time");
+    assert_eq!(verdict(&observed).0, Verdict::Unknown, "they had their time");
 }
 
 #[test]
@@ -182,7 +182,10 @@ fn too_few_voters_answer() {
 fn no_node_answers() {
     let mut observed = healthy();
     observed.nodes.iter_mut().for_each(|node| node.reply = None);
-    assert_eq!(verdict(&observed).0, Verdict::Unavailable);
+    assert_eq!(
+        verdict(&observed),
+        (Verdict::Unknown, code(&node::NODE_UNREACHABLE))
+    );
 }
 
 #[test]
@@ -418,6 +421,7 @@ fn ready_pods_that_cannot_be_queried_are_not_an_outage() {
     let mut observed = healthy();
     for index in 0..3 {
         observed.nodes[index].reply = None;
+        observed.nodes[index].pid = None;
         observed.nodes[index].pod_ready = true;
         assert_eq!(
             verdict(&observed),

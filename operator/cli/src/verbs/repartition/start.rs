@@ -10,9 +10,15 @@ use crate::quantity::{bytes, count, long_duration};
 use crate::question::confirm;
 use crate::status::Observation;
 use crate::target::{Destination, Estimate, Request, find_cluster};
+use std::time::Duration;
 use tim_catalogue::command_line;
 use tim_catalogue::repartition::{AWAITING_STANDBYS, OPERATION_UNSUPPORTED};
 use tim_plan::repartition::{Kind, Movement, Start};
+use tokio::time::Instant;
+
+/// Without `--timeout`, how long running nodes may take to report the partition map.
+const MAP_WAIT_MAX: Duration = Duration::from_secs(30);
+const MAP_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Context<'_> {
     pub(super) async fn split(&self, arguments: &SplitArguments) -> Outcome {
@@ -38,7 +44,15 @@ impl Context<'_> {
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
         let cluster = find_cluster(self.target, Some(cluster)).await?;
         self.terminal.message(self.target.describe(&cluster));
-        let observed = self.target.observe(&cluster).await?;
+        let (begun, limit) = (Instant::now(), self.timeout.unwrap_or(MAP_WAIT_MAX));
+        let mut observed = self.target.observe(&cluster).await?;
+        while observed.newest_map().is_none()
+            && observed.nodes.iter().any(|node| node.present)
+            && begun.elapsed() < limit
+        {
+            tokio::time::sleep(MAP_INTERVAL).await;
+            observed = self.target.observe(&cluster).await?;
+        }
         if observed.declarative {
             let observed =
                 format!("{cluster} has partitioning.mode: Declarative, which would undo this change");
