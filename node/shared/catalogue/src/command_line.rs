@@ -373,4 +373,14 @@ causes! {
         remedy: "create the cluster with the salt and seed of tim.json as accounts.salt and accounts.mask_seed (accounts.seed for tim 2.0), and with the default of accounts.ids",
         severity: Stays,
     }
+
+    NO_OPERATOR = "TIM-L170" {
+        name: "no_operator",
+        reason: "NoOperator",
+        what: "No operator has seen this cluster.",
+        why: "The operator is not installed, cannot start, or does not watch this namespace.",
+        meaning: "No pods are created, and changes are not applied.",
+        remedy: "check the operator's pod and the namespaces that it watches: kubectl describe pods --all-namespaces --selector app.kubernetes.io/name=tim-operator",
+        severity: Stays,
+    }
 }

@@ -54,6 +54,8 @@ pub enum Controller {
     Behind,
     /// No supervisor is running.
     Absent,
+    /// No operator has written a status, although the object is no longer new.
+    Missing,
 }
 
 /// A database of the spec.

@@ -1,5 +1,7 @@
 //! Derives the verdict from an observation. Checks run in order of their impact on users.
 
+mod operator;
+
 use super::document::Verdict;
 use super::observation::{Controller, NodeObservation, Observation};
 use super::room;
@@ -205,6 +207,11 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
 
 /// Returns the verdict for an observation.
 pub fn judge(observed: &Observation) -> Assessment {
+    let nodes = of_nodes(observed);
+    operator::overrule(observed, &nodes).unwrap_or(nodes)
+}
+
+fn of_nodes(observed: &Observation) -> Assessment {
     stopped_on_purpose(observed)
         .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
         .or_else(|| silent_processes(observed))
@@ -567,11 +574,11 @@ fn control_group(observed: &Observation) -> Option<Assessment> {
 
 fn controller(observed: &Observation) -> Option<Assessment> {
     match observed.controller {
-        Controller::Current => None,
+        Controller::Current | Controller::Missing => None,
         Controller::Behind => Some(Assessment::new(
             Verdict::Progressing,
             "the latest spec change has not been reconciled yet",
-            "Messaging continues.",
+            "Messaging continues. If this lasts, check that the operator or tim up runs.",
         )),
         Controller::Absent => Some(
             Assessment::new(

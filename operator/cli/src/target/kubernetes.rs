@@ -16,7 +16,7 @@ use crate::status::observation::{
 };
 use async_trait::async_trait;
 use futures::future::join_all;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams, ValidationDirective};
 use kube::config::Kubeconfig;
@@ -34,6 +34,8 @@ use tim_proto::control::v1::Cause;
 
 /// Timeout of an API request without `--timeout`.
 const CALL_MAX: Duration = Duration::from_secs(10);
+/// A running operator writes the first status within this time.
+const FIRST_STATUS_MAX: SignedDuration = SignedDuration::from_secs(15);
 /// How often the result of a forwarded request is polled.
 const RESULT_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -603,6 +605,11 @@ fn observation(
     target: String,
 ) -> Observation {
     let status = cluster.status.clone().unwrap_or_default();
+    let age = cluster
+        .creation_timestamp()
+        .map_or(SignedDuration::ZERO, |created| {
+            Timestamp::now().duration_since(created.0)
+        });
     let current = status.observed_generation == cluster.metadata.generation;
     Observation {
         cluster: cluster.name_any(),
@@ -626,6 +633,8 @@ fn observation(
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller: if current {
             Controller::Current
+        } else if status.observed_generation.is_none() && age > FIRST_STATUS_MAX {
+            Controller::Missing
         } else {
             Controller::Behind
         },

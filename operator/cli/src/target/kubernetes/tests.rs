@@ -278,3 +278,28 @@ async fn a_report_has_no_secret_and_lists_what_could_not_be_read() {
             .all(|(method, path, _)| method == "GET" && !path.contains("secrets"))
     );
 }
+
+#[test]
+fn cluster_that_stays_without_a_status_has_no_operator() {
+    for (created, verdict, code) in [
+        (
+            Timestamp::now() + SignedDuration::from_hours(1),
+            Verdict::Progressing,
+            None,
+        ),
+        (Timestamp::UNIX_EPOCH, Verdict::Unavailable, Some("TIM-L170")),
+    ] {
+        let mut object = cluster();
+        object["status"] = Value::Null;
+        object["metadata"]["creationTimestamp"] = created.to_string().into();
+        let nodes = vec![NodeObservation::default()];
+        let observed = observation(
+            &serde_json::from_value(object).unwrap(),
+            nodes,
+            &[],
+            String::new(),
+        );
+        let status = StatusDocument::of(&observed, Timestamp::now());
+        assert_eq!((status.verdict, status.code.as_deref()), (verdict, code));
+    }
+}

@@ -1,0 +1,145 @@
+//! Puts the operator's finding before the symptoms that the nodes show.
+
+use super::Assessment;
+use crate::status::document::Verdict;
+use crate::status::observation::{Controller, Observation};
+use tim_catalogue::{command_line, node};
+
+/// The conditions that report a fault, the most serious first.
+const FAULTS: [(&str, &str); 3] = [("Reconciled", "False"), ("Stalled", "True"), ("Degraded", "True")];
+
+/// Returns the code and the text of the operator's finding. A newer operator's code may be unknown.
+fn finding(observed: &Observation) -> Option<(&str, &str)> {
+    match observed.controller {
+        Controller::Missing => Some((
+            command_line::NO_OPERATOR.code,
+            "no operator has seen this cluster",
+        )),
+        // The conditions are outdated, and the verdict says so.
+        Controller::Behind | Controller::Absent => None,
+        Controller::Current => FAULTS.iter().find_map(|(kind, status)| {
+            let mut conditions = observed.conditions.iter();
+            let fault =
+                conditions.find(|condition| condition.kind == *kind && condition.status == *status)?;
+            fault
+                .message
+                .split_once(' ')
+                .filter(|(code, _)| code.starts_with("TIM-"))
+        }),
+    }
+}
+
+/// Returns the verdict if the operator knows more than `nodes` says.
+pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Assessment> {
+    let (code, text) = finding(observed)?;
+    let has_fault = matches!(nodes.verdict, Verdict::Degraded | Verdict::Unavailable);
+    // The operator repeats the errors of nodes and databases, of which the nodes' own account is newer.
+    let is_relayed = code.starts_with("TIM-N") || code.starts_with("TIM-S");
+    let is_startup = [node::STARTING.code, node::DATA_CENTER_NOT_ACTIVE.code].contains(&code);
+    let is_unknown = nodes.verdict == Verdict::Unknown;
+    let is_symptom = nodes
+        .code
+        .as_deref()
+        .is_none_or(|own| own == node::NODE_UNREACHABLE.code);
+    let is_explained = has_fault && (!is_symptom || code == node::NO_LEADER.code);
+    if is_startup
+        || is_relayed && is_explained
+        || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown)
+    {
+        return None;
+    }
+    let serving = observed.serving().count();
+    let (verdict, state) = match nodes.verdict {
+        _ if is_unknown || has_fault && !is_symptom && nodes.code.as_deref() != Some(code) => (
+            if is_unknown {
+                Verdict::Degraded
+            } else {
+                nodes.verdict
+            },
+            format!("Also, {}.", nodes.reason),
+        ),
+        _ if serving == 0 && observed.replicas > 0 => {
+            (Verdict::Unavailable, "Clients cannot connect.".to_owned())
+        }
+        _ => (
+            Verdict::Degraded,
+            format!("{serving} of {} nodes are serving.", observed.replicas),
+        ),
+    };
+    let advice = tim_catalogue::find(code).map(|cause| format!(" {} Try: {}.", cause.meaning, cause.remedy));
+    Some(Assessment {
+        code: Some(code.to_owned()),
+        ..Assessment::new(verdict, text, state + &advice.unwrap_or_default())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::observation::ConditionObservation;
+    use crate::status::verdict::{judge, tests::healthy};
+
+    /// Three pods, of which `down` do not respond, and one condition.
+    fn observed((kind, status): (&str, &str), message: &str, down: usize) -> Observation {
+        let mut observed = healthy();
+        for node in &mut observed.nodes[..down] {
+            (node.pid, node.reply) = (None, None);
+        }
+        observed.conditions.push(ConditionObservation {
+            kind: kind.into(),
+            status: status.into(),
+            reason: String::new(),
+            message: message.into(),
+        });
+        observed
+    }
+
+    #[test]
+    fn operators_cause_comes_first_and_is_never_healthy() {
+        for fault in FAULTS {
+            for code in [
+                "TIM-K108", "TIM-C102", "TIM-K105", "TIM-K106", "TIM-K111", "TIM-S103",
+            ] {
+                for (down, verdict) in [
+                    (0, Verdict::Degraded),
+                    (2, Verdict::Degraded),
+                    (3, Verdict::Unavailable),
+                ] {
+                    let found = judge(&observed(fault, &format!("{code} the cause"), down));
+                    assert_eq!(
+                        (found.verdict, found.code.as_deref(), found.reason.as_str()),
+                        (verdict, Some(code), "the cause")
+                    );
+                    assert!(!found.meaning.contains("tim recover"), "{found:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn operators_cause_hides_no_outage() {
+        let mut observed = observed(FAULTS[0], "TIM-C102 invalid", 0);
+        for reply in observed.nodes.iter_mut().filter_map(|node| node.reply.as_mut()) {
+            reply
+                .databases
+                .iter_mut()
+                .for_each(|database| database.reachable = false);
+        }
+        let found = judge(&observed);
+        assert!(
+            found.verdict == Verdict::Unavailable && found.meaning.contains("database d0"),
+            "{found:?}"
+        );
+    }
+
+    #[test]
+    fn work_in_progress_and_outdated_conditions_are_no_fault() {
+        assert_eq!(
+            judge(&observed(FAULTS[0], "updating objects", 0)).verdict,
+            Verdict::Healthy
+        );
+        let mut corrected = observed(FAULTS[0], "TIM-C102 invalid", 0);
+        corrected.controller = Controller::Behind;
+        assert_eq!(judge(&corrected).verdict, Verdict::Progressing);
+    }
+}
