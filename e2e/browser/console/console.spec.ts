@@ -141,6 +141,7 @@ test.describe("three nodes", () => {
     await expect(cells(tab, "#nodes", "chat-2")).toHaveText(["Serving", "Older version", "–", "–"]);
     await expect(fact(tab, "Sessions")).toHaveText(["0", "Excludes 2 nodes"]);
     await tab.shows("#problems li", /chat-0 TIM-N111 .*Fix: /);
+    await tab.shows("#problems li", /TIM-N104 not responding/);
     await checkAppearance(tab, "degraded");
   });
 });

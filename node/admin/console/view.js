@@ -83,8 +83,9 @@ function totals({ nodes, partitions }) {
 function problems(nodes) {
   /** @type {Map<string, { problem: Diagnosis, names: string[] }>} */
   const groups = new Map();
-  for (const { name, summary } of nodes) {
-    for (const problem of summary?.problems ?? []) {
+  const silent = { code: "TIM-N104", detail: "not responding", remedy: "run tim status, which shows the cause" };
+  for (const { name, state, summary } of nodes) {
+    for (const problem of state === "unreachable" ? [silent] : (summary?.problems ?? [])) {
       const key = `${problem.code} ${problem.detail}`;
       groups.set(key, { problem, names: [...(groups.get(key)?.names ?? []), name] });
     }
