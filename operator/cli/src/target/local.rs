@@ -241,10 +241,6 @@ impl Target for LocalTarget {
 
     fn new_database(&self, observed: &Observation) -> Option<String> {
         let declared = observed.database_names();
-        // Adding the first entry to spec.databases would drop the implicit database.
-        if declared == [ONLY_DATABASE] {
-            return None;
-        }
         // The file of a removed database is kept, and must not be mistaken for a new one.
         let is_free = |name: &String| {
             !declared.contains(&name.as_str()) && !self.database_file(&observed.cluster, name).exists()
@@ -303,16 +299,20 @@ impl Target for LocalTarget {
         let store = self.store();
         let failed = |error: ObjectError| objects_failure(&error);
         if request.new_database {
-            let database = Database {
-                name: request.movement.target.clone(),
+            let database = |name: &str| Database {
+                name: name.to_owned(),
                 dsn_secret_ref: SecretKey {
-                    name: format!("{cluster}-{}", request.movement.target),
+                    name: format!("{cluster}-{name}"),
                     key: "dsn".into(),
                 },
             };
             store
                 .edit::<TimCluster, ObjectError>(cluster, |object| {
-                    add_split_database(object, database);
+                    // The first entry would otherwise replace the implicit database.
+                    if object.spec.databases.is_empty() {
+                        add_split_database(object, database(ONLY_DATABASE));
+                    }
+                    add_split_database(object, database(&request.movement.target));
                     Ok(())
                 })
                 .map_err(failed)?;
@@ -444,5 +444,39 @@ pub(super) fn condition_observation(condition: &tim_crds::Condition) -> Conditio
         status: condition.status.clone(),
         reason: condition.reason.clone(),
         message: condition.message.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::verdict::tests::healthy;
+    use crate::target::Destination;
+
+    #[tokio::test]
+    async fn split_of_the_implicit_database_keeps_it_beside_a_new_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = LocalTarget {
+            directory: LocalDirectory::of(folder.path()),
+            shown: String::new(),
+        };
+        let spec = serde_json::from_str(r#"{"replicas": 1}"#).unwrap();
+        target.store().add(TimCluster::new("chat", spec)).unwrap();
+        let name = target
+            .new_database(&target.observe("chat").await.unwrap())
+            .unwrap();
+        let request = Request::split(&healthy(), 600_000, Destination::New(name)).unwrap();
+        target
+            .start("chat", &request, &StartOptions::default())
+            .await
+            .unwrap();
+        let observed = target.observe("chat").await.unwrap();
+        assert_eq!(observed.database_names(), [ONLY_DATABASE, "d0"]);
+        assert!(
+            observed
+                .databases
+                .iter()
+                .all(|database| database.added_by_command)
+        );
     }
 }
