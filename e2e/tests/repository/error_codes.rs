@@ -57,7 +57,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 48] = [
+const NEED_NONE: [(&str, &str, &str); 49] = [
     (
         "operator/cli/src/admin_api.rs",
         "StatusCode::NOT_FOUND",
@@ -152,6 +152,11 @@ const NEED_NONE: [(&str, &str, &str); 48] = [
         "operator/cli/src/verbs/repartition/wait.rs",
         "Exit::Unhealthy",
         "the line about the phase that was shown has the code",
+    ),
+    (
+        "operator/cli/src/target/forward.rs",
+        "StatusCode::SWITCHING_PROTOCOLS",
+        "checks a response; the caller adds the code",
     ),
     (
         "node/src/admin_port.rs",

@@ -2,8 +2,8 @@
 
 use crate::arguments::{AdminOptions, Global};
 use crate::failure::{Failure, Outcome, chain};
-use crate::servers::trusting_shown;
-use crate::target::{LocalTarget, Target, find_cluster};
+use crate::servers::{trusting_forwarded, trusting_shown};
+use crate::target::{ForwardedListener, LocalTarget, Target, find_cluster, means_kubernetes};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, Uri};
@@ -54,7 +54,7 @@ enum Trust {
     System,
     /// The CAs in a file.
     Authorities(PathBuf),
-    /// A configuration built from a local cluster's files.
+    /// A configuration built from a cluster's files or Secrets.
     Found(Arc<rustls::ClientConfig>),
 }
 
@@ -89,23 +89,23 @@ impl Endpoint {
     /// Returns a client for the selected node's admin API.
     pub(crate) async fn open(global: &Global, arguments: &AdminOptions) -> Outcome<Self> {
         let place = match &arguments.url {
+            None if means_kubernetes(global, global.is_plugin) => {
+                Box::pin(kubernetes_place(global, arguments)).await?
+            }
             None => local_place(global, arguments).await?,
             Some(url) => Place {
                 url: url.clone(),
-                token_file: arguments.token_file.clone().ok_or_else(|| {
+                token: read_token(arguments.token_file.as_deref().ok_or_else(|| {
                     Failure::usage("--token-file is missing")
                         .remedy("pass --token-file FILE when using --url")
-                })?,
+                })?)?,
                 trust: match &arguments.ca_file {
                     Some(file) => Trust::Authorities(file.clone()),
                     None => Trust::System,
                 },
             },
         };
-        let file = &place.token_file;
-        let token = tim_config::text::read(file)
-            .map_err(|error| Failure::usage(format!("--token-file {}: {error}", file.display())))?;
-        Self::new(&place.url, token.trim(), place.trust)
+        Self::new(&place.url, place.token.trim(), place.trust)
     }
 
     /// Creates a client.
@@ -240,8 +240,31 @@ impl Endpoint {
 /// The admin API's address and credentials.
 struct Place {
     url: String,
-    token_file: PathBuf,
+    token: String,
     trust: Trust,
+}
+
+fn read_token(file: &Path) -> Outcome<String> {
+    tim_config::text::read(file)
+        .map_err(|error| Failure::usage(format!("--token-file {}: {error}", file.display())))
+}
+
+/// Forwards the admin port, and reads the token and TLS trust from the cluster's Secrets.
+async fn kubernetes_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place> {
+    let listener = ForwardedListener::open(global, arguments.cluster.as_deref(), ListenerName::Admin).await?;
+    Ok(Place {
+        url: listener.url("http"),
+        token: match &arguments.token_file {
+            Some(file) => read_token(file)?,
+            None => listener.token().await?,
+        },
+        trust: match &arguments.ca_file {
+            Some(file) => Trust::Authorities(file.clone()),
+            None => trusting_forwarded(&listener, "--ca-file")
+                .await?
+                .map_or(Trust::System, Trust::Found),
+        },
+    })
 }
 
 /// Selects a node of the local cluster, and reads the token and TLS trust from the cluster's files.
@@ -266,7 +289,7 @@ async fn local_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place
     };
     Ok(Place {
         url,
-        token_file: token_file.unwrap_or_else(|| directory.administrator_token()),
+        token: read_token(&token_file.unwrap_or_else(|| directory.administrator_token()))?,
         trust,
     })
 }

@@ -50,8 +50,8 @@ Examples
   tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
   tim split chat --at 262144     split a partition online
 
-status, scale, rebalance, split, move, merge, repartition, recover, backup, rotate, secret and logs also work on
-Kubernetes: kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only there.
+On Kubernetes: kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only
+there; database, restore and url only locally.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 
 /// Run and manage TimCluster, an instant-messaging server with online resharding.
@@ -108,6 +108,9 @@ pub struct Global {
     /// Maximum time to wait, such as 30s or 5m
     #[arg(long, global = true, value_parser = parse_duration, value_name = "DURATION")]
     pub timeout: Option<Duration>,
+    /// Whether the binary was invoked as `kubectl tim`.
+    #[arg(skip)]
+    pub is_plugin: bool,
 }
 
 /// Returns whether the binary was invoked as `kubectl tim`.

@@ -195,13 +195,7 @@ fn describe(arguments: &BenchArguments) -> String {
 impl<'a> Bench<'a> {
     fn of(arguments: &'a BenchArguments, terminal: &Terminal, place: Place) -> Outcome<Self> {
         let addresses = place.server.addresses.clone();
-        let first = addresses.first();
-        let first = first.map(|address| format!("{}:{}", address.host(), address.port()));
-        let key = if arguments.url.is_empty() {
-            String::new()
-        } else {
-            first.unwrap_or_default()
-        };
+        let key = place.key.clone();
         let existing = Existing::read(arguments)?;
         let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait, existing);
         let accounts = if arguments.load == BenchLoad::App {

@@ -24,6 +24,7 @@ use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::servers::{self, LocalServer};
+use crate::target::means_kubernetes;
 use crate::terminal::Terminal;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::path::PathBuf;
@@ -40,8 +41,10 @@ struct Place {
     /// The password that the user supplied.
     password: Option<String>,
     invitation_code: Option<String>,
-    /// The name of a local cluster.
+    /// The cluster's name, unless URLs select the server.
     cluster: Option<String>,
+    /// Identifies a cluster on Kubernetes, whose address differs each time.
+    key: Option<String>,
     shown: String,
 }
 
@@ -55,7 +58,7 @@ impl Place {
         let server = first.map(|address| format!("{}:{}", address.host(), address.port()));
         (
             data_directory().join("chat-accounts.json"),
-            server.unwrap_or_default(),
+            self.key.clone().or(server).unwrap_or_default(),
         )
     }
 
@@ -113,9 +116,27 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
             server: servers::elsewhere(&arguments.url, authorities)?,
             accounts: None,
             cluster: None,
+            key: None,
             password,
             invitation_code: arguments.invitation_code.clone(),
             shown: arguments.url.join(", "),
+        });
+    }
+    if means_kubernetes(global, global.is_plugin) {
+        let (server, listener) = Box::pin(servers::on_kubernetes(
+            global,
+            arguments.cluster.as_deref(),
+            authorities,
+        ))
+        .await?;
+        return Ok(Place {
+            server,
+            accounts: None,
+            password,
+            invitation_code: arguments.invitation_code.clone(),
+            shown: listener.describe(),
+            key: Some(listener.key()),
+            cluster: Some(listener.cluster),
         });
     }
     let found = LocalServer::find(global, arguments.cluster.as_deref()).await?;
@@ -126,6 +147,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         invitation_code: arguments.invitation_code.clone(),
         shown: format!("local cluster {}", found.cluster),
         cluster: Some(found.cluster),
+        key: None,
     })
 }
 

@@ -41,10 +41,11 @@ pub fn main() -> ExitCode {
         let words: Vec<String> = std::env::args().skip(1).collect();
         return finish(&plain, verbs::completion::run_for_kubectl(&plain, &words));
     }
-    let arguments = match Arguments::try_parse() {
+    let mut arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(&plain, refuse(&plain, &error)),
     };
+    arguments.global.is_plugin = arguments::is_kubectl_plugin(&program);
     let terminal = Terminal::new(surroundings, arguments.global.color);
     finish(&terminal, run(&terminal, arguments))
 }
@@ -117,8 +118,7 @@ fn run(terminal: &Terminal, arguments: Arguments) -> Outcome {
 
 /// Runs a subcommand that needs the async runtime. Ctrl-C aborts it, except that `tim up` first stops its cluster.
 fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outcome {
-    let program = std::env::args().next().unwrap_or_default();
-    let plugin = arguments::is_kubectl_plugin(&program);
+    let plugin = global.is_plugin;
     target::refuse_kubernetes(global, plugin, &verb)?;
     // Fails only if a provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();

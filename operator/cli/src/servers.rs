@@ -4,7 +4,7 @@ mod known;
 
 use crate::arguments::Global;
 use crate::failure::{Failure, Outcome};
-use crate::target::{LocalTarget, find_cluster};
+use crate::target::{ForwardedListener, LocalTarget, find_cluster};
 use hyper_rustls::ConfigBuilderExt as _;
 use rand::seq::SliceRandom;
 use rustls::ClientConfig;
@@ -115,6 +115,48 @@ pub fn trusting_shown(
     let known = read(&own).and_then(|authorities| known::trusting(&authorities, &read(&shown)?));
     let known = known.map_err(|why| Failure::usage(format!("{}: {why}", shown.display())))?;
     Ok(Some(known))
+}
+
+/// Returns a TLS configuration that trusts a listener on Kubernetes, if it has TLS.
+///
+/// # Errors
+/// Its Secret is unusable. The remedy names `option`.
+pub async fn trusting_forwarded(
+    listener: &ForwardedListener,
+    option: &str,
+) -> Outcome<Option<Arc<ClientConfig>>> {
+    let config = listener
+        .certificate(option)
+        .await?
+        .map(|pem| known::trusting(&pem, &pem));
+    config.transpose().map_err(|why| {
+        Failure::new(
+            &command_line::FORWARD_FAILED,
+            format!("the listener's certificate: {why}"),
+        )
+        .remedy(format!("pass {option} FILE"))
+    })
+}
+
+/// Returns the server of a cluster on Kubernetes, trusting the CAs in a file, or else the cluster's Secrets.
+///
+/// # Errors
+/// The cluster cannot be reached, or the certificates are unusable.
+pub async fn on_kubernetes(
+    global: &Global,
+    cluster: Option<&str>,
+    authorities: Option<&Path>,
+) -> Outcome<(Server, ForwardedListener)> {
+    let listener = Box::pin(ForwardedListener::open(global, cluster, ListenerName::Client)).await?;
+    let addresses = addresses(&[listener.url("ws") + "/tim"])?;
+    let server = match authorities {
+        Some(_) => trusting(addresses, authorities)?,
+        None => Server {
+            tls: trusting_forwarded(&listener, "--ca").await?,
+            ..Server::at(addresses)
+        },
+    };
+    Ok((server, listener))
 }
 
 /// Returns the server at `urls`, trusting the CAs in a file, or else the system's.

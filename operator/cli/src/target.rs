@@ -3,12 +3,14 @@
 //! An unknown name, directory or context is an error that lists the known ones. It never falls back to a default.
 
 mod admin_status;
+pub mod forward;
 mod kubernetes;
 mod local;
+mod pods;
 mod request;
 mod this_machine;
 
-pub use kubernetes::KubernetesTarget;
+pub use kubernetes::{ForwardedListener, KubernetesTarget};
 pub use local::{LocalTarget, parent_directory, shown_path};
 pub use request::{Destination, Request};
 pub use this_machine::refuse_kubernetes;

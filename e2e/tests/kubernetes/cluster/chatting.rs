@@ -97,9 +97,31 @@ async fn nothing_is_lost_while_the_cluster_grows_to_four_and_shrinks_to_two() ->
         let spread = rebalance(sandbox, &[]).await?;
         anyhow::ensure!(spread["state"] == "balanced", "{spread:#}");
         end("scaled 3, 2, 4, 2", chat).await?;
-        Ok(())
+        administer(sandbox, &cluster).await
     })
     .await
+}
+
+/// The CLI reaches the admin API by itself, and reports what blocks the operator.
+async fn administer(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
+    for (line, expected) in [
+        ("invitations create --note workshop", "-"),
+        ("invitations list", "workshop"),
+        ("bots create helper --output=json", "tim-bot-"),
+    ] {
+        let output = sandbox.tim(&line.split(' ').collect::<Vec<_>>()).await?;
+        anyhow::ensure!(output.stdout.contains(expected), "{line}: {output:?}");
+    }
+    let invalid = serde_json::json!({"config": {"inline": {"sessions": {"per_account_max": -1}}}});
+    cluster.patch(invalid).await?;
+    cluster.until_condition("Reconciled", "False", "TIM-C102").await?;
+    let output = sandbox.tim(&["status", "--output=json"]).await?;
+    let status: serde_json::Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
+    anyhow::ensure!(
+        status["verdict"] == "DEGRADED" && status["code"] == "TIM-C102",
+        "{status:#}"
+    );
+    Ok(())
 }
 
 /// Waits until every node has within 25% of its share, without requesting a run.

@@ -383,4 +383,14 @@ causes! {
         remedy: "check the operator's pod and the namespaces that it watches: kubectl describe pods --all-namespaces --selector app.kubernetes.io/name=tim-operator",
         severity: Stays,
     }
+
+    FORWARD_FAILED = "TIM-L171" {
+        name: "forward_failed",
+        reason: "ForwardFailed",
+        what: "tim cannot reach a node through the API server.",
+        why: "No pod is running, the user may not forward ports, or a proxy before the API server refuses WebSockets.",
+        meaning: "The command has sent nothing to the nodes.",
+        remedy: "check kubectl tim status, and that you may list pods, and get and create pods/portforward",
+        severity: Stays,
+    }
 }

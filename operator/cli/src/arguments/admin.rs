@@ -7,16 +7,16 @@ use std::path::PathBuf;
 /// A node's admin API.
 #[derive(Debug, Clone, Args)]
 pub struct AdminOptions {
-    /// Admin API URL (default: a node of the local cluster)
+    /// Admin API URL (default: a node of the cluster)
     #[arg(long, value_name = "URL")]
     pub url: Option<String>,
-    /// File containing a token with the admin role (default: the local cluster's generated token)
+    /// File containing a token with the admin role (default: the cluster's generated token)
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// CA certificates to trust for https URLs (default: the system CAs, or the local cluster's own)
+    /// CA certificates to trust for https URLs (default: the system CAs, or the cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// Local cluster name; required if there is more than one
+    /// Cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }

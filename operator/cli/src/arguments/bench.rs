@@ -167,10 +167,10 @@ pub struct BenchArguments {
     /// Message text size in bytes
     #[arg(long, default_value_t = 64, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(16..=65_536))]
     pub payload: u32,
-    /// Server URL; repeatable (default: the local cluster's nodes)
+    /// Server URL; repeatable (default: the cluster's nodes)
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,
-    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
+    /// CA certificates to trust for wss URLs (default: the system CAs, or the cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Use existing accounts; a JSON file with the prefix of their numbered names, their password, and optionally domain and rooms
@@ -188,7 +188,7 @@ pub struct BenchArguments {
     /// Server process to measure for memory and CPU time; detected automatically for a local cluster
     #[arg(long, value_name = "PID")]
     pub server_pid: Vec<u32>,
-    /// Local cluster name; required if there is more than one
+    /// Cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }

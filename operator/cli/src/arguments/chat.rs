@@ -9,10 +9,10 @@ pub struct LoginArguments {
     /// Your account name
     #[arg(long = "as", value_name = "NAME")]
     pub account: String,
-    /// Server URL (default: the local cluster's nodes)
+    /// Server URL (default: the cluster's nodes)
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,
-    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
+    /// CA certificates to trust for wss URLs (default: the system CAs, or the cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Read the password from the first line of FILE; use - for standard input
@@ -27,7 +27,7 @@ pub struct LoginArguments {
     /// File with this device's private keys (default: in .tim, or with --url in ~/.local/share/tim)
     #[arg(long, value_name = "FILE")]
     pub device_file: Option<PathBuf>,
-    /// Local cluster name; required if there is more than one
+    /// Cluster name; required if there is more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }

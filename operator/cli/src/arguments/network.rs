@@ -69,16 +69,16 @@ pub struct FindArguments {
     /// Your account name (default: one that has joined the network from this machine)
     #[arg(long = "as", value_name = "NAME")]
     pub account: Option<String>,
-    /// Server URL (default: the local cluster's nodes)
+    /// Server URL (default: the cluster's nodes)
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,
-    /// CA certificates to trust for wss URLs (default: the system CAs, or the local cluster's own)
+    /// CA certificates to trust for wss URLs (default: the system CAs, or the cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Read the password from the first line of FILE; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Local cluster name
+    /// Cluster name
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
 }

@@ -3,6 +3,7 @@
 use crate::arguments::{BenchArguments, Global};
 use crate::failure::Outcome;
 use crate::servers::{self, LocalServer};
+use crate::target::means_kubernetes;
 use std::path::PathBuf;
 use tim_client::{Address, Server};
 use tim_local::directory::ClusterDirectory;
@@ -14,6 +15,8 @@ pub(super) struct Place {
     /// Its addresses and TLS trust.
     pub(super) server: Server,
     pub(super) accounts_file: PathBuf,
+    /// The server's key in that file, if the file serves several.
+    pub(super) key: String,
     pub(super) pids: Vec<u32>,
     /// Set if the target is a local cluster.
     pub(super) folder: Option<ClusterDirectory>,
@@ -30,14 +33,33 @@ pub(super) struct LocalNode {
 
 impl Place {
     pub(super) async fn find(global: &Global, arguments: &BenchArguments) -> Outcome<Self> {
-        if arguments.url.is_empty() {
+        let authorities = arguments.ca.as_deref();
+        let (shown, key, server) = if !arguments.url.is_empty() {
+            let server = servers::elsewhere(&arguments.url, authorities)?;
+            let first = server.addresses.first();
+            let key = first.map(|address| format!("{}:{}", address.host(), address.port()));
+            (arguments.url.join(", "), key.unwrap_or_default(), server)
+        } else if means_kubernetes(global, global.is_plugin) {
+            let (server, listener) = Box::pin(servers::on_kubernetes(
+                global,
+                arguments.cluster.as_deref(),
+                authorities,
+            ))
+            .await?;
+            (
+                format!("{}, one node through the API server", listener.describe()),
+                listener.key(),
+                server,
+            )
+        } else {
             return Self::local(global, arguments).await;
-        }
+        };
         let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
         let data = std::env::var_os("XDG_DATA_HOME").map_or_else(|| home.join(".local/share"), PathBuf::from);
         Ok(Self {
-            shown: arguments.url.join(", "),
-            server: servers::elsewhere(&arguments.url, arguments.ca.as_deref())?,
+            shown,
+            server,
+            key,
             accounts_file: data.join("tim").join("bench-accounts.json"),
             pids: arguments.server_pid.clone(),
             folder: None,
@@ -53,6 +75,7 @@ impl Place {
             shown: format!("local cluster {}", found.cluster),
             server: found.trusting(arguments.ca.as_deref())?,
             accounts_file: found.accounts_file("bench-accounts.json")?,
+            key: String::new(),
             pids,
             nodes: found.seen.nodes.iter().filter_map(LocalNode::of).collect(),
             folder: Some(found.folder),

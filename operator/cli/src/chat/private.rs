@@ -34,6 +34,11 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
                 .remedy("reset it with tim chat --encrypt --reset-identity, which ends all private contacts"),
         );
     }
+    if login.url.is_empty() && crate::target::means_kubernetes(global, global.is_plugin) {
+        let failure =
+            Failure::usage("private contacts connect to the URL that you use, so it must be public");
+        return Err(failure.remedy("pass the cluster's public URL with --url"));
+    }
     if let Some(invitation) = peer.filter(|peer| is_invitation(peer)) {
         inspect(invitation).map_err(failure)?;
     }

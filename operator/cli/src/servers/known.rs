@@ -1,5 +1,5 @@
-//! Certificate pinning for a local cluster whose listener has an externally issued certificate. That certificate may
-//! name another host or come from an unknown CA, so it is pinned from the cluster's own files.
+//! Certificate pinning for a cluster whose listener has an externally issued certificate. That certificate may
+//! name another host or come from an unknown CA, so it is pinned from the cluster's own files or Secrets.
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};

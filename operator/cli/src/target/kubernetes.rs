@@ -2,10 +2,14 @@
 
 mod backups;
 mod inspect;
+mod listener;
 mod volumes;
+
+pub use listener::ForwardedListener;
 
 use super::admin_status::AdminStatus;
 use super::local::{condition_observation, repartition_observations};
+use super::pods::{is_ready, runs_for, selector};
 use super::{ClusterKeys, Request, Target};
 use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
@@ -296,33 +300,6 @@ impl KubernetesTarget {
         let answer = tokio::time::timeout(limit, self.client.request::<AdminStatus>(request)).await;
         answer.ok()?.ok().map(AdminStatus::reply)
     }
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let mut conditions = pod
-        .status
-        .iter()
-        .flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
-/// Selects a cluster's objects. The instance label alone also matches those of a Helm release with the same name.
-fn selector(cluster: &str) -> ListParams {
-    let labels = format!(
-        "{}={},{}={cluster}",
-        labels::LABEL_NAME,
-        labels::NAME,
-        labels::LABEL_INSTANCE
-    );
-    ListParams::default().labels(&labels)
-}
-
-/// Returns the uptime of a pod's container.
-fn runs_for(pod: &Pod) -> Option<Duration> {
-    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let running = statuses.first()?.state.as_ref()?.running.as_ref()?;
-    let started = running.started_at.as_ref()?.0;
-    Duration::try_from(Timestamp::now().duration_since(started)).ok()
 }
 
 fn replicas_patch(replicas: i32) -> serde_json::Value {

@@ -2,12 +2,12 @@
 //! equivalent command, rather than act on a local cluster by accident.
 
 use super::means_kubernetes;
-use crate::arguments::{AdminOptions, Global, LoginArguments, NetworkAction, Verb};
+use crate::arguments::{Global, Verb};
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 use tim_plan::names;
 
-/// Refuses a local-only subcommand if the options select Kubernetes. Most are allowed with `--url`.
+/// Refuses a local-only subcommand if the options select Kubernetes.
 ///
 /// # Errors
 /// The options select Kubernetes, and the subcommand needs a local cluster (exit 2).
@@ -40,20 +40,6 @@ fn kubectl(global: &Global) -> String {
 /// Returns the subcommand's name and its Kubernetes equivalent, or `None` if it supports Kubernetes.
 fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     let or_placeholder = |cluster: &Option<String>| cluster.clone().unwrap_or_else(|| "CLUSTER".to_owned());
-    let forwarded = |service: &str, port: u16, url: &str| {
-        format!("{kubectl} port-forward service/{service} {port}, then rerun this command with --url {url}")
-    };
-    let to_clients = |cluster: &Option<String>| {
-        let service = names::client_service(&or_placeholder(cluster));
-        forwarded(&service, 5080, "ws://127.0.0.1:5080/tim")
-    };
-    let without_url =
-        |name, login: &LoginArguments| login.url.is_empty().then(|| (name, to_clients(&login.cluster)));
-    let without_admin_url = |name, admin: &AdminOptions| {
-        let service = names::admin_service(&or_placeholder(&admin.cluster));
-        let how = forwarded(&service, 5082, "http://127.0.0.1:5082");
-        admin.url.is_none().then_some((name, how))
-    };
     match verb {
         Verb::Up(up) => Some(("tim up", format!("{kubectl} apply{}", files(&up.files)))),
         Verb::Down(down) => {
@@ -81,20 +67,6 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             let service = names::client_service(&or_placeholder(&url.cluster));
             Some(("tim url", format!("{kubectl} get service {service}")))
         }
-        Verb::Chat(chat) => without_url("tim chat", &chat.login),
-        Verb::Network(network) => match &network.action {
-            NetworkAction::Join(join) => without_url("tim network", &join.login),
-            NetworkAction::Leave(login) => without_url("tim network", login),
-            NetworkAction::Find(find) => without_url("tim network", &find.login()),
-        },
-        Verb::Export(export) => without_url("tim export", &export.login),
-        Verb::Import(import) => without_url("tim import", &import.login),
-        Verb::Bench(bench) if bench.url.is_empty() => Some(("tim bench", to_clients(&bench.cluster))),
-        Verb::Accounts(accounts) if !accounts.dry_run => without_admin_url("tim accounts", &accounts.admin),
-        Verb::Bots(bots) => without_admin_url("tim bots", bots.action.admin()),
-        Verb::BulkImport(import) => without_admin_url("tim bulk-import", &import.admin),
-        Verb::Invitations(invitations) => without_admin_url("tim invitations", invitations.action.admin()),
-        Verb::Tenants(tenants) => without_admin_url("tim tenants", tenants.action.admin()),
         _ => None,
     }
 }
@@ -130,17 +102,6 @@ mod tests {
             ("tim up chat.yaml", "apply -f chat.yaml"),
             ("tim database remove chat d2", "edit timcluster chat"),
             ("tim url --cluster chat", "get service chat"),
-            (
-                "tim chat --as alice bob --cluster chat",
-                "port-forward service/chat 5080",
-            ),
-            ("tim bots create helper --cluster chat", "service/chat-admin 5082"),
-            ("tim invitations list --cluster chat", "service/chat-admin 5082"),
-            ("tim bench", "--url ws://127.0.0.1:5080/tim"),
-            (
-                "tim accounts import a --token-file t --cluster chat",
-                "port-forward service/chat-admin 5082",
-            ),
         ];
         for (line, instead) in expected {
             for options in ["--context prod -n team", "--context prod", "-n team"] {

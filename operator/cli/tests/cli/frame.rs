@@ -495,13 +495,15 @@ fn as_a_plugin_of_kubectl_it_acts_on_kubernetes() {
 #[test]
 fn context_option_never_selects_local_cluster() {
     let place = stopped_cluster();
-    for call in [&["down", "chat"][..], &["up", "chat.yaml"], &["url"], &["bench"]] {
+    let (instead, selected) = ("kubectl --context prod ", "cannot load the kubeconfig");
+    for (call, expected) in [
+        (&["down", "chat"][..], instead),
+        (&["up", "chat.yaml"], instead),
+        (&["url"], instead),
+        (&["bench"], selected),
+    ] {
         let output = place.tim(call).args(["--context", "prod"]).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "tim {call:?}");
-        assert!(
-            text(&output).contains("kubectl --context prod "),
-            "{}",
-            text(&output)
-        );
+        assert!(text(&output).contains(expected), "{}", text(&output));
     }
 }

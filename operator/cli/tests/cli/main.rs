@@ -10,6 +10,7 @@ mod common;
 mod data_centers;
 mod federation;
 mod frame;
+mod kubernetes;
 mod proxy;
 mod public_host;
 mod released;

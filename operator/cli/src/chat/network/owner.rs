@@ -158,7 +158,7 @@ impl Owner {
         let local = LocalDirectory::of(&parent_directory(global)).root().to_owned();
         let [local, elsewhere] =
             [local, data_directory()].map(|root| root.join("addresses.d").join(address).join("device.json"));
-        let is_local = local.exists() || (self.place.cluster.is_some() && !elsewhere.exists());
+        let is_local = local.exists() || (self.place.accounts.is_some() && !elsewhere.exists());
         let default = if is_local { local } else { elsewhere };
         KeyFiles {
             device: login.device_file.clone().unwrap_or(default),

@@ -23,6 +23,7 @@ fn global() -> Global {
         output: crate::output::OutputFormat::Table,
         color: ColourChoice::Never,
         timeout: None,
+        is_plugin: false,
     }
 }
 
