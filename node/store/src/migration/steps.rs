@@ -36,6 +36,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0009_mailboxes_and_quotas"),
     step!("m0010_timeline"),
     step!("m0011_journal"),
+    step!("m0012_rewinds"),
 ];
 
 impl Step {

@@ -14,7 +14,7 @@ use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
 /// Tables that are defined only by the steps.
-const OWN: [&str; 10] = [
+const OWN: [&str; 11] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
@@ -23,6 +23,7 @@ const OWN: [&str; 10] = [
     "tim_fence",
     "tim_journal",
     "tim_migration",
+    "tim_rewind",
     "tim_storage_key",
     "tim_timeline",
 ];

@@ -33,10 +33,11 @@ const MESSAGES_PER_ROUND: usize = 10;
 const LATER_MS: i64 = 4_000_000_000_000;
 /// Tables and aliases that may be scanned: they have one row per range, one per pending deletion, or the 200
 /// conversations of a page. The subquery of a limited count is not a table.
-const SMALL: [&str; 8] = [
+const SMALL: [&str; 9] = [
     "f",
     "tim_fence",
     "tim_storage_key",
+    "tim_rewind",
     "tim_timeline",
     "tim_account_deletion",
     "page",
