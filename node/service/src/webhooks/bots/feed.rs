@@ -75,7 +75,7 @@ fn identified(mut event: Value, entry: &Entry) -> Value {
 
 /// Returns the event of another account's entry, without its content.
 fn event_of(entry: &Entry, bot: &AccountId) -> Option<Value> {
-    if entry.sender == *bot || !entry.shown_to(bot) {
+    if entry.sender == *bot || entry.is_imported() || !entry.shown_to(bot) {
         return None;
     }
     let room = || Some(stored_message(entry, bot, false)?.room_tid?.node);
@@ -385,5 +385,30 @@ impl Feed {
         let endpoint = (self.webhook.url.as_str(), Some(self.webhook.secret.as_bytes()));
         let body = body.to_string().into_bytes();
         Box::pin(self.poster.post(&self.runtime, endpoint, Vec::new(), body)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn imported_message_is_no_event() {
+        use tim_core::id::{DeviceClass, MessageKey, Seq};
+        let bot = AccountId::new("bot").unwrap();
+        let entry = |key| Entry {
+            seq: Seq(1),
+            mid: None,
+            kind: EntryKind::Message,
+            key,
+            sender: AccountId::new("person").unwrap(),
+            sender_class: DeviceClass(0),
+            client_id: None,
+            timestamp_ns: 1,
+            audience: Vec::new(),
+            body: Default::default(),
+        };
+        assert!(event_of(&entry(MessageKey::default()), &bot).is_some());
+        assert!(event_of(&entry(MessageKey::imported([0; 16], "1")), &bot).is_none());
     }
 }
