@@ -254,6 +254,7 @@ impl Transaction {
             let candidate = candidate.filter(|(candidate, _)| expires_signed || !candidate.is_signed);
             if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
                 candidate.kept_from = self.count(&candidate).await?;
+                candidate.kept_from = Box::pin(self.by_time(&candidate)).await?;
                 if candidate.goes(seq, timestamp_ns, None, now_ns) {
                     candidate.addresses = Box::pin(self.waiting_addresses(&candidate)).await;
                     candidates.push(candidate);
@@ -295,6 +296,34 @@ impl Transaction {
         let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
         let seq = rows.first().map(|row| read::number(row, 0)).transpose();
         Ok(seq.map_err(|error| self.database.error(error))?.unwrap_or(0))
+    }
+
+    /// Lowers `kept_from` to the first message that is newer than a kept one. An import can have appended old messages before
+    /// the limit was set, and they must not displace it.
+    async fn by_time(&self, candidate: &Candidate) -> Result<u64, StoreError> {
+        // Events are stored as they arrive, and another cluster chooses their times.
+        if candidate.kept_from <= 1 || candidate.is_replicated {
+            return Ok(candidate.kept_from);
+        }
+        let messages = format!(
+            "FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({})",
+            read::kinds(EntryKind::is_message),
+        );
+        let text = format!(
+            "SELECT seq {messages} AND seq < ? AND timestamp_ns > (SELECT MIN(timestamp_ns) {messages} AND seq >= ?) \
+             ORDER BY seq LIMIT 1"
+        );
+        let mut values: Vec<sea_orm::Value> = vec![
+            candidate.slot.into(),
+            candidate.conversation.to_vec().into(),
+            candidate.kept_from.cast_signed().into(),
+        ];
+        values.extend_from_within(..);
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let seq = rows
+            .first()
+            .map_or(Ok(candidate.kept_from), |row| read::number(row, 0));
+        seq.map_err(|error| self.database.error(error))
     }
 
     /// Deletes a batch of a conversation's expired entries, and returns their number.

@@ -1,7 +1,7 @@
 //! Decodes result columns.
 
 use sea_orm::{DbErr, QueryResult};
-use tim_core::conversation::{ConversationState, Relations};
+use tim_core::conversation::{ConversationState, EntryKind, Relations};
 use tim_core::id::{Seq, Version};
 
 use crate::keys::RowKey;
@@ -12,6 +12,12 @@ pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns
 
 /// The number of [`ENTRY_COLUMNS`].
 pub(crate) const ENTRY_COLUMN_COUNT: usize = 5;
+
+/// Returns the codes of some kinds of entries as an SQL list.
+pub(crate) fn kinds(is_wanted: fn(EntryKind) -> bool) -> String {
+    let kinds = EntryKind::all().filter(|kind| is_wanted(*kind));
+    Vec::from_iter(kinds.map(|kind| kind.to_code().to_string())).join(", ")
+}
 
 fn damaged(what: &'static str) -> DbErr {
     DbErr::Type(what.to_owned())
