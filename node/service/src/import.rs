@@ -1,9 +1,10 @@
-//! The bulk import: checks a batch of records in order, then writes accounts, list entries and conversations.
+//! The bulk import: checks a batch of records, then writes accounts, list entries and conversations.
 //!
 //! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md` has the design.
 
 mod batch;
 mod directory;
+mod lookup;
 mod messages;
 mod state;
 
@@ -17,7 +18,7 @@ use state::State;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
 use tim_core::feature::Feature;
-use tim_import_format::{BatchResult, Mode, Outcome, Record};
+use tim_import_format::{BatchResult, Mode, Options, Outcome, Record};
 use tim_node_runtime::Runtime;
 use tim_wire::ErrorCode;
 use tokio::sync::OwnedSemaphorePermit;
@@ -75,7 +76,7 @@ impl Importer {
 
     /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].
     #[crate::boxed]
-    pub async fn import(&self, body: &[u8], mode: Mode) -> Result<BatchResult, Error> {
+    pub async fn import(&self, body: &[u8], mode: Mode, options: Options) -> Result<BatchResult, Error> {
         let lines = lines(body)?;
         let (mut records, mut invalid) = (Vec::with_capacity(lines.len()), Vec::new());
         for (index, line) in lines.iter().enumerate() {
@@ -84,8 +85,14 @@ impl Importer {
                 Err(reason) => invalid.push((index, reason)),
             }
         }
+        records.sort_by_key(|(_, record)| match record {
+            Record::Account(account) if account.password_hash.is_some() => 0,
+            Record::Account(_) => 1,
+            Record::Room(_) => 2,
+            _ => 3,
+        });
         let directory = Directory::load(self, &records, mode).await?;
-        let mut batch = Batch::new(self, directory, mode, lines.len());
+        let mut batch = Batch::new(self, directory, (mode, options), lines.len());
         for (index, reason) in invalid {
             batch.note(index, Outcome::Refused, reason);
         }
@@ -118,7 +125,7 @@ impl Importer {
         };
         let directory = Directory::load(self, &records, Mode::Apply).await?;
         let addressed = messages::address(self, &directory, &mut References::default(), message);
-        let mut batch = Batch::new(self, directory, Mode::Apply, 1);
+        let mut batch = Batch::new(self, directory, (Mode::Apply, Options::default()), 1);
         let stored = match addressed {
             Ok(addressed) => {
                 let file = addressed.file.ok_or_else(no_file)?;

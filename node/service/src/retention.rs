@@ -41,7 +41,7 @@ impl ScanStats {
 }
 
 /// Converts the configuration to the store's units.
-fn retention(config: &tim_config::Retention) -> Retention {
+pub(crate) fn retention(config: &tim_config::Retention) -> Retention {
     let set = |value: u64| (value > 0).then_some(value);
     let nanoseconds = |seconds: u64| {
         let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);

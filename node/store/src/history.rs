@@ -9,7 +9,7 @@ mod forward;
 mod search;
 mod walk;
 
-use tim_core::conversation::{Entry, Replica, Windows};
+use tim_core::conversation::{Entry, EntryKind, Replica, Windows};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_core::placement;
@@ -237,31 +237,54 @@ impl Transaction {
         newest: Seq,
         moment_ns: i64,
     ) -> Result<Seq, StoreError> {
-        let mut search = MomentSearch::new(newest, moment_ns);
+        let search = MomentSearch::new(newest, moment_ns);
+        let (found, met_notice) = self.search_moment(conversation, search.places(), search).await?;
+        if !met_notice {
+            return Ok(found);
+        }
+        // Imported messages may follow a newer notice. Times rise from the beginning of each of their runs to that of the next.
+        let mut beginnings = Box::pin(self.runs_of(conversation)).await?.beginnings();
+        beginnings.retain(|seq| found < *seq && *seq <= newest);
+        if beginnings.is_empty() {
+            return Ok(found);
+        }
+        let search = MomentSearch::new(newest, moment_ns);
+        Ok(found.max(self.search_moment(conversation, beginnings, search).await?.0))
+    }
+
+    /// Runs a search whose first round reads `places`. Also returns whether the entry after its result is no message.
+    async fn search_moment(
+        &self,
+        conversation: &ConversationId,
+        mut places: Vec<Seq>,
+        mut search: MomentSearch,
+    ) -> Result<(Seq, bool), StoreError> {
         let key = self.database.keys().conversation(conversation);
         let slot = i64::from(placement::slot(&conversation.0).0);
         let text = format!(
-            "SELECT k.place, m.timestamp_ns FROM {keys} {join} tim_message m ON m.slot = k.slot \
+            "SELECT k.place, m.timestamp_ns, m.kind FROM {keys} {join} tim_message m ON m.slot = k.slot \
              AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.place",
             keys = key_rows(self.engine(), &BY_CONVERSATION),
             join = join(self.engine()),
         );
-        loop {
-            let places = search.places();
-            if places.is_empty() {
-                return Ok(search.found());
-            }
+        let mut notices = Vec::new();
+        while !places.is_empty() {
             let mut keys = KeyRows::new();
             for place in &places {
                 keys.row().number(place.0 as i64).number(slot).bytes(&key);
             }
             let what = summary("SELECT", MESSAGE.name);
             let rows = self.rows(what, &text, vec![keys.finish()]).await?;
-            let times = rows
-                .iter()
-                .map(|row| Ok((Seq(read::number(row, 0)?), row.try_get_by_index::<i64>(1)?)))
-                .collect::<Result<Vec<_>, _>>();
-            search.narrow(&places, &times.map_err(|error| self.database.error(error))?);
+            let (mut times, error) = (Vec::new(), |error| self.database.error(error));
+            for row in &rows {
+                let place = Seq(read::number(row, 0).map_err(error)?);
+                times.push((place, row.try_get_by_index::<i64>(1).map_err(error)?));
+                let kind = EntryKind::from_code(row.try_get_by_index(2).map_err(error)?);
+                notices.extend((!kind.is_some_and(EntryKind::is_message)).then_some(place));
+            }
+            search.narrow(&places, &times);
+            places = search.places();
         }
+        Ok((search.found(), notices.contains(&search.found().next())))
     }
 }

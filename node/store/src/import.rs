@@ -3,6 +3,7 @@
 //! It takes the locks of a group commit and raises the version, so a home that holds the conversation reloads it. It writes no
 //! outbox event and no push notice.
 
+mod compare;
 mod load;
 
 use std::sync::Arc;
@@ -25,12 +26,13 @@ use crate::sql::marks::CONVERSATION_KINDS;
 use crate::statement::{Cell, KeyRows, Row};
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
+pub use compare::{GAP_MESSAGES_MAX, Gap};
 use load::Versions;
 
 /// Messages that are encrypted before other tasks get a turn.
 const MESSAGES_PER_TURN: usize = 64;
 
-/// The changes to one conversation, in order. Each account's list must already hold the conversation.
+/// The changes to one conversation. Each account's list must already hold the conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConversationImport {
     pub conversation: ConversationId,
@@ -45,6 +47,8 @@ pub struct ImportOptions {
     pub writes: bool,
     /// Returns a body as a reply to a message. The store does not know the format of bodies.
     pub quote: fn(&Bytes, Mid) -> Bytes,
+    /// Returns whether a stored body has the content of a record's.
+    pub is_same: fn(&Bytes, &Bytes) -> bool,
 }
 
 /// A conversation's changes with the parts that every attempt reuses.
@@ -163,6 +167,10 @@ impl ImportOptions {
 impl Transaction {
     async fn imported_runs(&mut self, epoch: Epoch, id: &ConversationId) -> Result<Runs, StoreError> {
         self.admit_one(&id.0, epoch, Access::Read).await?;
+        self.runs_of(id).await
+    }
+
+    pub(crate) async fn runs_of(&self, id: &ConversationId) -> Result<Runs, StoreError> {
         let conversation = self.database.keys().conversation(id);
         let system = self.database.keys().account(&AccountId::system());
         let mut keys = KeyRows::new();
@@ -184,7 +192,7 @@ impl Transaction {
             .collect();
         order.sort_unstable_by_key(|index| (prepared[*index].slot, prepared[*index].key));
         let ordered: Vec<&Prepared> = order.iter().map(|index| &prepared[*index]).collect();
-        let loaded = Box::pin(self.load_imports(&ordered, options.access())).await?;
+        let loaded = Box::pin(self.load_imports(&ordered, options)).await?;
         let mut results: Vec<Admitted<Vec<Verdict>>> = Vec::with_capacity(admitted.len());
         results.extend(admitted.into_iter().map(|admitted| admitted.map(|()| Vec::new())));
         let mut writes = Writes::default();

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration as causes;
-use tim_import_format::{BatchResult, LINE_BYTES_MAX, Mode};
+use tim_import_format::{BatchResult, LINE_BYTES_MAX, Late, Lookup, LookupResult, Mode, Options};
 use tim_node_service::attachments::UploadBody;
 use utoipa::ToSchema;
 
@@ -22,11 +22,26 @@ const FILE_RECORD_BYTES_MAX: usize = 64 << 10;
 const FILE_RECORD_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct BatchOptions {
     mode: Option<String>,
+    late: Option<String>,
+    held: Option<bool>,
+    fallback_domain: Option<String>,
 }
 
 impl BatchOptions {
+    fn options(self) -> Result<Options, Problem> {
+        let late = self.late.as_deref().map(str::parse::<Late>).transpose();
+        Ok(Options {
+            late: late
+                .map_err(|cause| Problem::field("late", cause))?
+                .unwrap_or_default(),
+            is_held: self.held.unwrap_or_default(),
+            fallback_domain: self.fallback_domain,
+        })
+    }
+
     fn mode(&self) -> Result<Mode, Problem> {
         let name = self.mode.as_deref().unwrap_or(Mode::Apply.as_str());
         let mut modes = [Mode::Apply, Mode::Validate, Mode::Compare].into_iter();
@@ -42,10 +57,13 @@ pub(super) struct FileOptions {
 
 /// Imports, validates or compares a batch of records.
 ///
-/// The call is idempotent, and causes no delivery, push or webhook. A refused line does not affect the others. Wait for the
-/// result before sending a batch that refers to this one or continues one of its conversations. `tim bulk-import` does that.
+/// The call is idempotent, and causes no delivery, push or webhook. Send all records of a relation in one batch, and each
+/// conversation's batches one after another in the order of time. `tim bulk-import` does that.
 #[utoipa::path(post, path = "/api/v1/import", tag = "import", operation_id = "importRecords",
-    params(("mode" = Option<String>, Query, description = "`apply` (the default), `validate` or `compare`. Only `apply` writes.")),
+    params(("mode" = Option<String>, Query, description = "`apply` (the default), `validate` or `compare`. Only `apply` writes."),
+        ("late" = Option<String>, Query, description = "For a message that is older than its conversation's newest: `refuse` (the default), `skip` or `append`."),
+        ("held" = Option<bool>, Query, description = "Whether the first line's conversation waits for a message that an earlier batch has refused."),
+        ("fallbackDomain" = Option<String>, Query, description = "The domain of accounts that are given by ID and have none.")),
     request_body(content = String, content_type = "application/x-ndjson",
         description = "One record per line, as in docs/reference/import.md. At most 10000 lines and 12 MiB."),
     responses((status = 200, description = "The outcome of each line.", body = BatchResult), OrProblem))]
@@ -55,22 +73,47 @@ pub(super) async fn records(
     body: Body,
 ) -> Result<Json<BatchResult>, Problem> {
     let service = Arc::clone(&caller.service);
-    let mode = options.mode()?;
+    let (mode, options) = (options.mode()?, options.options()?);
     let permit = service.importer.admit_import()?;
-    let lines = axum::body::to_bytes(body, LINE_BYTES_MAX).await.map_err(|_| {
-        let observed =
-            format!("the batch exceeds {LINE_BYTES_MAX} bytes or is truncated; send fewer records");
-        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
-    })?;
+    let lines = whole(body).await?;
     let work = async move {
         let _permit = permit;
-        service.importer.import(&lines, mode).await.map_err(Problem::from)
+        service
+            .importer
+            .import(&lines, mode, options)
+            .await
+            .map_err(Problem::from)
     };
     let result = match mode {
         Mode::Apply => caller.change("import_records", Concerned::default(), work),
         Mode::Validate | Mode::Compare => caller.read("check_import", work),
     };
     Ok(Json(result.await?))
+}
+
+async fn whole(body: Body) -> Result<Bytes, Problem> {
+    axum::body::to_bytes(body, LINE_BYTES_MAX).await.map_err(|_| {
+        let observed =
+            format!("the batch exceeds {LINE_BYTES_MAX} bytes or is truncated; send fewer records");
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
+    })
+}
+
+/// Maps the names and message IDs of an import's source to the cluster's.
+#[utoipa::path(post, path = "/api/v1/import/lookup", tag = "import", operation_id = "importLookup",
+    request_body = Lookup,
+    responses((status = 200, description = "One result per item.", body = LookupResult), OrProblem))]
+pub(super) async fn lookup(caller: Caller<Admin>, body: Body) -> Result<Json<LookupResult>, Problem> {
+    let service = Arc::clone(&caller.service);
+    let permit = service.importer.admit_import()?;
+    let lookup = serde_json::from_slice::<Lookup>(&whole(body).await?);
+    let lookup =
+        lookup.map_err(|error| Problem::field("body", &format!("is invalid: {:.200}", error.to_string())))?;
+    let work = async move {
+        let _permit = permit;
+        service.importer.look_up(lookup).await.map_err(Problem::from)
+    };
+    Ok(Json(caller.read("check_import", work).await?))
 }
 
 /// Uploads the file of a message that a later batch imports.

@@ -32,6 +32,7 @@ routes! {
     accounts::find:                     Read,    OwnTenant, NoBots;
     import::import:                     Admin,   NoTenants, NoBots;
     bulk_import::records:               Admin,   NoTenants, NoBots;
+    bulk_import::lookup:                Admin,   NoTenants, NoBots;
     bulk_import::file:                  Admin,   NoTenants, NoBots, streaming;
     invitation_codes::create:           Admin,   NoTenants, NoBots;
     invitation_codes::list:             Read,    NoTenants, NoBots;

@@ -11,12 +11,15 @@
 //! A repeated import changes a state only while it is as last imported.
 
 mod decide;
+mod log;
 mod marks;
 mod members;
+mod messages;
+mod relations;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use decide::decide;
 pub use marks::{Runs, Unread};
@@ -50,6 +53,12 @@ pub enum Change {
         /// Its file has not been uploaded.
         lacks_file: bool,
     },
+    /// Stands for a refused message. Later ones wait, so that it can still take its place once it is corrected.
+    Hold {
+        sent_ns: i64,
+    },
+    /// Requests the position of a message.
+    Locate(MessageKey),
     Read {
         account: AccountId,
         first_unread: Option<MessageKey>,
@@ -85,8 +94,18 @@ pub enum Verdict {
     Unchanged,
     /// The state was set or changed in this cluster, and stays.
     Kept,
+    /// A block or ban from an earlier import stays, because no record lifts it.
+    StillBlocked,
+    /// Another change of the same relation takes precedence.
+    Overridden,
     /// Retention has deleted the message, or later ones.
     Expired,
+    /// [`Late::Skip`] applies.
+    LeftOut,
+    /// The stored message has another sender or content. An edit may explain that.
+    Differs(Seq),
+    /// The response to [`Change::Locate`].
+    At(Option<Seq>),
     /// The room has been cancelled.
     Cancelled,
     Refused(Obstacle),
@@ -112,23 +131,66 @@ pub enum Obstacle {
     TooManyManagers,
     #[error("role: the founder is always a member; name another founder in the room's record")]
     Founder,
-    #[error("id: a message of this conversation with another time has this ID; make the IDs unique")]
+    #[error(
+        "id: a stored message of this conversation has this ID, but another time, sender or content; make the IDs unique or, if the source has edited it, erase it here"
+    )]
     OtherMessage,
+    #[error(
+        "another record of the batch has the same ID and other values; remove one, or make the IDs unique"
+    )]
+    Duplicate,
+    #[error("one record ends this relation and another states it; keep only the present state")]
+    Contradiction,
+    #[error(
+        "sentAt: the conversation already has a newer message; import into an empty cluster, or pass --late skip or --late append"
+    )]
+    Late,
+    #[error(
+        "sentAt: the conversation already has a newer entry, and retention needs entries in the order of time; import into an empty cluster, or pass --late skip"
+    )]
+    LateForRetention,
+    #[error(
+        "sentAt: the room hides its history and already has a newer entry, so later members could read this message; import into an empty cluster, or pass --late skip"
+    )]
+    LateForHiddenHistory,
+    #[error(
+        "it waits, like the rest of its conversation, for an earlier message that was refused; correct or remove that one, or pass --late skip"
+    )]
+    Waiting,
     #[error("file: it has not been uploaded; use tim bulk-import, or POST /api/v1/import/files first")]
     NoFile,
     #[error(
-        "firstUnread: no imported message of this conversation has this ID; put the record after the messages"
+        "firstUnread: no imported message of this conversation has this ID; import that message, or correct the ID"
     )]
     NoMessage,
 }
 
+/// What to do with a message that is older than one that its conversation already has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Late {
+    #[default]
+    Refuse,
+    Skip,
+    /// Stores it at the end, unless retention or hidden history depends on the order.
+    Append,
+}
+
+/// The retention policy of one kind of conversation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// Unix nanoseconds.
+    pub expired_before_ns: Option<i64>,
+    pub entries_max: Option<u64>,
+}
+
 /// The settings of a decision.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Rules {
     /// The maximum number of members of a room.
     pub members_max: u32,
-    /// Whether a block satisfies a friendship's record. A later batch may hold the record of that block.
-    pub is_comparison: bool,
+    pub late: Late,
+    pub direct: Limits,
+    pub room: Limits,
 }
 
 /// The rows that were read under the conversation's lock.
@@ -146,6 +208,25 @@ pub struct Found {
     pub known: BTreeMap<MessageKey, (Seq, i64)>,
     /// The last entry that retention has deleted.
     pub trimmed: Seq,
+    /// The timestamp of the entry after `trimmed`, if that is not 0.
+    pub oldest_ns: Option<i64>,
+    /// The timestamp of the newest message outside the [`Runs`]. Needed only if [`Self::has_late`].
+    pub sent_here_ns: i64,
+    /// The indexes of the changes whose stored message has another sender or content, and is not erased.
+    pub differing: BTreeSet<usize>,
+}
+
+impl Found {
+    /// Returns whether a new message among `changes` is not later than every entry.
+    #[must_use]
+    pub fn has_late(&self, changes: &[Change]) -> bool {
+        let is_late = |entry: &Entry| {
+            entry.timestamp_ns <= self.state.last_timestamp_ns && !self.known.contains_key(&entry.key)
+        };
+        changes
+            .iter()
+            .any(|change| matches!(change, Change::Message { entry, .. } if is_late(entry)))
+    }
 }
 
 /// A message to insert.
@@ -177,7 +258,11 @@ impl Change {
     pub fn member(&self) -> Option<&AccountId> {
         match self {
             Self::Room { founder: account, .. } | Self::Member { account, .. } => Some(account),
-            Self::Relation { .. } | Self::Message { .. } | Self::Read { .. } => None,
+            Self::Relation { .. }
+            | Self::Message { .. }
+            | Self::Read { .. }
+            | Self::Hold { .. }
+            | Self::Locate(_) => None,
         }
     }
 
@@ -187,7 +272,10 @@ impl Change {
         match self {
             Self::Message { entry, reply_to, .. } => [Some(entry.key), *reply_to],
             Self::Read { first_unread, .. } => [*first_unread, None],
-            Self::Relation { .. } | Self::Room { .. } | Self::Member { .. } => [None, None],
+            Self::Locate(key) => [Some(*key), None],
+            Self::Hold { .. } | Self::Relation { .. } | Self::Room { .. } | Self::Member { .. } => {
+                [None, None]
+            }
         }
     }
 }

@@ -3,6 +3,8 @@
 
 mod line;
 mod lines;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod lookup;
 mod record;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod result;
@@ -10,11 +12,14 @@ mod values;
 
 pub use line::{LINE_BYTES_MAX, VERSION};
 pub use lines::{Lines, split_line};
+pub use lookup::{Gap, LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
 pub use record::{
     Account, Attachment, Block, Friendship, FriendshipState, Id, Member, MemberRole, Message, Profile,
     ReadPosition, Record, Room, Time,
 };
-pub use result::{Assumption, BatchResult, Definition, Mode, Note, Outcome, Reference};
+pub use result::{
+    Assumption, BatchResult, Definition, Late, Mode, Note, Options, Outcome, Reference, Storage,
+};
 
 /// A record of a source, or why that part of the source cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The record types. A record refers only to accounts, rooms and messages that precede it or already exist.
+//! The record types.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +36,36 @@ pub enum Id {
     },
 }
 
+/// Shows it as the source has it.
+impl std::fmt::Display for Id {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Text(text) => formatter.write_str(text),
+            Self::Number(number) => write!(formatter, "{number}"),
+            Self::Name { name, domain } if domain.is_empty() => write!(formatter, "\"{name:.100}\""),
+            Self::Name { name, domain } => write!(formatter, "\"{name:.100}\" in domain \"{domain:.100}\""),
+        }
+    }
+}
+
+impl Record {
+    /// Returns its accounts and its room.
+    #[must_use]
+    pub fn subjects(&self) -> ([Option<&Id>; 2], Option<&Id>) {
+        match self {
+            Self::Account(account) => ([Some(&account.account), None], None),
+            Self::Friendship(friendship) => ([Some(&friendship.account), Some(&friendship.peer)], None),
+            Self::Block(block) => ([Some(&block.account), Some(&block.peer)], None),
+            Self::Room(room) => ([Some(&room.founder), None], Some(&room.room)),
+            Self::Member(member) => ([Some(&member.account), None], Some(&member.room)),
+            Self::Message(message) => ([Some(&message.from), message.to.as_ref()], message.room.as_ref()),
+            Self::Read(read) => ([Some(&read.account), read.peer.as_ref()], read.room.as_ref()),
+        }
+    }
+}
+
 /// Unix nanoseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(pub i64);
 
 /// An account and its profile.
@@ -61,7 +89,7 @@ pub struct Account {
 }
 
 /// An account's profile, with the fields of the admin API.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the admin API documents the fields")]
 pub struct Profile {
@@ -179,7 +207,7 @@ pub enum MemberRole {
     None,
 }
 
-/// A message. A conversation's messages are stored in the order of their records.
+/// A message. A conversation's messages are stored in the order of their times.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Message {
@@ -227,7 +255,7 @@ pub struct Message {
 }
 
 /// The file of a [`Message`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Attachment {
     /// The path, relative to the import file.

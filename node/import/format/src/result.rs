@@ -10,7 +10,7 @@ pub enum Mode {
     Apply,
     /// Report the outcomes that storing would have, assuming that earlier batches define the accounts and rooms that do not exist.
     Validate,
-    /// Report the outcomes without that assumption, and without validating the content of messages.
+    /// Report the outcomes without that assumption.
     Compare,
 }
 
@@ -26,8 +26,53 @@ impl Mode {
     }
 }
 
+/// What to do with a message that is older than one that its conversation already has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Late {
+    /// Refuse it. The messages after a refused one then wait for it.
+    #[default]
+    Refuse,
+    /// Leave it out.
+    Skip,
+    /// Store it at the end, unless retention or hidden history depends on the order.
+    Append,
+}
+
+impl Late {
+    /// Returns the value of the parameter `late`.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Refuse => "refuse",
+            Self::Skip => "skip",
+            Self::Append => "append",
+        }
+    }
+}
+
+impl std::str::FromStr for Late {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let mut all = [Self::Refuse, Self::Skip, Self::Append].into_iter();
+        all.find(|late| late.as_str() == text)
+            .ok_or("must be refuse, skip or append")
+    }
+}
+
+/// The parameters of a batch beside its [`Mode`].
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The policy for late messages.
+    pub late: Late,
+    /// An earlier batch has refused a message of the first line's conversation.
+    pub is_held: bool,
+    /// The domain of accounts that are given by ID, and have none in their record or in the cluster.
+    pub fallback_domain: Option<String>,
+}
+
 /// The outcome of a line. `kept`: the cluster's state differs and stays, because it was changed there. `skipped`: the record's
-/// account or room is deleted, or its message has expired. `ignored`: the line is blank or a header.
+/// account or room is deleted, its message has expired, or another record overrides it. `ignored`: the line is blank or a header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = ImportOutcome)]
@@ -57,6 +102,37 @@ pub struct BatchResult {
     pub assumptions: Vec<Assumption>,
     /// The size limit of a file in bytes, or 0 if attachments are not configured.
     pub file_bytes_max: u64,
+    /// The lines of refused messages for which the rest of their conversation must wait.
+    #[serde(default)]
+    pub holding: Vec<usize>,
+    /// The lines of messages that are refused only because they wait.
+    #[serde(default)]
+    pub waiting: Vec<usize>,
+    /// The lines of accounts that are in the default tenant because their domain is unknown.
+    #[serde(default)]
+    pub without_domain: Vec<usize>,
+    /// With `validate` and `compare`, the batch's messages by sender, for senders with a storage budget.
+    #[serde(default)]
+    pub storage: Vec<Storage>,
+    /// Changes when a database loses commits. Nodes of 0.4.0 omit it.
+    pub rewind_epoch: Option<u64>,
+}
+
+/// What a sender's messages in a batch take of its storage budget.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = ImportStorage)]
+pub struct Storage {
+    /// The sender's ID.
+    pub account: String,
+    /// The sender as a record names it.
+    pub name: String,
+    /// Estimated bytes of the messages that the cluster has.
+    pub stored_bytes: u64,
+    /// Estimated bytes of the new messages.
+    pub new_bytes: u64,
+    /// The budget in bytes.
+    pub limit: u64,
 }
 
 /// The reason for a line's outcome.
@@ -103,15 +179,18 @@ pub struct Reference {
     pub field: String,
     /// `account:ID` or `room:ID`.
     pub subject: String,
+    /// The account or room as the record names it.
+    pub name: Option<String>,
 }
 
 impl Reference {
     /// Returns the reason for refusing a record whose reference is not defined.
     #[must_use]
     pub fn undefined(&self) -> String {
-        let (field, subject) = (&self.field, self.subject.replacen(':', " ", 1));
+        let (kind, id) = self.subject.split_once(':').unwrap_or_default();
+        let (field, name) = (&self.field, self.name.as_deref().unwrap_or(id));
         format!(
-            "{field}: {subject} does not exist, and no earlier record defines it; add or correct its record"
+            "{field}: {kind} {name} does not exist, and no valid record defines it; add or correct its record"
         )
     }
 

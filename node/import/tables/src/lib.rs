@@ -1,4 +1,4 @@
-//! Reads accounts and relations from CSV and JSON exports. `docs/reference/import-tables.md` lists the accepted forms.
+//! Reads accounts and relations from CSV and JSON exports. `docs/reference/import.md` lists the accepted forms.
 //!
 //! Opening a table reads the whole file, to check its syntax and to settle what only a whole column shows, such as the
 //! order of day and month. Iterating reads it again. Only one row is in memory at a time.

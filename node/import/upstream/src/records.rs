@@ -101,10 +101,8 @@ fn send_relation(
     if record == end && !may_end {
         return Ok(());
     }
-    // A block's record leaves the other side's block as it is.
-    if relation.has_lifted_block
-        && (relation.stances.0 == Stance::Blocks || relation.stances.1 == Stance::Blocks)
-    {
+    // Only that record lifts a block.
+    if relation.has_lifted_block && record != end {
         output.send(relation.place.clone(), Ok(end))?;
     }
     output.send(relation.place, Ok(record))

@@ -1,18 +1,20 @@
-//! The writes of a bulk import.
+//! The reads and writes of a bulk import.
 
 use super::Databases;
 use super::forward::forward;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::import::Verdict;
+use tim_core::id::Seq;
 use tim_store::Account;
-use tim_store::import::{ConversationImport, ImportOptions};
+use tim_store::import::{ConversationImport, Gap, ImportOptions};
 
 /// Most conversations in one transaction, which locks them all.
 const CONVERSATIONS_PER_TRANSACTION: usize = 512;
 
 forward! {
     pub fn create_accounts(accounts: &[Account]) -> Vec<()> => each(|account| account.id.as_bytes());
+    pub fn imported_within(gaps: &[Gap]) -> Vec<Vec<Seq>> => each(|gap| &gap.conversation.0[..]);
 }
 
 impl Databases {

@@ -15,6 +15,8 @@ use tim_wire::{Encoding, IdScheme, StoredPassword, TimUserBean, WireStruct as _}
 pub(crate) struct Wanted {
     password_hash: Option<String>,
     profile: Option<TimUserBean>,
+    /// An account without a password may belong to an issuer, whose login would have locked one.
+    pub(crate) locks: bool,
 }
 
 /// The effect of a record on an existing account.
@@ -109,6 +111,7 @@ impl Wanted {
         Ok(Self {
             password_hash,
             profile,
+            locks: false,
         })
     }
 
@@ -146,8 +149,14 @@ impl Wanted {
             .filter(|hash| **hash != account.password_hash)
         {
             let present = &account.password_hash;
-            // Locked hashes and those of bots begin with another character.
-            if present.is_empty() || (present.starts_with('$') && passwords::is_outdated(present)) {
+            if present.is_empty() && self.locks {
+                account.password_hash = passwords::marks::after_jwt_login(wanted, false).unwrap_or_default();
+                followed.is_changed = true;
+                followed.kept = Some(
+                    "passwordHash: it is locked, because the account may belong to the JWT issuer (accounts.jwt.keep_passwords)",
+                );
+            } else if present.is_empty() || (present.starts_with('$') && passwords::is_outdated(present)) {
+                // Locked hashes and those of bots begin with another character.
                 account.password_hash.clone_from(wanted);
                 followed.is_changed = true;
             } else {

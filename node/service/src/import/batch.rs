@@ -1,34 +1,37 @@
 //! Collects the changes of a batch's records, and writes them.
 
+mod accounts;
+mod outcomes;
+
 use super::Importer;
-use super::directory::{Directory, Known, References, Stop};
+use super::directory::{Directory, References, Stop};
 use super::messages::{self, binaries, past};
-use crate::accounts::bulk::{self, Wanted};
+use crate::accounts::bulk::Wanted;
 use crate::error::Error;
-use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::conversation::import::{Change, Obstacle, Role, Rules, Verdict, WantedRelation};
+use tim_core::conversation::import::{Change, Late, Limits, Role, Rules, WantedRelation};
 use tim_core::conversation::{MAX_PROFILE_BYTES, RoomBody as _, RoomCreation, RoomProfile};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_import_format::{
     self as format, Assumption, BatchResult, Definition, FriendshipState, Id, MemberRole, Mode, Note,
-    Outcome, Record,
+    Options, Outcome, Record,
 };
 use tim_node_runtime::clock;
-use tim_store::import::{ConversationImport, ImportOptions};
-use tim_store::{Account, Listed, ListedConversation, Listing};
+use tim_store::import::ConversationImport;
+use tim_store::{Account, Keep, Listed, ListedConversation, Listing};
 
 /// The changes to one conversation.
 #[derive(Default)]
 struct Group {
     changes: Vec<Change>,
-    /// The index of each change's line. `None` is the stand-in for a room that is assumed to exist.
+    /// The index of each change's line. `None` is a hold, or the stand-in for a room that is assumed to exist.
     lines: Vec<Option<usize>>,
     /// The accounts whose lists need the conversation. A deletion finds an account's messages through its list.
     listed: BTreeMap<AccountId, Listed>,
+    has_stand_in: bool,
 }
 
 impl Group {
@@ -53,6 +56,13 @@ pub(super) struct Batch<'a> {
     importer: &'a Importer,
     directory: Directory,
     mode: Mode,
+    options: Options,
+    /// The accepted records of each account, with their lines.
+    stated: BTreeMap<AccountId, Vec<(usize, format::Account)>>,
+    /// The existing accounts that get their first domain.
+    domains: Vec<(AccountId, String)>,
+    /// The senders as their records name them.
+    senders: BTreeMap<AccountId, Id>,
     new_accounts: Vec<Account>,
     changed_accounts: Vec<(AccountId, Wanted)>,
     groups: BTreeMap<ConversationId, Group>,
@@ -68,12 +78,21 @@ fn created_ns(time: Option<format::Time>) -> Result<i64, String> {
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn new(importer: &'a Importer, directory: Directory, mode: Mode, lines: usize) -> Self {
+    pub(super) fn new(
+        importer: &'a Importer,
+        directory: Directory,
+        (mode, options): (Mode, Options),
+        lines: usize,
+    ) -> Self {
         let attachments = &importer.runtime.config.attachments;
         Self {
             importer,
             directory,
             mode,
+            options,
+            stated: BTreeMap::new(),
+            domains: Vec::new(),
+            senders: BTreeMap::new(),
             new_accounts: Vec::new(),
             changed_accounts: Vec::new(),
             groups: BTreeMap::new(),
@@ -84,6 +103,7 @@ impl<'a> Batch<'a> {
                 } else {
                     0
                 },
+                rewind_epoch: Some(importer.runtime.databases.store().rewind_epoch()),
                 ..BatchResult::default()
             },
         }
@@ -126,7 +146,7 @@ impl<'a> Batch<'a> {
             }
             Record::Room(room) => self.room(line, *room),
             Record::Member(member) => self.member(line, &member),
-            Record::Message(message) => self.message(line, message).await,
+            Record::Message(message) => self.message_or_hold(line, message).await,
             Record::Read(read) => self.read(line, &read),
         };
         if let Err(stop) = added {
@@ -151,59 +171,6 @@ impl<'a> Batch<'a> {
                 tenant,
             });
         }
-    }
-
-    async fn account(&mut self, index: usize, record: format::Account) -> Result<(), Stop> {
-        let users = self.importer.accounts.users.refuse_changes();
-        users.map_err(|error| format!("{error}; leave the account's record out"))?;
-        let (name, known) = self.directory.name("account", &record.account)?;
-        let name = match &record.domain {
-            Some(domain) => bulk::with_domain(name.clone(), domain)?,
-            None => name.clone(),
-        };
-        let has_tenants = self.importer.runtime.config.tenants.enabled;
-        let stated = Tenant::new(name.domain().filter(|_| has_tenants).unwrap_or_default());
-        let tenant = known
-            .and_then(|known| known.tenant.clone())
-            .unwrap_or_else(|| stated.clone());
-        if tenant != stated && name.domain().is_some() {
-            let reason =
-                "account: it exists in another tenant; move it with PUT /api/v1/accounts/{account}/name";
-            return Err(reason.to_owned().into());
-        }
-        let existing = known.and_then(|known| known.account.clone());
-        let created_ns = created_ns(record.created_at)?;
-        let wanted = Wanted::new(record.password_hash, record.profile, existing.as_ref()).await?;
-        let (account, outcome) = match existing {
-            None => {
-                let account = wanted.new_account(&name, created_ns);
-                self.new_accounts.push(account.clone());
-                (account, Outcome::Created)
-            }
-            Some(mut account) => {
-                let followed = wanted.apply(&mut account);
-                let outcome = match (followed.is_changed, followed.kept) {
-                    (true, _) => {
-                        self.changed_accounts.push((name.id.clone(), wanted));
-                        Outcome::Updated
-                    }
-                    (false, Some(reason)) => {
-                        self.note(index, Outcome::Kept, reason.to_owned());
-                        Outcome::Kept
-                    }
-                    (false, None) => Outcome::Unchanged,
-                };
-                (account, outcome)
-            }
-        };
-        self.result.outcomes[index] = outcome;
-        self.define(index, format!("account:{}", name.id), Some(&tenant));
-        let known = Known {
-            account: Some(account),
-            tenant: Some(tenant),
-        };
-        self.directory.accounts.insert(name.id, known);
-        Ok(())
     }
 
     fn relation(
@@ -240,7 +207,7 @@ impl<'a> Batch<'a> {
         record: format::Room,
     ) -> Result<(), Stop> {
         let id = self.directory.any_room(references, &record.room)?;
-        let founder = self.directory.account(references, "founder", &record.founder)?;
+        let founder = self.directory.founder(references, &id, &record.founder)?;
         let created_ns = created_ns(record.created_at)?;
         let profile = RoomProfile {
             topic: record.topic,
@@ -267,10 +234,11 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Returns a room's group. For a room that is only assumed to exist, it begins with a stand-in.
+    /// Returns a room's group. For a room that is only assumed to exist, it has a stand-in.
     fn room_group(&mut self, room: &RoomId) -> &mut Group {
         let group = self.groups.entry(placement::room_conversation(room)).or_default();
-        if group.changes.is_empty() && !self.directory.rooms.contains_key(room) {
+        if !group.has_stand_in && !self.directory.rooms.contains_key(room) {
+            group.has_stand_in = true;
             let room = Box::new(RoomCreation {
                 id: room.clone(),
                 private: false,
@@ -291,6 +259,8 @@ impl<'a> Batch<'a> {
         (index, references): (usize, &mut References),
         record: &format::Member,
     ) -> Result<(), Stop> {
+        // A deleted account's record is skipped even if its room is too.
+        self.directory.name("account", &record.account)?;
         let room = self.directory.room(references, &record.room)?;
         let account = self.directory.account(references, "account", &record.account)?;
         let role = match record.role {
@@ -307,6 +277,27 @@ impl<'a> Batch<'a> {
         }
         group.push(Some(index), Change::Member { account, role });
         Ok(())
+    }
+
+    async fn message_or_hold(
+        &mut self,
+        line: (usize, &mut References),
+        record: Box<format::Message>,
+    ) -> Result<(), Stop> {
+        let (index, sent_ns) = (line.0, record.sent_at.0);
+        let conversation = self.directory.conversation(&record);
+        let added = self.message(line, record).await;
+        let is_refused = matches!(added, Err(Stop::Refused(_)));
+        self.result.holding.extend(is_refused.then_some(index + 1));
+        let is_held = index == 0 && self.options.is_held;
+        if let Some(conversation) = conversation.filter(|_| is_held || is_refused) {
+            let sent_ns = if is_held { i64::MIN } else { sent_ns };
+            self.groups
+                .entry(conversation)
+                .or_default()
+                .push(None, Change::Hold { sent_ns });
+        }
+        added
     }
 
     async fn message(
@@ -329,10 +320,12 @@ impl<'a> Batch<'a> {
         let store = importer.runtime.databases.store();
         let quoted = record.reply_to.as_deref();
         let reply_to = quoted.map(|id| store.imported_key(&addressed.conversation, id));
-        let body = match self.mode {
-            Mode::Apply | Mode::Validate => addressed.body(*record, upload.as_ref())?,
-            Mode::Compare => Bytes::new(),
-        };
+        if self.mode != Mode::Apply {
+            self.senders
+                .entry(addressed.sender.clone())
+                .or_insert_with(|| record.from.clone());
+        }
+        let body = addressed.body(*record, upload.as_ref())?;
         let change = Change::Message {
             entry: addressed.entry(sent_ns, body),
             reply_to,
@@ -389,7 +382,13 @@ impl<'a> Batch<'a> {
                 let change = |account: &mut Account| wanted.apply(account).is_changed;
                 runtime.databases.change_account(id, &change).await?;
             }
-            list(self.importer, list_entries(&self.groups)).await?;
+            for (id, domain) in &self.domains {
+                self.importer.accounts.record_missing_domain(id, domain).await?;
+            }
+            let mut entries = list_entries(&self.groups);
+            // That leaves out deleted recipients, and founders that the batch does not name.
+            entries.retain(|(_, (account, _))| self.directory.accounts.contains_key(account));
+            list(self.importer, entries).await?;
         }
         let (mut imports, mut lines) = (Vec::new(), Vec::new());
         for (conversation, group) in std::mem::take(&mut self.groups) {
@@ -400,15 +399,10 @@ impl<'a> Batch<'a> {
             }));
             lines.extend(group.lines);
         }
-        let options = ImportOptions {
-            rules: Rules {
-                members_max: runtime.config.limits.room_members_max,
-                is_comparison: self.mode == Mode::Compare,
-            },
-            writes,
-            quote: messages::quote,
-        };
-        let verdicts = runtime.databases.import(&imports, options).await?;
+        let options = messages::options(self.rules(), writes);
+        let mut verdicts = runtime.databases.import(&imports, options).await?;
+        self.accept_edits(&imports, &mut verdicts).await?;
+        self.count_storage(&imports, &verdicts);
         for (line, verdict) in lines.into_iter().zip(verdicts.into_iter().flatten()) {
             if let Some(index) = line {
                 self.record(index, verdict);
@@ -418,30 +412,22 @@ impl<'a> Batch<'a> {
         Ok(self.result)
     }
 
-    fn record(&mut self, index: usize, verdict: Verdict) {
-        let (outcome, reason) = match verdict {
-            Verdict::Created => (Outcome::Created, None),
-            Verdict::Updated => (Outcome::Updated, None),
-            Verdict::Unchanged => (Outcome::Unchanged, None),
-            // Earlier batches have not stored their messages.
-            Verdict::Refused(Obstacle::NoMessage) if self.mode == Mode::Validate => (Outcome::Created, None),
-            Verdict::Kept => (
-                Outcome::Kept,
-                Some("it was set or changed in this cluster, and stays".to_owned()),
-            ),
-            Verdict::Expired => (
-                Outcome::Skipped,
-                Some("retention has deleted the messages of this time".to_owned()),
-            ),
-            Verdict::Cancelled => (
-                Outcome::Skipped,
-                Some("room: it was cancelled in this cluster".to_owned()),
-            ),
-            Verdict::Refused(obstacle) => (Outcome::Refused, Some(obstacle.to_string())),
+    fn rules(&self) -> Rules {
+        let config = &self.importer.runtime.config;
+        let retention = crate::retention::retention(&config.storage.retention);
+        let limits = |keep: Keep| Limits {
+            expired_before_ns: keep.age_ns.map(|age_ns| clock::wall_ns().saturating_sub(age_ns)),
+            entries_max: keep.entries_max,
         };
-        match reason {
-            Some(reason) => self.note(index, outcome, reason),
-            None => self.result.outcomes[index] = outcome,
+        Rules {
+            members_max: config.limits.room_members_max,
+            late: match self.options.late {
+                format::Late::Refuse => Late::Refuse,
+                format::Late::Skip => Late::Skip,
+                format::Late::Append => Late::Append,
+            },
+            direct: limits(retention.direct),
+            room: limits(retention.room),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! The accounts and rooms that a batch refers to. Each is resolved and read once.
 
 use super::Importer;
-use crate::accounts::{LoginName, bulk};
+use crate::accounts::{LoginName, bots, bulk};
 use crate::error::Error;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
-use tim_import_format::{Id, Mode, Record, Reference};
+use tim_import_format::{Id, Member, MemberRole, Mode, Record, Reference};
 use tim_store::{Account, AccountRow};
 use tim_wire::IdScheme;
 
@@ -64,22 +64,14 @@ pub(super) struct Directory {
     names: BTreeMap<Id, Result<LoginName, String>>,
     room_ids: BTreeMap<Id, Result<RoomId, String>>,
     deleted: BTreeSet<AccountId>,
+    /// Whether a deleted account's ID can get a new owner.
+    reuses_ids: bool,
+    members: Vec<Member>,
+    /// The founders of the rooms that exist.
+    founders: BTreeMap<RoomId, AccountId>,
     pub(super) accounts: BTreeMap<AccountId, Known>,
     /// The rooms that exist or that an earlier record creates, with their tenants.
     pub(super) rooms: BTreeMap<RoomId, Option<Tenant>>,
-}
-
-/// Returns a record's accounts and its room.
-fn subjects(record: &Record) -> ([Option<&Id>; 2], Option<&Id>) {
-    match record {
-        Record::Account(account) => ([Some(&account.account), None], None),
-        Record::Friendship(friendship) => ([Some(&friendship.account), Some(&friendship.peer)], None),
-        Record::Block(block) => ([Some(&block.account), Some(&block.peer)], None),
-        Record::Room(room) => ([Some(&room.founder), None], Some(&room.room)),
-        Record::Member(member) => ([Some(&member.account), None], Some(&member.room)),
-        Record::Message(message) => ([Some(&message.from), message.to.as_ref()], message.room.as_ref()),
-        Record::Read(read) => ([Some(&read.account), read.peer.as_ref()], read.room.as_ref()),
-    }
 }
 
 /// Returns the ID that a text or upstream tim's number stands for.
@@ -99,7 +91,7 @@ fn given_id(ids: &IdScheme, text: &str) -> Result<String, String> {
     })
 }
 
-fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, String> {
+pub(super) fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, String> {
     let text = match id {
         Id::Name { name, domain } => return bulk::login_name(ids, name, domain),
         Id::Text(text) => given_id(ids, text)?,
@@ -109,7 +101,7 @@ fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, String> {
     Ok(LoginName::from(id))
 }
 
-fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, String> {
+pub(super) fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, String> {
     let (ids, store) = (&importer.runtime.ids, importer.runtime.databases.store());
     let text = match id {
         Id::Name { name, .. } if name.is_empty() => return Err("the name is empty".to_owned()),
@@ -165,7 +157,8 @@ impl Directory {
         let conversations: Vec<_> = rooms.iter().map(placement::room_conversation).collect();
         let states = runtime.databases.conversation_states(&conversations).await?;
         for (id, state) in rooms.into_iter().zip(states) {
-            if state.room.is_some() {
+            if let Some(room) = state.room {
+                directory.founders.insert(id.clone(), room.founder.clone());
                 let tenant = runtime.tenant_of_room(&id).await?;
                 directory.rooms.insert(id, tenant);
             }
@@ -175,8 +168,12 @@ impl Directory {
 
     fn resolve(importer: &Importer, records: &[(usize, Record)], mode: Mode) -> Self {
         let (mut names, mut room_ids) = (BTreeMap::new(), BTreeMap::new());
+        let mut members = Vec::new();
         for (_, record) in records {
-            let (accounts, room) = subjects(record);
+            let (accounts, room) = record.subjects();
+            if let Record::Member(member) = record {
+                members.push(member.clone());
+            }
             for id in accounts.into_iter().flatten() {
                 if !names.contains_key(id) {
                     names.insert(id.clone(), resolve_account(&importer.runtime.ids, id));
@@ -191,6 +188,9 @@ impl Directory {
             names,
             room_ids,
             deleted: BTreeSet::new(),
+            reuses_ids: importer.accounts.users.are_external(),
+            members,
+            founders: BTreeMap::new(),
             accounts: BTreeMap::new(),
             rooms: BTreeMap::new(),
         }
@@ -225,9 +225,74 @@ impl Directory {
                 let created_ns = known.account.as_ref().map_or(0, |account| account.created_ns);
                 references.created_ns = references.created_ns.max(created_ns);
             }
-            None => self.assume(references, field, format!("account:{}", name.id))?,
+            None => self.assume(references, (field, id), format!("account:{}", name.id))?,
         }
         Ok(name.id.clone())
+    }
+
+    /// Returns a message's recipient. Senders keep their messages to a deleted one, unless a new owner of its ID could read them.
+    pub(super) fn recipient(&self, references: &mut References, id: &Id) -> Result<AccountId, Stop> {
+        match self.account(references, "to", id) {
+            Err(Stop::Skipped(_)) if !self.reuses_ids => Ok(resolved(&self.names, "to", id)?.id.clone()),
+            other => other,
+        }
+    }
+
+    /// Returns a room's founder. A deleted one is succeeded by the present founder, or else by a member in the batch.
+    pub(super) fn founder(
+        &self,
+        references: &mut References,
+        room: &RoomId,
+        id: &Id,
+    ) -> Result<AccountId, Stop> {
+        match (self.account(references, "founder", id), self.founders.get(room)) {
+            (Err(Stop::Skipped(_)), Some(present)) => Ok(present.clone()),
+            (Err(Stop::Skipped(reason)), None) => match self.successor(room) {
+                Some(successor) => self.account(references, "founder", successor),
+                None => Err(Stop::Skipped(format!(
+                    "{reason}, and the room has no other member; name another founder"
+                ))),
+            },
+            (other, _) => other,
+        }
+    }
+
+    /// People come before bots, and managers before members.
+    fn successor(&self, room: &RoomId) -> Option<&Id> {
+        let (mut candidates, mut excluded) = (Vec::new(), BTreeSet::new());
+        for member in &self.members {
+            if resolved(&self.room_ids, "room", &member.room).is_ok_and(|other| other == room)
+                && let Ok((name, known)) = self.name("account", &member.account)
+            {
+                let rank = (
+                    known.is_none(),
+                    self.is_bot(&name.id),
+                    member.role != MemberRole::Manager,
+                );
+                match member.role {
+                    MemberRole::Member | MemberRole::Manager => {
+                        candidates.push((rank, &name.id, &member.account))
+                    }
+                    _ => _ = excluded.insert(&name.id),
+                }
+            }
+        }
+        candidates.retain(|(_, account, _)| !excluded.contains(account));
+        candidates.into_iter().min().map(|(.., id)| id)
+    }
+
+    pub(super) fn is_bot(&self, id: &AccountId) -> bool {
+        let account = self.accounts.get(id).and_then(|known| known.account.as_ref());
+        account.is_some_and(bots::is_bot)
+    }
+
+    /// Returns the conversation of a message whose accounts and room need not exist.
+    pub(super) fn conversation(&self, message: &tim_import_format::Message) -> Option<ConversationId> {
+        let account = |id: &Id| Some(self.names.get(id)?.as_ref().ok()?.id.clone());
+        Some(match &message.to {
+            Some(to) => placement::direct_conversation(&account(&message.from)?, &account(to)?),
+            None => placement::room_conversation(self.room_ids.get(message.room.as_ref()?)?.as_ref().ok()?),
+        })
     }
 
     /// Returns a room that need not exist. If it does, it must be in the record's tenant.
@@ -241,14 +306,23 @@ impl Directory {
     pub(super) fn room(&self, references: &mut References, id: &Id) -> Result<RoomId, Stop> {
         let room = self.any_room(references, id)?;
         if !self.rooms.contains_key(&room) {
-            self.assume(references, "room", format!("room:{room}"))?;
+            self.assume(references, ("room", id), format!("room:{room}"))?;
         }
         Ok(room)
     }
 
-    fn assume(&self, references: &mut References, field: &str, subject: String) -> Result<(), Stop> {
+    fn assume(
+        &self,
+        references: &mut References,
+        (field, id): (&str, &Id),
+        subject: String,
+    ) -> Result<(), Stop> {
         let field = field.to_owned();
-        let reference = Reference { field, subject };
+        let reference = Reference {
+            field,
+            subject,
+            name: Some(id.to_string()),
+        };
         if self.mode != Mode::Validate {
             return Err(reference.undefined().into());
         }

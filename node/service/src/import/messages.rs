@@ -7,13 +7,17 @@ use crate::attachments::description::{file_name, media_type};
 use crate::command::Body;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tim_core::conversation::import::Rules;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
 use tim_core::placement;
 use tim_import_format::{Attachment, Message, Time};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
-use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, REPLY_TO};
+use tim_store::import::ImportOptions;
+use tim_wire::extension::message::{
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REPLY_TO,
+};
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Tid, TimMessage};
 
@@ -28,6 +32,7 @@ pub(super) struct Addressed {
     pub(super) conversation: ConversationId,
     pub(super) key: MessageKey,
     pub(super) sender: AccountId,
+    is_bot: bool,
     /// `None` for a message to a whole room.
     pub(super) to: Option<AccountId>,
     pub(super) room: Option<RoomId>,
@@ -65,10 +70,7 @@ pub(super) fn address(
     message: &Message,
 ) -> Result<Addressed, Stop> {
     let sender = directory.account(references, "from", &message.from)?;
-    let to = message
-        .to
-        .as_ref()
-        .map(|to| directory.account(references, "to", to));
+    let to = message.to.as_ref().map(|to| directory.recipient(references, to));
     let to = to.transpose()?;
     // A private message is part of the direct conversation, and outlasts its room.
     let room = message.room.as_ref().map(|room| match to {
@@ -96,6 +98,7 @@ pub(super) fn address(
     Ok(Addressed {
         conversation,
         key,
+        is_bot: directory.is_bot(&sender),
         sender,
         to,
         room,
@@ -156,12 +159,21 @@ impl Addressed {
         };
         let validated = Body::validated(given, self.room.as_ref());
         let mut message = *validated.map_err(|error| error.to_string())?.0;
-        if let Some(upload) = upload {
+        if self.is_bot {
+            message
+                .extend
+                .get_or_insert_default()
+                .insert(BOT.to_owned(), "1".to_owned());
+        }
+        if let Some(file) = &self.file {
             let keys = [
-                (ATTACHMENT, upload.id.to_string()),
-                (ATTACHMENT_NAME, upload.name.clone()),
-                (ATTACHMENT_TYPE, upload.media_type.clone()),
-                (ATTACHMENT_SIZE, upload.size.to_string()),
+                (ATTACHMENT, file.key.to_string()),
+                (ATTACHMENT_NAME, file.name.clone()),
+                (ATTACHMENT_TYPE, file.media_type.clone()),
+                (
+                    ATTACHMENT_SIZE,
+                    upload.map_or(0, |upload| upload.size).to_string(),
+                ),
             ];
             let extend = message.extend.get_or_insert_default();
             extend.extend(keys.map(|(key, value)| (key.to_owned(), value)));
@@ -178,7 +190,7 @@ impl Addressed {
 }
 
 /// Returns a body from [`Addressed::body`] as a reply to `quoted`.
-pub(super) fn quote(body: &Bytes, quoted: Mid) -> Bytes {
+fn quote(body: &Bytes, quoted: Mid) -> Bytes {
     let reply = Envelope::open(body).and_then(|envelope| {
         let mut message = envelope.clone().message()?;
         let extend = message.extend.get_or_insert_default();
@@ -186,4 +198,24 @@ pub(super) fn quote(body: &Bytes, quoted: Mid) -> Bytes {
         Ok(envelope.with_content(message))
     });
     reply.unwrap_or_else(|_| body.clone())
+}
+
+/// Compares two bodies without the fields that the import derives from the cluster's state.
+fn is_same(stored: &Bytes, wanted: &Bytes) -> bool {
+    let content = |body: &Bytes| {
+        let mut message = Envelope::open(body).and_then(Envelope::message).ok()?;
+        let extend = message.extend.get_or_insert_default();
+        extend.retain(|key, _| ![ATTACHMENT_SIZE, BOT, REPLY_TO].contains(&key.as_str()));
+        Some(message)
+    };
+    stored == wanted || content(stored) == content(wanted)
+}
+
+pub(super) fn options(rules: Rules, writes: bool) -> ImportOptions {
+    ImportOptions {
+        rules,
+        writes,
+        quote,
+        is_same,
+    }
 }

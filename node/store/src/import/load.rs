@@ -1,4 +1,4 @@
-//! The reads and locks of an import. The number of statements is independent of the number of conversations.
+//! The reads and locks of an import. Only a conversation with late messages needs statements of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use tim_core::conversation::ConversationState;
 use tim_core::conversation::import::{Change, Found, Obstacle};
 use tim_core::id::{AccountId, MessageKey, Seq, Version};
 
-use super::Prepared;
+use super::{ImportOptions, Prepared};
 use crate::admit::BY_CONVERSATION;
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -15,7 +15,7 @@ use crate::fence::Access;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
-use crate::schema::{CONVERSATION, ENCRYPTED, MESSAGE, REPLICATED, TRIMMED};
+use crate::schema::{CONVERSATION, ENCRYPTED, LANE, MESSAGE, REPLICATED, TRIMMED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
@@ -83,9 +83,9 @@ impl Transaction {
     pub(super) async fn load_imports(
         &self,
         imports: &[&Prepared],
-        access: Access,
+        options: ImportOptions,
     ) -> Result<Vec<Loaded>, StoreError> {
-        let engine = self.engine();
+        let (engine, access) = (self.engine(), options.access());
         // Servers lock in the order of the key rows.
         let lock = match (access, engine) {
             (Access::Read, _) | (_, Engine::Sqlite) => "",
@@ -115,6 +115,18 @@ impl Transaction {
             loaded[place].0.members.insert(row.account.clone(), row);
         }
         self.load_imported_messages(imports, &mut loaded).await?;
+        let mut pairs = Vec::from_iter(
+            imports
+                .iter()
+                .zip(&mut loaded)
+                .map(|(one, (found, _))| (*one, found)),
+        );
+        self.compare_messages(&mut pairs, options.is_same).await?;
+        for (one, found) in pairs {
+            if found.has_late(&one.import.changes) {
+                found.sent_here_ns = self.sent_here_ns(&one.import.conversation, found).await?;
+            }
+        }
         // After the messages, so that it covers every one that retention has deleted meanwhile.
         self.load_trimmed(imports, &mut loaded).await?;
         self.load_readers(imports, &mut loaded, access).await?;
@@ -184,7 +196,9 @@ impl Transaction {
         let keys = conversation_keys(imports, 0..imports.len());
         let query = Query::over(keys, summary("SELECT", TRIMMED.name), || {
             format!(
-                "SELECT k.place, t.up_to FROM {keys} {join} tim_trimmed t \
+                "SELECT k.place, t.up_to, (SELECT m.timestamp_ns FROM tim_message m WHERE m.slot = t.slot \
+                 AND m.conversation = t.conversation AND m.lane = {LANE} AND m.seq = t.up_to + 1) \
+                 FROM {keys} {join} tim_trimmed t \
                  ON t.slot = k.slot AND t.conversation = k.conversation",
                 keys = key_rows(self.engine(), &BY_CONVERSATION),
                 join = join(self.engine()),
@@ -192,7 +206,11 @@ impl Transaction {
         });
         for row in self.rows_found(query).await? {
             let up_to = read::number(&row, 1).map_err(|error| self.database.error(error))?;
-            loaded[self.database.index_of(&row)?].0.trimmed = Seq(up_to);
+            let found = &mut loaded[self.database.index_of(&row)?].0;
+            found.trimmed = Seq(up_to);
+            found.oldest_ns = row
+                .try_get_by_index(2)
+                .map_err(|error| self.database.error(error))?;
         }
         Ok(())
     }

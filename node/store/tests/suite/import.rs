@@ -3,18 +3,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tim_core::conversation::import::{Change, Role, Rules, Unread, Verdict};
+use tim_core::conversation::import::{Change, Late, Obstacle, Role, Rules, Unread, Verdict};
 use tim_core::conversation::{ConversationOutcome, Entry, EntryKind, RoomCreation, RoomProfile, Standing};
 use tim_core::id::{ConversationId, DeviceClass, Epoch, MessageKey, Mid, RoomId, Seq, Version};
 use tim_core::journal::Kind;
 use tim_core::placement;
-use tim_store::import::{ConversationImport, ImportOptions};
-use tim_store::{Database, EntriesAfter, PositionQuery};
+use tim_store::import::{ConversationImport, Gap, ImportOptions};
+use tim_store::{Database, EntriesAfter, HistoryQuery, Keep, PositionQuery, Retention};
 
 use crate::journal;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, state_of};
 
-on_every_engine!(import_appends_once_and_ends_tenures);
+on_every_engine!(
+    import_appends_once_and_ends_tenures,
+    imported_messages_are_found_compared_and_retained_by_time
+);
 
 const SENT_NS: i64 = NOW_NS - 1_000_000_000_000;
 
@@ -45,12 +48,18 @@ fn quote(body: &Bytes, quoted: Mid) -> Bytes {
     Bytes::from(vec![body[0], quoted.0 as u8])
 }
 
-fn options(writes: bool) -> ImportOptions {
+fn options(writes: bool, late: Late) -> ImportOptions {
     let rules = Rules {
         members_max: 10,
-        is_comparison: false,
+        late,
+        ..Rules::default()
     };
-    ImportOptions { rules, writes, quote }
+    ImportOptions {
+        rules,
+        writes,
+        quote,
+        is_same: |stored, wanted| stored[0] == wanted[0],
+    }
 }
 
 fn of(conversation: ConversationId, changes: Vec<Change>) -> (Arc<ConversationImport>, Epoch) {
@@ -68,7 +77,10 @@ async fn import(
     imports: &[(Arc<ConversationImport>, Epoch)],
     writes: bool,
 ) -> Vec<Verdict> {
-    let results = database.import(imports, options(writes)).await.unwrap();
+    let results = database
+        .import(imports, options(writes, Late::Append))
+        .await
+        .unwrap();
     results.into_iter().flat_map(Result::unwrap).collect()
 }
 
@@ -109,7 +121,13 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
 
     assert_eq!(import(&database, &imports, false).await, [Verdict::Created; 44]);
     let stale = [(Arc::clone(&imports[0].0), Epoch(7))];
-    assert!(database.import(&stale, options(true)).await.unwrap()[0].is_err());
+    assert!(
+        database
+            .import(&stale, options(true, Late::Refuse))
+            .await
+            .unwrap()[0]
+            .is_err()
+    );
     assert_eq!(state_of(&database, &pair).await.version, Version(2));
 
     let mut reader = journal::follow(&database).await;
@@ -188,4 +206,76 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
         (state.head, &state.room.unwrap().managers),
         (Seq(1), &vec![account("bob")])
     );
+}
+
+async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let direct = |id| message(id, EntryKind::Message, None);
+    let run = async |changes: Vec<Change>, late| {
+        let imports = [of(pair.id, changes)];
+        let results = Box::pin(database.import(&imports, options(true, late))).await;
+        results.unwrap().remove(0).unwrap()
+    };
+    // The two notices are newer than the messages. With 70 entries, a search reads the second one and then the fourth.
+    pair.befriend(&database).await;
+    assert_eq!(
+        run((1..=68).rev().map(direct).collect(), Late::Refuse).await,
+        [Verdict::Created; 68]
+    );
+    let query = HistoryQuery {
+        conversation: pair.id,
+        epoch: EPOCH,
+        up_to: None,
+        not_after_ns: Some(SENT_NS + 1),
+        limit: 10,
+        max_bytes: 1 << 20,
+    };
+    let history = database.history(query).await.unwrap();
+    assert_eq!(Vec::from_iter(history.iter().map(|entry| entry.key)), [key(1)]);
+
+    let mut changes = vec![direct(1), direct(2), direct(3), Change::Locate(key(4))];
+    if let [
+        Change::Message { entry: one, .. },
+        Change::Message { entry: other, .. },
+        ..,
+    ] = &mut changes[..]
+    {
+        (one.sender, other.body) = (account("bob"), Bytes::from_static(b"other"));
+    }
+    let expected = [
+        Verdict::Differs(Seq(3)),
+        Verdict::Differs(Seq(4)),
+        Verdict::Unchanged,
+        Verdict::At(Some(Seq(6))),
+    ];
+    assert_eq!(run(changes, Late::Refuse).await, expected);
+
+    pair.send(&database, 3).await.unwrap();
+    for id in [69, 70] {
+        assert_eq!(
+            run(vec![direct(id)], Late::Refuse).await,
+            [Verdict::Refused(Obstacle::Late)]
+        );
+        assert_eq!(run(vec![direct(id)], Late::Append).await, [Verdict::Created]);
+    }
+    let gap = Gap {
+        conversation: pair.id,
+        after: Seq(69),
+        until: Seq(u64::MAX),
+    };
+    let mut found = database.imported_within(&[(gap, EPOCH)]).await.unwrap();
+    assert_eq!(found.remove(0).unwrap(), [70, 72, 73].map(Seq));
+
+    let retention = Retention {
+        direct: Keep {
+            entries_max: Some(2),
+            ..Keep::default()
+        },
+        ..Retention::default()
+    };
+    database.trim_page(&retention, None, NOW_NS).await.unwrap();
+    let trimmed = database.trimmed_up_to(EPOCH, &pair.id).await.unwrap();
+    assert_eq!(trimmed, Seq(70), "the newest message stays");
+    assert_eq!(run(vec![direct(68)], Late::Refuse).await, [Verdict::Expired]);
 }

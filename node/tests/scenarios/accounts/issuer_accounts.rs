@@ -441,3 +441,23 @@ async fn key_sets_are_read_as_providers_publish_them() {
         assert_eq!(log_in(&cluster, &token).await.as_deref(), Ok("alice"));
     }
 }
+
+#[tim_macros::scenario]
+async fn bulk_import_adds_no_usable_password_to_an_issuers_account() {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let more = format!("{NAMES}{MANY_SESSIONS}{}", issuer(&cluster));
+    let it = Administered::start_on(cluster, &more).await;
+    log_in(&it.cluster, &signed(&claims("kim"))).await.unwrap();
+    let hash = bcrypt::hash("secret", 4).unwrap();
+    for (name, opens) in [("kim", false), ("new", true)] {
+        let record = json!({"type": "account", "account": name, "passwordHash": hash});
+        crate::support::eventually("the feature level allows an import", async || {
+            it.api("POST", "/import", record.clone()).await.0 == 200
+        })
+        .await;
+        assert_eq!(
+            log_in(&it.cluster, &password(name, "secret")).await.is_ok(),
+            opens
+        );
+    }
+}

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 
+mod rules;
+
 use crate::support::administered::{Administered, make_token};
 use crate::support::datacenters::{Deployment, EAST};
 use crate::support::person::{DIRECT_HISTORY, Person, ROOM_HISTORY, history};
@@ -222,7 +224,18 @@ async fn import_catches_up_silently_beside_live_clients() {
 
     source.talk(240);
     let records = source.records();
-    let outcomes = import(&it, "apply", &records).await;
+    let outcomes = import(&it, "validate", &records).await;
+    let late = source
+        .of(Some("bob"))
+        .iter()
+        .filter(|said| said.id >= 240)
+        .count();
+    assert_eq!(
+        count(&outcomes, "refused"),
+        late,
+        "they are older than the live one"
+    );
+    let outcomes = import(&it, "apply&late=append", &records).await;
     assert_eq!(
         (count(&outcomes, "created"), count(&outcomes, "refused")),
         (242, 0)

@@ -9,6 +9,9 @@ use crate::id::{MessageKey, Seq};
 const PREFIX: [u8; 4] = *b"\xffimp";
 
 impl MessageKey {
+    /// The first bytes of every key from [`Self::imported`].
+    pub const IMPORTED_PREFIX: [u8; 4] = PREFIX;
+
     /// Returns the key of an imported message. `hash` is a keyed hash of its conversation and its ID in the source.
     #[must_use]
     pub fn imported(mut hash: [u8; 16], source_id: &str) -> Self {
@@ -81,6 +84,23 @@ impl Runs {
             self.0.remove(index);
         }
         self.0.push((after, until));
+    }
+
+    /// Returns the first entry of each run, in order.
+    #[must_use]
+    pub fn beginnings(&self) -> Vec<Seq> {
+        self.0.iter().map(|(after, _)| after.next()).collect()
+    }
+
+    /// Returns the ranges `(after, until]` outside the runs, newest first.
+    #[must_use]
+    pub fn gaps(&self, head: Seq) -> Vec<(Seq, Seq)> {
+        let (mut gaps, mut end) = (Vec::new(), head);
+        for &(after, until) in self.0.iter().rev().chain(&[(Seq(0), Seq(0))]) {
+            gaps.extend((until < end).then_some((until, end)));
+            end = after;
+        }
+        gaps
     }
 
     /// Returns the newest imported message, or 0.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::decide::Decider;
+use super::relations::{Combined, END, Halves};
 use super::{Obstacle, Role, Unread, Verdict};
 use crate::conversation::{
     Applied, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember, RoomProfile,
@@ -29,29 +30,17 @@ impl Status {
             at_ns: 0,
         }
     }
+}
 
-    /// A ban and a block are independent of each other.
-    fn with(self, role: Role) -> Self {
-        let block = |side: Relation| match side {
-            Relation::Blocked => Relation::Blocked,
-            Relation::None | Relation::Added => Relation::None,
-        };
-        let standing = match role {
-            Role::Member | Role::Manager => Standing::MEMBER,
-            Role::Applicant => Standing::APPLIED,
-            Role::Banned => Standing {
-                room: Relation::Blocked,
-                account: block(self.standing.account),
-            },
-            Role::Blocked => Standing {
-                room: block(self.standing.room),
-                account: Relation::Blocked,
-            },
-            Role::None => Standing::default(),
-        };
-        Self {
-            standing,
-            is_manager: role == Role::Manager,
+impl Role {
+    /// The room's half comes first.
+    fn halves(self) -> Halves {
+        match self {
+            Self::Member | Self::Manager => [Relation::Added; 2],
+            Self::Applicant => [Relation::None, Relation::Added],
+            Self::Banned => [Relation::Blocked, Relation::None],
+            Self::Blocked => [Relation::None, Relation::Blocked],
+            Self::None => END,
         }
     }
 }
@@ -98,14 +87,31 @@ impl Decider {
             self.found.state.last_timestamp_ns = created_ns;
         }
         self.mark = mark;
-        self.set(room, founder, Status::default().with(Role::Member));
+        let status = Status {
+            standing: Standing::MEMBER,
+            is_manager: false,
+        };
+        self.set(room, founder, status);
         match before {
             Some(_) => Verdict::Updated,
             None => Verdict::Created,
         }
     }
 
-    pub(super) fn member(&mut self, account: &AccountId, roles: &[Role]) -> Verdict {
+    pub(super) fn member(&mut self, account: &AccountId, roles: &[Role]) -> Vec<Verdict> {
+        let row = self.found.members.get(account);
+        let present = row.map_or(END, |row| [row.standing.room, row.standing.account]);
+        let combined = Combined::new(present, roles.iter().map(|role| role.halves()).collect());
+        let standing = Standing {
+            room: combined.wanted[0],
+            account: combined.wanted[1],
+        };
+        let is_manager = standing.is_member() && roles.contains(&Role::Manager);
+        let wanted = Status { standing, is_manager };
+        combined.verdicts(self.follow(account, wanted, combined.is_contradictory()))
+    }
+
+    fn follow(&mut self, account: &AccountId, wanted: Status, is_contradictory: bool) -> Verdict {
         let Some(room) = self.found.state.room.clone() else {
             return Verdict::Refused(Obstacle::NoRoom);
         };
@@ -114,7 +120,6 @@ impl Decider {
             standing: row.map(|row| row.standing).unwrap_or_default(),
             is_manager: room.managers.contains(account),
         };
-        let wanted = roles.iter().fold(present, |status, role| status.with(*role));
         let is_founder = room.founder == *account;
         if wanted == present || (is_founder && wanted.standing.is_member()) {
             return Verdict::Unchanged;
@@ -127,6 +132,7 @@ impl Decider {
         let verdict = match self.found.obstacle {
             Some(obstacle) => Verdict::Refused(obstacle),
             None if room.is_mirror() => Verdict::Refused(Obstacle::Mirror),
+            None if is_contradictory => Verdict::Refused(Obstacle::Contradiction),
             None if is_founder => Verdict::Refused(Obstacle::Founder),
             None if joins && room.members >= self.rules.members_max => Verdict::Refused(Obstacle::RoomFull),
             None if wanted.is_manager && room.managers.len() >= MAX_MANAGERS => {

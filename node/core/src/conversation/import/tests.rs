@@ -1,5 +1,7 @@
 //! The rules of an import, on a conversation in memory.
 
+mod order;
+
 use super::*;
 use crate::conversation::{EntryKind, MAX_WINDOWS, Relations, RoomProfile, Standing};
 use crate::fixture::account;
@@ -12,6 +14,7 @@ const SECOND: i64 = 1_000_000_000;
 #[derive(Default)]
 struct Conversation {
     found: Found,
+    rules: Rules,
     log: Vec<Entry>,
 }
 
@@ -83,7 +86,7 @@ impl Conversation {
     fn import(&mut self, changes: &[Change]) -> Vec<Verdict> {
         let rules = Rules {
             members_max: 3,
-            is_comparison: false,
+            ..self.rules
         };
         let decision = decide(self.found.clone(), changes, rules);
         for numbered in decision.messages {
@@ -113,12 +116,21 @@ impl Conversation {
         decision.verdicts
     }
 
+    /// Appends an entry directly after the newest one.
     fn send_here(&mut self) {
+        self.append(EntryKind::Message, self.found.state.last_timestamp_ns + 1);
+    }
+
+    fn append(&mut self, kind: EntryKind, timestamp_ns: i64) {
         let state = &mut self.found.state;
-        (state.head, state.last_timestamp_ns) = (state.head.next(), 1_000 * SECOND);
+        (state.head, state.last_timestamp_ns) = (state.head.next(), timestamp_ns);
+        if kind.is_message() {
+            self.found.sent_here_ns = timestamp_ns;
+        }
         self.log.push(Entry {
             seq: state.head,
-            ..entry(MessageKey::default(), "peer", 1_000 * SECOND)
+            kind,
+            ..entry(MessageKey::default(), "peer", timestamp_ns)
         });
     }
 
@@ -148,12 +160,12 @@ impl Conversation {
 }
 
 #[test]
-fn messages_keep_their_order_and_times_and_are_stored_once() {
+fn messages_keep_their_times_and_are_stored_once() {
     let mut it = Conversation::default();
     let changes = [message(1, "me", 5), message(2, "me", 5), message(3, "me", 4)];
     assert_eq!(it.import(&changes), [Created; 3]);
     let times = Vec::from_iter(it.log.iter().map(|entry| entry.timestamp_ns));
-    assert_eq!(times, [5 * SECOND, 5 * SECOND + 1, 4 * SECOND]);
+    assert_eq!(times, [4 * SECOND, 5 * SECOND, 5 * SECOND + 1]);
     let version = it.found.state.version;
     assert_eq!(it.import(&changes), [Unchanged; 3]);
     assert_eq!(
@@ -225,9 +237,15 @@ fn relations_follow_the_source_until_they_change_here() {
         relation(WantedRelation::Friends),
         relation(WantedRelation::Blocked),
     ];
-    assert_eq!(it.import(&both), [Created; 2]);
-    assert_eq!(it.import(&both), [Unchanged; 2]);
-    assert_eq!(it.import(&both[..1]), [Updated]);
+    assert_eq!(it.import(&both), [Verdict::Overridden, Created]);
+    assert_eq!(it.import(&both), [Verdict::Overridden, Unchanged]);
+    assert_eq!(it.import(&both[..1]), [Verdict::StillBlocked]);
+    let lifted = [both[0].clone(), relation(WantedRelation::None)];
+    assert_eq!(it.import(&lifted), [Updated; 2]);
+    // A wrong source ends the friendship, and the right one restores it.
+    assert_eq!(it.import(&lifted[1..]), [Updated]);
+    assert_eq!(it.import(&lifted), [Refused(Obstacle::Contradiction); 2]);
+    assert_eq!(it.import(&both[..1]), [Created]);
     assert_eq!(it.found.state.relations, Relations::FRIENDS);
     it.found.state.relations = Relations::default();
     assert_eq!(it.import(&both[..1]), [Kept]);

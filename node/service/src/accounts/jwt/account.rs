@@ -116,6 +116,13 @@ impl Accounts {
         Ok(is_served)
     }
 
+    /// Returns whether a JWT login locks the passwords of a tenant's accounts.
+    pub(crate) fn locks_passwords(&self, tenant: &str) -> bool {
+        self.issuers
+            .of(tenant)
+            .is_some_and(|tokens| !tokens.config.keep_passwords)
+    }
+
     /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without an issuer
     /// is not marked: the administrator could not know which user the issuer would give this account to.
     pub(in crate::accounts) async fn approved_by_administrator(

@@ -45,6 +45,7 @@ async fn released_import_bots_codes_and_rewind_epoch_are_kept() {
         let it = Box::pin(Administered::start_on(cluster, CONFIG)).await;
         Box::pin(check_imported_data(&it, &facts)).await;
         check_repeated_import(&it).await;
+        check_finished_import(&it).await;
         check_bots(&it, &facts).await;
 
         let server = it.cluster.client_url(0).parse().unwrap();
@@ -102,6 +103,36 @@ async fn check_repeated_import(it: &Administered) {
             false => "updated",
         });
     assert_eq!(result["outcomes"], json!(Vec::from_iter(expected)), "{result}");
+}
+
+/// The release has stored only the beginning of this source. An import keeps no other state than its rows.
+async fn check_finished_import(it: &Administered) {
+    let records = std::fs::read_to_string(it.cluster.directory.path().join("import.jsonl")).unwrap();
+    let stored = records.lines().find(|line| line.contains("replyTo")).unwrap();
+    let mut source = format!("{stored}\n");
+    for (id, sent_at) in [
+        (5, "2025-01-02T00:00:00Z"),
+        (4, "2025-01-01T00:00:00Z"),
+        (0, "2020-01-01T00:00:00Z"),
+    ] {
+        let mut record: Value = serde_json::from_str(stored).unwrap();
+        (record["id"], record["sentAt"]) = (json!(id), json!(sent_at));
+        source += &format!("{record}\n");
+    }
+    for (path, expected) in [
+        ("/import", ["unchanged", "created", "created", "refused"]),
+        (
+            "/import?late=append",
+            ["unchanged", "unchanged", "unchanged", "created"],
+        ),
+        ("/import?mode=compare", ["unchanged"; 4]),
+    ] {
+        let (_, result) = it
+            .cluster
+            .admin_send(0, &it.admin, ("POST", path), source.as_bytes())
+            .await;
+        assert_eq!(result["outcomes"], json!(expected), "{result}");
+    }
 }
 
 async fn check_bots(it: &Administered, facts: &Facts) {

@@ -208,6 +208,7 @@ mod tests {
         let reference = |subject: &&str| Reference {
             field: "field".to_owned(),
             subject: (*subject).to_owned(),
+            name: None,
         };
         Assumption {
             line,

@@ -1,0 +1,137 @@
+//! Checks the records of accounts.
+
+use super::{Batch, created_ns};
+use crate::accounts::LoginName;
+use crate::accounts::bulk::{self, Wanted};
+use crate::import::directory::{Known, Stop};
+use crate::tenants::limits::require_listed;
+use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
+use tim_import_format::{Account, Id, Outcome};
+
+/// An account's name and tenant.
+struct Placed {
+    name: LoginName,
+    tenant: Tenant,
+    /// Neither the record nor the cluster has its domain.
+    is_guessed: bool,
+    /// It exists, and leaves the default tenant.
+    moves: bool,
+}
+
+fn differ<T: PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
+    one.is_some() && other.is_some() && one != other
+}
+
+impl Batch<'_> {
+    pub(super) async fn account(&mut self, index: usize, record: Account) -> Result<(), Stop> {
+        let users = self.importer.accounts.users.refuse_changes();
+        users.map_err(|error| format!("{error}; leave the account's record out"))?;
+        let Placed {
+            name,
+            tenant,
+            is_guessed,
+            moves,
+        } = self.place(&record)?;
+        self.refuse_duplicate(&name.id, &record)?;
+        let existing = self
+            .directory
+            .accounts
+            .get(&name.id)
+            .and_then(|known| known.account.clone());
+        let created_ns = created_ns(record.created_at)?;
+        let (hash, profile) = (record.password_hash.clone(), record.profile.clone());
+        let mut wanted = Wanted::new(hash, profile, existing.as_ref()).await?;
+        let (account, outcome) = match existing {
+            None => {
+                let account = wanted.new_account(&name, created_ns);
+                self.new_accounts.push(account.clone());
+                (account, Outcome::Created)
+            }
+            Some(mut account) => {
+                wanted.locks = self.importer.accounts.locks_passwords(tenant.as_str());
+                let followed = wanted.apply(&mut account);
+                if followed.is_changed {
+                    self.changed_accounts.push((name.id.clone(), wanted));
+                }
+                if moves {
+                    account.domain = Some(tenant.as_str().to_owned());
+                    self.domains.push((name.id.clone(), tenant.as_str().to_owned()));
+                }
+                let outcome = match followed.kept {
+                    _ if followed.is_changed || moves => Outcome::Updated,
+                    Some(_) => Outcome::Kept,
+                    None => Outcome::Unchanged,
+                };
+                if let Some(reason) = followed.kept {
+                    self.note(index, outcome, reason.to_owned());
+                }
+                (account, outcome)
+            }
+        };
+        self.result.outcomes[index] = outcome;
+        self.result.without_domain.extend(is_guessed.then_some(index + 1));
+        self.define(index, format!("account:{}", name.id), Some(&tenant));
+        let known = Known {
+            account: Some(account),
+            tenant: Some(tenant),
+        };
+        self.stated
+            .entry(name.id.clone())
+            .or_default()
+            .push((index, record));
+        self.directory.accounts.insert(name.id, known);
+        Ok(())
+    }
+
+    fn place(&self, record: &Account) -> Result<Placed, Stop> {
+        let config = &self.importer.runtime.config;
+        let has_tenants = config.tenants.enabled;
+        let (name, known) = self.directory.name("account", &record.account)?;
+        let existing = known.and_then(|known| known.account.as_ref());
+        // A login with a derived ID proves the domain, even the default one. Other IDs belong to the tenant that has them.
+        let derives_ids = self.importer.runtime.ids.derives_ids();
+        let is_open =
+            existing.is_none_or(|account| derives_ids && account.domain.is_none() && account.name.is_none());
+        let lacks_domain = is_open && record.domain.is_none() && !matches!(record.account, Id::Name { .. });
+        let fallback = self.options.fallback_domain.as_ref().filter(|_| lacks_domain);
+        let name = match record.domain.as_ref().or(fallback) {
+            Some(domain) => bulk::with_domain(name.clone(), domain)?,
+            None => name.clone(),
+        };
+        let stated = Tenant::new(name.domain().filter(|_| has_tenants).unwrap_or_default());
+        let present = known.and_then(|known| known.tenant.clone());
+        let moves = name.domain().is_some() && present.as_ref().is_some_and(|present| *present != stated);
+        if moves && !is_open {
+            let reason =
+                "account: it exists in another tenant; move it with PUT /api/v1/accounts/{account}/name";
+            return Err(reason.to_owned().into());
+        }
+        let tenant = present.filter(|_| !moves).unwrap_or(stated);
+        let is_guessed = has_tenants && lacks_domain && fallback.is_none();
+        if !is_guessed && require_listed(config, tenant.as_str()).is_err() {
+            let domain = tenant.as_str();
+            return Err(format!("domain: \"{domain:.100}\" is not in tenants.list, so the account could not log in; correct it, or add the tenant").into());
+        }
+        Ok(Placed {
+            name,
+            tenant,
+            is_guessed,
+            moves,
+        })
+    }
+
+    fn refuse_duplicate(&self, id: &AccountId, record: &Account) -> Result<(), String> {
+        let contradicts = |other: &Account| {
+            differ(&other.password_hash, &record.password_hash) || differ(&other.profile, &record.profile)
+        };
+        let mut earlier = self.stated.get(id).into_iter().flatten();
+        match earlier.find(|(_, other)| contradicts(other)) {
+            Some((index, _)) => Err(format!(
+                "account: line {} of the batch has the same account with other values; remove one, or rename it",
+                index + 1
+            )),
+            None => Ok(()),
+        }
+    }
+}

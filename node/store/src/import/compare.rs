@@ -1,0 +1,158 @@
+//! The reads that compare a conversation's stored messages with a source.
+
+use bytes::Bytes;
+use tim_core::conversation::EntryKind;
+use tim_core::conversation::import::{Change, Found, Runs};
+use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq};
+use tim_core::placement;
+
+use super::Prepared;
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::queries::Query;
+use crate::read::{self, ENTRY_COLUMNS};
+use crate::schema::{LANE, MESSAGE};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The most positions that are returned for one [`Gap`].
+pub const GAP_MESSAGES_MAX: usize = 100;
+/// More than encryption and the import's own fields add to a body. A larger row differs, and is not read.
+const OVERHEAD_BYTES_MAX: usize = 2_048;
+
+/// The entries `(after, until]` of a conversation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Gap {
+    pub conversation: ConversationId,
+    pub after: Seq,
+    pub until: Seq,
+}
+
+impl Database {
+    /// Returns the first imported messages in each gap that are not erased.
+    pub async fn imported_within(
+        &self,
+        gaps: &[(Gap, Epoch)],
+    ) -> Result<Vec<Admitted<Vec<Seq>>>, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            transaction.imported_within(gaps).await
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    async fn imported_within(
+        &mut self,
+        gaps: &[(Gap, Epoch)],
+    ) -> Result<Vec<Admitted<Vec<Seq>>>, StoreError> {
+        let uses = Vec::from_iter(
+            gaps.iter()
+                .map(|(gap, epoch)| (placement::slot(&gap.conversation.0), *epoch)),
+        );
+        let rest = format!("AND SUBSTR(message, 1, 4) = ? ORDER BY seq LIMIT {GAP_MESSAGES_MAX}");
+        let admitted = self.admit(&uses, Access::Read).await?;
+        let mut results = Vec::with_capacity(gaps.len());
+        for (admitted, (gap, _)) in admitted.into_iter().zip(gaps) {
+            let prefix = MessageKey::IMPORTED_PREFIX.to_vec();
+            let found = self.messages_in(*gap, "seq", &rest, Some(prefix)).await?;
+            results.push(admitted.map(|()| found.into_iter().map(Seq).collect()));
+        }
+        Ok(results)
+    }
+
+    /// Returns [`Found::sent_here_ns`].
+    pub(super) async fn sent_here_ns(
+        &self,
+        conversation: &ConversationId,
+        found: &Found,
+    ) -> Result<i64, StoreError> {
+        let runs = Runs::of(found.members.get(&AccountId::system()));
+        for (after, until) in runs.gaps(found.state.head) {
+            let gap = Gap {
+                conversation: *conversation,
+                after,
+                until,
+            };
+            let newest = self.messages_in(gap, "timestamp_ns", "ORDER BY seq DESC LIMIT 1", None);
+            if let Some(timestamp_ns) = newest.await?.pop() {
+                return Ok(timestamp_ns.cast_signed());
+            }
+        }
+        Ok(0)
+    }
+
+    /// Returns a numeric column of a gap's messages. `rest` ends the statement, and may have one parameter.
+    async fn messages_in(
+        &self,
+        gap: Gap,
+        column: &str,
+        rest: &str,
+        parameter: Option<Vec<u8>>,
+    ) -> Result<Vec<u64>, StoreError> {
+        let text = format!(
+            "SELECT {column} FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
+             AND seq > ? AND seq <= ? AND kind IN ({}) {rest}",
+            read::kinds(EntryKind::is_message),
+        );
+        let mut values = self.conversation_key(&gap.conversation);
+        for seq in [gap.after, gap.until] {
+            values.push(i64::try_from(seq.0).unwrap_or(i64::MAX).into());
+        }
+        values.extend(parameter.map(sea_orm::Value::from));
+        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let numbers: Result<_, _> = rows.iter().map(|row| read::number(row, 0)).collect();
+        numbers.map_err(|error| self.database.error(error))
+    }
+
+    /// Fills [`Found::differing`].
+    pub(super) async fn compare_messages(
+        &self,
+        imports: &mut [(&Prepared, &mut Found)],
+        is_same: fn(&Bytes, &Bytes) -> bool,
+    ) -> Result<(), StoreError> {
+        let (mut keys, mut wanted) = (KeyRows::new(), Vec::new());
+        for (place, (one, found)) in imports.iter_mut().enumerate() {
+            let one: &Prepared = one;
+            for (index, change) in one.import.changes.iter().enumerate() {
+                if let Change::Message { entry, .. } = change
+                    && found.known.contains_key(&entry.key)
+                {
+                    let bytes_max = entry.body.len() + OVERHEAD_BYTES_MAX;
+                    let row = keys.row().number(wanted.len() as i64).number(bytes_max as i64);
+                    row.bytes(&one.key).bytes(&entry.key.0);
+                    wanted.push((place, index, entry));
+                    found.differing.insert(index);
+                }
+            }
+        }
+        let engine = self.engine();
+        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+            let columns = [
+                KeyColumn::Number("place"),
+                KeyColumn::Number("bytes_max"),
+                KeyColumn::Bytes("conversation"),
+                KeyColumn::Bytes("wanted"),
+            ];
+            format!(
+                "SELECT k.place, {ENTRY_COLUMNS} FROM {keys} {join} {messages} WHERE LENGTH(m.sealed) <= k.bytes_max",
+                keys = key_rows(engine, &columns),
+                join = join(engine),
+                messages = crate::append::entry_by(engine, "m.message"),
+            )
+        });
+        for row in self.rows_found(query).await? {
+            let (place, index, entry) = wanted[self.database.index_of(&row)?];
+            let (one, found) = &mut imports[place];
+            let stored = self.database.entry(&one.key, &row, 1)?;
+            if !stored.kind.is_message()
+                || (stored.sender == entry.sender && is_same(&stored.body, &entry.body))
+            {
+                found.differing.remove(&index);
+            }
+        }
+        Ok(())
+    }
+}
