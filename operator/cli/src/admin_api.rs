@@ -28,7 +28,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(60);
 const ATTEMPTS: u32 = 4;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum response size; enough for an import whose lines are all rejected, and for all invitation codes.
-const ANSWER_BYTES_MAX: usize = 2 << 20;
+const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// A request.
 pub(crate) struct Call<'a> {

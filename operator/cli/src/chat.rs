@@ -72,7 +72,7 @@ impl Place {
 }
 
 /// Returns the directory with the passwords and keys for servers that are not local clusters.
-fn data_directory() -> PathBuf {
+pub(crate) fn data_directory() -> PathBuf {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let data = std::env::var_os("XDG_DATA_HOME").map_or_else(|| home.join(".local/share"), PathBuf::from);
     data.join("tim")

@@ -3,6 +3,7 @@
 use super::admin::AdminOptions;
 use clap::Args;
 use std::path::PathBuf;
+use tim_import_format::Late;
 use tim_import_tables::{DateOrder, Kind};
 
 /// `tim bulk-import`.
@@ -17,6 +18,12 @@ pub struct BulkImportArguments {
     /// Domain of the login names in tables; with --tim-config, each domain that its users have
     #[arg(long, value_name = "DOMAIN")]
     pub domain: Vec<String>,
+    /// Domain of accounts that are given by ID and have none, such as tim's idle accounts
+    #[arg(long, value_name = "DOMAIN")]
+    pub fallback_domain: Option<String>,
+    /// For a message that is older than its conversation's newest: refuse, skip or append
+    #[arg(long, value_name = "POLICY", default_value = "refuse")]
+    pub late: Late,
     /// Report problems and what would change, without changing anything
     #[arg(long)]
     pub dry_run: bool,

@@ -1,17 +1,22 @@
-//! `tim bulk-import`: streams a source's records to the admin API, and then compares both sides.
+//! `tim bulk-import`: sorts a source's records, sends them to the admin API, and then compares both sides.
 //!
 //! ```text
-//! input -> window (read while the previous one is sent) -> sender -> tally -> document
+//! input -> load (names, line) -> spool (a temporary file) -> window -> sender (checkpoint) -> tally -> document
+//!                                  '-> audit ---------------------------------------------------^
 //! ```
-//!
-//! It keeps no state. The server skips what it already has, so running the command again resumes it.
 
+mod audit;
+mod checkpoint;
 mod document;
 mod files;
 mod input;
+mod line;
 mod listing;
+mod load;
+mod names;
 mod progress;
 mod sender;
+mod spool;
 mod tally;
 mod window;
 
@@ -23,14 +28,13 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
 use crate::terminal::Terminal;
-use input::Input;
+use checkpoint::Checkpoint;
 use progress::Progress;
-use sender::{Sender, stopped};
+use sender::{Pass, Sender};
+use spool::Spool;
 use tally::Tally;
 use tim_catalogue::command_line;
 use tim_import_format::Mode;
-use tim_import_upstream::Question;
-use tokio::sync::mpsc;
 use window::Window;
 
 /// Imports, validates or compares a source.
@@ -39,7 +43,10 @@ use window::Window;
 /// The source cannot be read, the node is unreachable, or records have problems. The other records are still imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArguments) -> Outcome {
     let inputs = input::open_all(terminal, arguments).await?;
-    let sender = Sender::connect(Endpoint::open(global, &arguments.admin).await?).await?;
+    let sender = Sender::connect(Endpoint::open(global, &arguments.admin).await?, arguments).await?;
+    if !sender.has_lookup() {
+        terminal.message("The node runs 0.4.0, which checks neither the order nor the content of messages; upgrade it first");
+    }
     for input in &inputs {
         if let Some(rule) = &input.id_rule {
             sender.check_id_rule(terminal, rule).await?;
@@ -50,30 +57,35 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
         (false, true) => Mode::Compare,
         (false, false) => Mode::Apply,
     };
-    let mut tally = Tally::new(mode);
-    let (mut first, mut second) = (Vec::new(), Vec::new());
-    for input in &inputs {
-        match (mode, input.is_repeatable()) {
-            // A pipe can be read only once, so each of its windows is compared at once.
-            (Mode::Apply, false) => first.push((input, vec![Mode::Apply, Mode::Compare])),
-            (Mode::Apply, true) => {
-                first.push((input, vec![mode]));
-                second.push((input, vec![Mode::Compare]));
+    let mut tally = Tally::new(mode, inputs.iter().map(|input| input.name.clone()).collect());
+    let spool = Spool::new()?;
+    let is_catch_up = Box::pin(load::all(terminal, &sender, &inputs, &spool, &mut tally)).await?;
+    let total = spool.sort(sender.has_lookup()).await?;
+    for mode in [mode]
+        .into_iter()
+        .chain((mode == Mode::Apply).then_some(Mode::Compare))
+    {
+        let progress = Progress::new(terminal, progress::verb(mode), Some(total));
+        let epoch = sender.rewind_epoch.filter(|_| mode == Mode::Apply);
+        let checkpoint = epoch.and_then(|epoch| {
+            let opened = Checkpoint::open(checkpoint::path(global, arguments, epoch));
+            opened
+                .inspect_err(|error| {
+                    progress.message(&format!(
+                        "cannot keep a checkpoint, so a resume will be slower: {error}"
+                    ))
+                })
+                .ok()
+        });
+        let pass = Pass::new(mode, &inputs, &progress, checkpoint);
+        Box::pin(send_all(&sender, &pass, &spool, &mut tally)).await?;
+        pass.finish();
+        if mode != Mode::Apply && sender.has_lookup() {
+            Box::pin(audit::budgets(&sender, &spool, &mut tally)).await?;
+            if is_catch_up {
+                Box::pin(audit::surplus(&sender, &spool, &mut tally)).await?;
             }
-            _ => first.push((input, vec![mode])),
-        }
-    }
-    // The comparison after a first import lists nothing, because no relation is left from an earlier one.
-    let mut lists = true;
-    for (mode, inputs) in [(mode, first), (Mode::Compare, second)] {
-        let total: Option<u64> = inputs.iter().map(|(input, _)| input.records).sum();
-        let progress = Progress::new(terminal, mode, total);
-        for (input, modes) in inputs {
-            let (cluster, questions) = mpsc::channel(1);
-            let cluster = lists.then_some(cluster);
-            let passing = Box::pin(pass(&sender, (input, &modes[..]), cluster, &progress, &mut tally));
-            let answering = Box::pin(listing::answer(&sender, questions, &progress));
-            lists = futures::future::try_join(passing, answering).await?.1;
+            tally.print(&progress);
         }
     }
     let document = tally.into_document();
@@ -88,35 +100,25 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
     }
 }
 
-/// Reads an input once, and sends each window in every one of `modes`.
-async fn pass(
-    sender: &Sender,
-    (input, modes): (&Input, &[Mode]),
-    cluster: Option<mpsc::Sender<Question>>,
-    progress: &Progress<'_>,
-    tally: &mut Tally,
-) -> Outcome<()> {
-    let read =
-        |mut items: input::Items| tokio::task::spawn_blocking(move || (Window::read(&mut items), items));
-    let mut reading = read(input.items(cluster).await?);
-    let mut is_empty = true;
-    loop {
-        let (window, items) = reading.await.map_err(|error| Failure::unexpected(&error))?;
-        let window = window.map_err(|error| stopped(format!("cannot read {}: {error}", input.name)))?;
-        if window.is_empty() {
-            break;
+/// Sends each window while the next one is read.
+async fn send_all(sender: &Sender, pass: &Pass<'_>, spool: &Spool, tally: &mut Tally) -> Outcome<()> {
+    let mut window = Window::read(spool, 0).await?;
+    while let Some(end) = window.end() {
+        let sending = Box::pin(sender.window(pass, &window));
+        let (mut results, next) = futures::future::try_join(sending, Window::read(spool, end)).await?;
+        let mut storage = Vec::new();
+        for sent in &mut results {
+            storage.append(&mut sent.result.storage);
         }
-        is_empty = false;
-        reading = read(items);
-        for (round, mode) in modes.iter().copied().enumerate() {
-            let sent = sender.window(input, &window, mode, (round == 0).then_some(progress));
-            for finding in tally.add(input, &window, mode, sent.await?) {
-                progress.message(&finding);
-            }
+        audit::add_storage(spool, storage).await?;
+        for (lines, sent) in window.batches.iter().zip(results) {
+            tally.add(lines, pass.mode, sent);
         }
-    }
-    if is_empty && let Some(finding) = tally.add_empty(input, modes[0]) {
-        progress.message(&finding);
+        tally.print(pass.progress);
+        window = next;
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

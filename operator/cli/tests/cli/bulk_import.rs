@@ -12,9 +12,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-fn start() -> Place {
+fn start(has_budget: bool) -> Place {
     ensure_node_program();
     let place = Place::with_example();
+    let settings = "      limits: {stored_bytes_per_account_max: 1048576}\n";
+    if has_budget {
+        place.edit("    inline:\n", &format!("    inline:\n{settings}"));
+    }
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     std::fs::write(
@@ -95,7 +99,7 @@ fn run(place: &Place, arguments: &[&str], exit_code: i32) -> Value {
 #[test]
 #[ignore = "starts processes"]
 fn import_reports_problems_and_resumes_after_a_kill() {
-    let place = start();
+    let place = start(false);
     let at = |name: &str| place.folder.path().join(name);
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/import/sample.jsonl");
     let sample = sample.to_str().unwrap();
@@ -110,7 +114,7 @@ fn import_reports_problems_and_resumes_after_a_kill() {
     assert_eq!(run(&place, &[sample], 0)["comparison"]["message"]["verified"], 3);
 
     let lines = [
-        r#"{"type":"friendship","account":{"name":"bob"},"peer":{"name":"later"}}"#,
+        r#"{"type":"friendship","account":{"name":"bob"},"peer":{"name":"ghost"}}"#,
         r#"{"type":"account","account":{"name":"later"}}"#,
         r#"{"type":"block","account":{"name":"bob"},"pear":{"name":"later"}}"#,
         r#"{"type":"message","id":1,"from":{"name":"later"},"to":{"name":"bob"},"sentAt":1600000000000,"file":{"path":"missing.png"}}"#,
@@ -119,7 +123,7 @@ fn import_reports_problems_and_resumes_after_a_kill() {
     std::fs::write(at("empty.jsonl"), "").unwrap();
     let document = run(&place, &["bad.jsonl", "empty.jsonl", "--dry-run"], 3);
     let expected = [
-        ("line 1", "does not exist"),
+        ("line 1", "\"ghost\" does not exist"),
         ("line 3", "`pear`"),
         ("line 4", "missing.png"),
         ("", "empty"),
@@ -141,11 +145,42 @@ fn import_reports_problems_and_resumes_after_a_kill() {
     killed.await_end();
     let document = run(&place, &["history.jsonl"], 0);
     assert_eq!(document["records"]["account"]["unchanged"], 40);
+    assert!(document["resumed"].as_u64() >= Some(40), "{document:#}");
     let messages = &document["comparison"]["message"];
     assert_eq!(
         (&messages["source"], &messages["verified"]),
         (&json!(12_000), &json!(12_000))
     );
+    assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn reversed_export_waits_for_a_missing_file_and_its_sender_is_over_budget() {
+    let place = start(true);
+    let at = |name: &str| place.folder.path().join(name);
+    let message = |id: i64| {
+        let (probe, file) = (
+            json!({"name": "probe"}),
+            (id == 1).then(|| json!({"path": "late.txt"})),
+        );
+        let record = json!({"type": "message", "id": id, "from": probe, "to": probe, "sentAt": 1_600_000_000_000 + 9 * id, "file": file});
+        format!("{record}\n")
+    };
+    std::fs::write(
+        at("export.jsonl"),
+        String::from_iter((0..4_100).rev().map(message)),
+    )
+    .unwrap();
+    let document = run(&place, &["export.jsonl", "--dry-run"], 3);
+    assert_eq!(document["warnings"][0]["place"], "account \"probe\"");
+    let document = run(&place, &["export.jsonl"], 3);
+    assert_eq!(document["records"]["message"]["created"], 1);
+    assert_eq!(document["problemCount"], 2, "{}", document["problems"][2]);
+    std::fs::write(at("late.txt"), "found").unwrap();
+    let document = run(&place, &["export.jsonl"], 0);
+    assert_eq!(document["comparison"]["message"]["verified"], 4_100);
+    assert_eq!(document["overBudget"], 1);
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
@@ -163,7 +198,7 @@ fn full_import_time_and_memory() {
     let least =
         std::env::var("TIM_TEST_IMPORT_MESSAGES").map_or(100_000, |text| text.parse::<u64>().unwrap());
     let peaks = [least, 10 * least].map(|messages| {
-        let place = start();
+        let place = start(false);
         let at = |name: &str| place.folder.path().join(name);
         generate(&at("history.jsonl"), 2_000, messages);
         let node = place.status()["nodes"][0]["pid"].as_u64().unwrap();

@@ -122,6 +122,22 @@ async fn check(url: &str) {
     assert_eq!(texts(&history), ["your order has shipped"]);
 }
 
+/// Messages that tim has deleted are reported, and stay.
+fn check_revoked(place: &Place, import: &[&str]) {
+    let database = rusqlite::Connection::open(place.folder.path().join("low.db")).unwrap();
+    database
+        .execute_batch("DELETE FROM timmessage WHERE id = 1")
+        .unwrap();
+    let output = place.run(&[import, &["--output", "json"][..]].concat());
+    let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(3), "{document:#}");
+    assert_eq!(
+        [&document["surplus"], &document["problemCount"]],
+        [1, 1],
+        "{document:#}"
+    );
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn users_of_a_real_tim_keep_their_passwords_friends_rooms_and_history() {
@@ -170,6 +186,7 @@ fn users_of_a_real_tim_keep_their_passwords_friends_rooms_and_history() {
     });
     assert_eq!(friends, [ivan.node()]);
 
+    check_revoked(&place, &import);
     wait(&runtime, check(url));
     assert_eq!(place.exit_code(&["down"]), 0);
 }

@@ -1,6 +1,6 @@
 //! The result of `tim bulk-import`, as a document and as tables.
 
-use super::window::Kind;
+use super::line::Kind;
 use crate::terminal::Terminal;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -31,6 +31,16 @@ pub struct BulkImportDocument {
     pub problems: Vec<Finding>,
     /// The first 1,000 records that were kept or skipped.
     pub notes: Vec<Finding>,
+    /// Number of accounts that are in the default tenant because their domain is unknown.
+    pub without_domain: u64,
+    /// Number of accounts that exceed their storage budget.
+    pub over_budget: u64,
+    /// The first 1,000 accounts of each of these two kinds.
+    pub warnings: Vec<Finding>,
+    /// Number of imported messages that upstream tim no longer has. Each is a problem.
+    pub surplus: u64,
+    /// Number of records that an interrupted run had stored, and that were not sent again. They count as unchanged.
+    pub resumed: u64,
 }
 
 /// The outcomes of the records of one type.
@@ -46,7 +56,7 @@ pub struct Counts {
     pub unchanged: u64,
     /// Records whose subject was changed in the cluster, and stays so.
     pub kept: u64,
-    /// Records of deleted accounts, cancelled rooms and expired messages.
+    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden relations.
     pub skipped: u64,
     /// Records with a problem.
     pub refused: u64,
@@ -61,7 +71,7 @@ pub struct Comparison {
     pub verified: u64,
     /// Records whose subject was changed in the cluster.
     pub kept: u64,
-    /// Records of deleted accounts, cancelled rooms and expired messages.
+    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden relations.
     pub skipped: u64,
     /// Records for which the cluster has another value from an import.
     pub different: u64,
@@ -72,12 +82,29 @@ pub struct Comparison {
 /// A remark on one place of an input.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Finding {
-    /// The input's file.
+    /// Orders the findings as the source does.
+    #[serde(skip)]
+    pub(super) number: i64,
+    /// The input's file. Empty for the whole source.
     pub input: String,
     /// The line, or the table and row. Empty for the whole input.
     pub place: String,
     /// The cause and the remedy.
     pub reason: String,
+}
+
+impl std::fmt::Display for Finding {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self {
+            input, place, reason, ..
+        } = self;
+        let separator = if input.is_empty() || place.is_empty() {
+            ""
+        } else {
+            ", "
+        };
+        write!(formatter, "{input}{separator}{place}: {reason}")
+    }
 }
 
 impl Counts {
@@ -194,6 +221,15 @@ impl BulkImportDocument {
                     ]
                 },
             );
+        }
+        let counts = [
+            ("Records resumed from the checkpoint", self.resumed),
+            ("Accounts without a domain", self.without_domain),
+            ("Accounts over their storage budget", self.over_budget),
+            ("Imported messages that the source lacks", self.surplus),
+        ];
+        for (label, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            terminal.result(format!("{label}: {count}"));
         }
     }
 

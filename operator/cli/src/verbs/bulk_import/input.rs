@@ -1,7 +1,6 @@
 //! The sources of records: JSON Lines, tables and upstream tim's databases.
 
 use super::sender::stopped;
-use super::window::Kind;
 use crate::arguments::BulkImportArguments;
 use crate::failure::{Failure, Outcome, chain};
 use crate::terminal::{Terminal, sanitize};
@@ -9,7 +8,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 use tim_config::text::WideEncoding;
-use tim_import_format::{Item, Lines, Record};
+use tim_import_format::{Item, Lines};
 use tim_import_tables as tables;
 use tim_import_upstream::{self as upstream, IdRule, Question};
 use tokio::sync::{mpsc, oneshot};
@@ -17,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 /// The bytes that show a file's format.
 const HEAD_BYTES: u64 = 4_096;
 const BUFFER_BYTES: usize = 256 << 10;
-/// Records of upstream tim that wait to be put into a window.
+/// Records of upstream tim that wait to be spooled.
 const QUEUED_MAX: usize = 1_024;
 
 /// Reading them blocks.
@@ -41,8 +40,6 @@ pub(super) struct Input {
     pub(super) records: Option<u64>,
     pub(super) id_rule: Option<IdRule>,
     origin: Origin,
-    /// The kind of its first record.
-    first: Kind,
 }
 
 fn unusable(path: &Path, cause: impl std::fmt::Display) -> Failure {
@@ -102,7 +99,6 @@ impl Input {
             records: None,
             id_rule: None,
             origin: Origin::Pipe((!is_standard).then(|| path.to_owned())),
-            first: Kind::Message,
         };
         if is_standard {
             return Ok((input, Vec::new()));
@@ -119,8 +115,7 @@ impl Input {
                 .origin
                 .read(None)
                 .and_then(|mut items| items.next().transpose());
-            let first: Option<Record> = first.map_err(unreadable)?.and_then(|item| item.record.ok());
-            input.first = first.as_ref().map_or(Kind::Message, Kind::of);
+            first.map_err(unreadable)?;
             input.records = Some(count_lines(path).map_err(unreadable)?);
             return Ok((input, Vec::new()));
         }
@@ -132,13 +127,6 @@ impl Input {
                 table.ignored_columns().join(", ")
             ));
         }
-        input.first = match table.kind() {
-            tables::Kind::Accounts => Kind::Account,
-            tables::Kind::Friendships => Kind::Friendship,
-            tables::Kind::Blocks => Kind::Block,
-            tables::Kind::Rooms => Kind::Room,
-            tables::Kind::Members => Kind::Member,
-        };
         input.records = Some(table.count() as u64);
         input.origin = Origin::Table(path.to_owned(), options.clone());
         Ok((input, warnings))
@@ -157,16 +145,7 @@ impl Input {
             records: Some(source.count().await.map_err(unreadable)?),
             id_rule: Some(source.id_rule()),
             origin: Origin::Tim(options),
-            first: Kind::Account,
         })
-    }
-
-    pub(super) fn is_repeatable(&self) -> bool {
-        !matches!(self.origin, Origin::Pipe(_))
-    }
-
-    pub(super) fn is_tim(&self) -> bool {
-        matches!(self.origin, Origin::Tim(_))
     }
 
     fn is_table(&self) -> bool {
@@ -222,18 +201,7 @@ fn read_tim(options: upstream::Options, cluster: Option<mpsc::Sender<Question>>)
     }))
 }
 
-/// Keeps the order of JSON Lines, and puts each table before the first input that begins with its kind of record or a later one.
-fn in_order(inputs: Vec<Input>) -> Vec<Input> {
-    let (tables, mut ordered): (Vec<Input>, Vec<Input>) = inputs.into_iter().partition(Input::is_table);
-    for table in tables {
-        let follows = |other: &Input| (other.first, !other.is_table()) > (table.first, false);
-        let place = ordered.iter().position(follows);
-        ordered.insert(place.unwrap_or(ordered.len()), table);
-    }
-    ordered
-}
-
-/// Opens the inputs that the arguments name, in import order.
+/// Opens the inputs that the arguments name.
 pub(super) async fn open_all(terminal: &Terminal, arguments: &BulkImportArguments) -> Outcome<Vec<Input>> {
     let options = tables::Options {
         kind: arguments.kind,
@@ -276,7 +244,7 @@ pub(super) async fn open_all(terminal: &Terminal, arguments: &BulkImportArgument
     if let Some(config) = &arguments.tim_config {
         inputs.push(Input::of_tim(config, &arguments.domain).await?);
     }
-    Ok(in_order(inputs))
+    Ok(inputs)
 }
 
 #[cfg(test)]
@@ -284,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn formats_are_detected_and_tables_precede_what_refers_to_them() {
+    fn formats_are_detected() {
         let directory = tempfile::tempdir().unwrap();
         let open = |name: &str, content: &[u8]| {
             let path = directory.path().join(name);
@@ -292,7 +260,7 @@ mod tests {
             Input::of_file(&path, &tables::Options::default()).map(|(input, _)| input)
         };
         let read = r#"{"type":"read","account":1,"peer":2}"#;
-        let inputs = vec![
+        let inputs = [
             open("history.txt", read.as_bytes()).unwrap(),
             open(
                 "friends.csv",
@@ -305,8 +273,7 @@ mod tests {
             )
             .unwrap(),
         ];
-        let kinds = Vec::from_iter(in_order(inputs).iter().map(|input| input.first));
-        assert_eq!(kinds, [Kind::Account, Kind::Friendship, Kind::Read]);
+        assert_eq!(inputs.each_ref().map(Input::is_table), [false, true, true]);
         let wide: Vec<u8> = format!("\u{feff}{read}\r\n")
             .encode_utf16()
             .flat_map(u16::to_le_bytes)

@@ -8,6 +8,14 @@ use tim_import_format::Mode;
 
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
+pub(super) fn verb(mode: Mode) -> &'static str {
+    match mode {
+        Mode::Apply => "Importing",
+        Mode::Validate => "Checking",
+        Mode::Compare => "Comparing",
+    }
+}
+
 pub(super) struct Progress<'a> {
     terminal: &'a Terminal,
     bar: ProgressBar,
@@ -17,12 +25,7 @@ pub(super) struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     /// `total` is an estimate.
-    pub(super) fn new(terminal: &'a Terminal, mode: Mode, total: Option<u64>) -> Self {
-        let verb = match mode {
-            Mode::Apply => "Importing",
-            Mode::Validate => "Checking",
-            Mode::Compare => "Comparing",
-        };
+    pub(super) fn new(terminal: &'a Terminal, verb: &'static str, total: Option<u64>) -> Self {
         let target = match terminal.can_redraw() && total != Some(0) {
             true => ProgressDrawTarget::stderr(),
             false => ProgressDrawTarget::hidden(),

@@ -1,20 +1,24 @@
 //! Sends a window's batches and files to the admin API.
 
+use super::checkpoint::Checkpoint;
 use super::files;
 use super::input::Input;
+use super::line::{Kind, Line};
 use super::progress::Progress;
-use super::window::{Kind, Line, Window};
+use super::window::Window;
 use crate::admin_api::{Call, Endpoint};
+use crate::arguments::BulkImportArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::terminal::{Terminal, sanitize};
 use hyper::Method;
+use parking_lot::Mutex;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::path::Path;
 use tim_catalogue::command_line;
-use tim_import_format::{self as format, Account, BatchResult, Id, Mode, Record};
+use tim_import_format::{self as format, Account, BatchResult, Id, Late, Lookup, LookupResult, Mode, Record};
 use tim_import_upstream::IdRule;
 use tokio::io::AsyncReadExt as _;
 
@@ -23,16 +27,73 @@ const ATTEMPTS: u32 = 30;
 const LINES: &str = "application/x-ndjson";
 
 /// The result of a batch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Sent {
-    /// Its lines in the window.
-    pub(super) range: Range<usize>,
+    /// The checkpoint has it, so it was not sent.
+    pub(super) is_resumed: bool,
     pub(super) result: BatchResult,
     /// Why a file is unusable, by the index of its line in the batch.
     pub(super) unusable: BTreeMap<usize, String>,
 }
 
+impl Sent {
+    fn all(outcome: format::Outcome, lines: &[Line]) -> Self {
+        let mut sent = Self::default();
+        sent.result.outcomes = vec![outcome; lines.len()];
+        sent
+    }
+}
+
+/// One pass over the sorted source.
+pub(super) struct Pass<'a> {
+    pub(super) mode: Mode,
+    pub(super) progress: &'a Progress<'a>,
+    inputs: &'a [Input],
+    checkpoint: Option<Checkpoint>,
+    /// The last conversation of the previous window, if it waits for a refused message.
+    held: Mutex<Option<String>>,
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn new(
+        mode: Mode,
+        inputs: &'a [Input],
+        progress: &'a Progress<'a>,
+        checkpoint: Option<Checkpoint>,
+    ) -> Self {
+        Self {
+            mode,
+            progress,
+            inputs,
+            checkpoint,
+            held: Mutex::default(),
+        }
+    }
+
+    pub(super) fn finish(self) {
+        if let Some(checkpoint) = self.checkpoint {
+            checkpoint.remove();
+        }
+    }
+}
+
+/// Returns the conversation of a batch's last line if its later messages must wait. `before` is that of the previous batch.
+pub(super) fn held_after(before: Option<String>, lines: &[Line], holding: &[usize]) -> Option<String> {
+    let last = lines.last().filter(|last| last.kind == Kind::Message)?;
+    let mut refused = holding
+        .iter()
+        .filter_map(|number| lines.get(number.checked_sub(1)?));
+    let is_held = last.conflict.is_some()
+        || before.as_ref() == Some(&last.subject)
+        || refused.any(|line| line.subject == last.subject);
+    is_held.then(|| last.subject.clone())
+}
+
 pub(super) struct Sender {
+    /// `None` for a node of 0.4.0.
+    pub(super) rewind_epoch: Option<u64>,
+    /// The parameters of every batch.
+    options: String,
     endpoint: Endpoint,
     file_bytes_max: u64,
 }
@@ -64,24 +125,67 @@ fn bare_account(account: Id) -> Vec<u8> {
 
 impl Sender {
     /// Fails unless the node accepts imports from this token.
-    pub(super) async fn connect(endpoint: Endpoint) -> Outcome<Self> {
+    pub(super) async fn connect(endpoint: Endpoint, arguments: &BulkImportArguments) -> Outcome<Self> {
+        let mut options = String::new();
+        if arguments.late != Late::Refuse {
+            options += &format!("&late={}", arguments.late.as_str());
+        }
+        if let Some(domain) = &arguments.fallback_domain {
+            options += &format!(
+                "&fallbackDomain={}",
+                utf8_percent_encode(domain, NON_ALPHANUMERIC)
+            );
+        }
         let call = post("/import?mode=validate", LINES, b"");
         let result: BatchResult = endpoint.retrying(&call).await.map_err(stopped)?;
+        if result.rewind_epoch.is_none() && !options.is_empty() {
+            let failure = Failure::usage("the node does not know --late and --fallback-domain");
+            return Err(failure.remedy("upgrade the cluster to 0.5.0 or newer"));
+        }
         Ok(Self {
+            rewind_epoch: result.rewind_epoch,
+            options,
             endpoint,
             file_bytes_max: result.file_bytes_max,
         })
     }
 
+    pub(super) fn has_lookup(&self) -> bool {
+        self.rewind_epoch.is_some()
+    }
+
+    pub(super) async fn look_up(&self, lookup: &Lookup) -> Outcome<LookupResult> {
+        let body = serde_json::to_vec(lookup).map_err(|error| Failure::unexpected(&error))?;
+        let call = post("/import/lookup", "application/json", &body);
+        let result = Box::pin(self.endpoint.retrying_up_to(ATTEMPTS, &call)).await;
+        result.map_err(|reason| stopped(format!("a lookup has failed: {reason}")))
+    }
+
     /// Fails if the cluster derives other IDs from login names than the source.
     pub(super) async fn check_id_rule(&self, terminal: &Terminal, rule: &IdRule) -> Outcome<()> {
-        let sample = bare_account(Id::Name {
+        let sample = Id::Name {
             name: rule.sample_name.clone(),
             domain: String::new(),
-        });
-        let result = self.lines(Mode::Validate, &sample, 1).await.map_err(stopped)?;
-        match result.definitions.first() {
-            Some(found) if found.subject.strip_prefix("account:") == Some(rule.sample_id.as_str()) => Ok(()),
+        };
+        let result = self
+            .lines(Mode::Validate, &bare_account(sample.clone()), 1)
+            .await
+            .map_err(stopped)?;
+        let defined = result
+            .definitions
+            .first()
+            .and_then(|found| found.subject.strip_prefix("account:"));
+        let mut id = defined.map(str::to_owned);
+        // The cluster may refuse accounts in the default domain.
+        if id.is_none() && self.has_lookup() {
+            let lookup = Lookup {
+                accounts: vec![sample],
+                ..Lookup::default()
+            };
+            id = self.look_up(&lookup).await?.accounts.pop();
+        }
+        match id {
+            Some(id) if id == rule.sample_id => Ok(()),
             Some(_) => {
                 let observed = "the cluster's accounts.salt, accounts.mask_seed, accounts.seed or accounts.ids does not match tim.json";
                 Err(Failure::new(&command_line::OTHER_ID_RULE, observed).exit(Exit::Refused))
@@ -124,78 +228,94 @@ impl Sender {
     }
 
     /// Sends all batches of a window, and returns their results in the window's order.
-    pub(super) async fn window(
-        &self,
-        input: &Input,
-        window: &Window,
-        mode: Mode,
-        progress: Option<&Progress<'_>>,
-    ) -> Outcome<Vec<Sent>> {
-        let lane = async |batches: &[Range<usize>]| -> Outcome<Vec<Sent>> {
-            let mut all = Vec::new();
-            for range in batches {
-                let lines = &window.lines[range.clone()];
-                let (result, unusable) = self.batch(input, lines, mode).await.map_err(|reason| {
-                    stopped(format!(
-                        "the batch with {}, {} has failed: {reason}",
-                        input.name, lines[0].place.text
-                    ))
-                })?;
-                if let Some(progress) = progress {
-                    progress.advance(lines.len());
-                }
-                let range = range.clone();
-                all.push(Sent {
-                    range,
-                    result,
-                    unusable,
-                });
-            }
-            Ok(all)
+    pub(super) async fn window(&self, pass: &Pass<'_>, window: &Window) -> Outcome<Vec<Sent>> {
+        let (one, other) = match self.has_lookup() {
+            true => window.lanes(),
+            false => window.batches.split_at(window.batches.len()),
         };
-        let mut all = Vec::new();
-        for [one, other] in &window.steps {
-            let (one, other) = futures::future::try_join(Box::pin(lane(one)), Box::pin(lane(other))).await?;
-            all.extend(one.into_iter().chain(other));
-        }
+        let held = pass.held.lock().take();
+        let lanes = (
+            Box::pin(self.lane(pass, one, held)),
+            Box::pin(self.lane(pass, other, None)),
+        );
+        let ((mut all, of_one), (rest, of_other)) = futures::future::try_join(lanes.0, lanes.1).await?;
+        *pass.held.lock() = of_other.or(of_one);
+        all.extend(rest);
         Ok(all)
     }
 
-    async fn batch(
+    /// Also returns the [held](held_after) conversation.
+    async fn lane(
         &self,
-        input: &Input,
-        lines: &[Line],
-        mode: Mode,
-    ) -> Result<(BatchResult, BTreeMap<usize, String>), String> {
-        let unusable = match mode {
-            Mode::Apply | Mode::Validate => self.files(input, lines, mode).await?,
+        pass: &Pass<'_>,
+        batches: &[Vec<Line>],
+        mut held: Option<String>,
+    ) -> Outcome<(Vec<Sent>, Option<String>)> {
+        let mut all = Vec::new();
+        for lines in batches {
+            let first = &lines[0];
+            let is_held = self.has_lookup() && held.as_ref() == Some(&first.subject);
+            let sent = self.batch(pass, lines, is_held).await.map_err(|reason| {
+                let (input, place) = (&pass.inputs[first.place.input].name, &first.place.text);
+                stopped(format!("the batch with {input}, {place} has failed: {reason}"))
+            })?;
+            pass.progress.advance(lines.len());
+            held = held_after(held, lines, &sent.result.holding);
+            all.push(sent);
+        }
+        Ok((all, held))
+    }
+
+    async fn batch(&self, pass: &Pass<'_>, lines: &[Line], is_held: bool) -> Result<Sent, String> {
+        if lines[0].conflict.is_some() {
+            return Ok(Sent::all(format::Outcome::Refused, lines));
+        }
+        if pass
+            .checkpoint
+            .as_ref()
+            .is_some_and(|checkpoint| checkpoint.has(lines))
+        {
+            // The cluster may have been replaced since.
+            let sample = self
+                .lines(Mode::Compare, &lines[lines.len() - 1].bytes, 1)
+                .await?;
+            if sample.outcomes == [format::Outcome::Unchanged] {
+                return Ok(Sent {
+                    is_resumed: true,
+                    ..Sent::all(format::Outcome::Unchanged, lines)
+                });
+            }
+        }
+        let unusable = match pass.mode {
+            Mode::Apply | Mode::Validate => self.files(pass.inputs, lines, pass.mode).await?,
             Mode::Compare => BTreeMap::new(),
         };
         let mut body = Vec::new();
         for line in lines {
             body.extend_from_slice(&line.bytes);
         }
-        // A comparison lets a block satisfy any friendship's record, in case the block's own record follows. tim's records
-        // state each pair once, so that would only hide a block that tim has lifted.
-        let is_strict = input.is_tim() && lines.iter().any(|line| line.kind == Kind::Friendship);
-        let mode = if mode == Mode::Compare && is_strict {
-            Mode::Validate
-        } else {
-            mode
-        };
-        Ok((self.lines(mode, &body, lines.len()).await?, unusable))
+        let held = if is_held { "&held=true" } else { "" };
+        let result = self.lines_with((pass.mode, held), &body, lines.len()).await?;
+        if let Some(checkpoint) = &pass.checkpoint {
+            checkpoint.add(lines, &result);
+        }
+        Ok(Sent {
+            is_resumed: false,
+            result,
+            unusable,
+        })
     }
 
     /// Checks the files of the messages that the cluster lacks and, to apply, uploads them. Returns the unusable ones.
     async fn files(
         &self,
-        input: &Input,
+        inputs: &[Input],
         lines: &[Line],
         mode: Mode,
     ) -> Result<BTreeMap<usize, String>, String> {
         let (mut uploads, mut body, mut unusable) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (index, line) in lines.iter().enumerate() {
-            if let Some(upload) = &line.upload {
+            if let Some(upload) = line.upload() {
                 body.extend_from_slice(&upload.record);
                 uploads.push((index, upload));
             }
@@ -209,6 +329,7 @@ impl Sender {
             if outcome != format::Outcome::Created {
                 continue;
             }
+            let input = &inputs[lines[index].place.input];
             let cause = match files::locate(&input.directory, &upload.path, self.file_bytes_max).await {
                 Ok(path) if mode == Mode::Apply => self.upload(&upload.record, &path).await?,
                 located => located.err(),
@@ -233,7 +354,16 @@ impl Sender {
     }
 
     async fn lines(&self, mode: Mode, body: &[u8], count: usize) -> Result<BatchResult, String> {
-        let route = format!("/import?mode={}", mode.as_str());
+        Box::pin(self.lines_with((mode, ""), body, count)).await
+    }
+
+    async fn lines_with(
+        &self,
+        (mode, more): (Mode, &str),
+        body: &[u8],
+        count: usize,
+    ) -> Result<BatchResult, String> {
+        let route = format!("/import?mode={}{}{more}", mode.as_str(), self.options);
         let result: BatchResult = self
             .endpoint
             .retrying_up_to(ATTEMPTS, &post(&route, LINES, body))

@@ -1,12 +1,12 @@
 //! Counts the outcomes of records, and collects their problems.
 
 use super::document::{BulkImportDocument, Counts, Finding};
-use super::input::Input;
+use super::line::{Kind, Line, Place};
+use super::progress::Progress;
 use super::sender::Sent;
-use super::window::{Kind, Place, Window};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
-use tim_import_format::{Assumption, Definition, Mode, Outcome, Reference};
+use tim_import_format::{Assumption, Definition, Mode, Outcome, Reference, Storage};
 
 /// The problems, and likewise the notes, that are listed.
 const LISTED_MAX: usize = 1_000;
@@ -69,12 +69,20 @@ pub(super) struct Tally {
     compared: [Counts; Kind::NAMES.len()],
     defined: Defined,
     document: BulkImportDocument,
+    /// The name of each input.
+    inputs: Vec<String>,
+    /// The last conversation whose waiting messages were reported.
+    waiting: String,
+    unprinted: Vec<String>,
 }
 
 impl Tally {
-    pub(super) fn new(mode: Mode) -> Self {
+    pub(super) fn new(mode: Mode, inputs: Vec<String>) -> Self {
         Self {
             mode,
+            inputs,
+            waiting: String::new(),
+            unprinted: Vec::new(),
             imported: Default::default(),
             compared: Default::default(),
             defined: Defined::default(),
@@ -82,110 +90,161 @@ impl Tally {
         }
     }
 
-    /// Adds the results of a window, and returns the lines to print.
-    pub(super) fn add(
-        &mut self,
-        input: &Input,
-        window: &Window,
-        mode: Mode,
-        batches: Vec<Sent>,
-    ) -> Vec<String> {
+    /// Adds the result of a batch.
+    pub(super) fn add(&mut self, lines: &[Line], mode: Mode, sent: Sent) {
         // The comparison after an import does not repeat what that has reported.
         let is_first = mode == self.mode;
-        let mut findings: Vec<(&Place, bool, String)> = Vec::new();
-        if is_first {
-            self.document.invalid += window.invalid.len() as u64;
-            findings.extend(
-                window
-                    .invalid
-                    .iter()
-                    .map(|(place, cause)| (place, true, cause.clone())),
-            );
-        }
-        for Sent {
-            range,
-            result,
-            mut unusable,
-        } in batches
-        {
-            let mut undefined = self.defined.add(&result.assumptions, &result.definitions);
-            let mut notes: BTreeMap<usize, String> = result
-                .notes
-                .into_iter()
-                .map(|note| (note.line, note.reason))
-                .collect();
-            for (index, (line, outcome)) in window.lines[range].iter().zip(result.outcomes).enumerate() {
-                // The upload of an earlier run may have served the message.
-                let of_file = unusable
-                    .remove(&index)
-                    .filter(|_| mode == Mode::Validate || outcome == Outcome::Refused);
-                let refusal = undefined.remove(&(index + 1)).or(of_file);
-                let outcome = if refusal.is_some() {
-                    Outcome::Refused
-                } else {
-                    outcome
-                };
-                let counts = if mode == Mode::Compare {
-                    &mut self.compared
-                } else {
-                    &mut self.imported
-                };
-                counts[line.kind as usize].add(outcome);
-                let reason = || refusal.or_else(|| notes.remove(&(index + 1))).unwrap_or_default();
-                let (is_problem, reason) = match outcome {
-                    Outcome::Created if mode == Mode::Compare => (true, "the cluster lacks it".to_owned()),
-                    Outcome::Updated if mode == Mode::Compare => {
-                        (true, "the cluster has another value".to_owned())
-                    }
-                    Outcome::Refused | Outcome::Kept | Outcome::Skipped if is_first => {
-                        (outcome == Outcome::Refused, reason())
-                    }
-                    _ => continue,
-                };
-                findings.push((&line.place, is_problem, reason));
+        let (result, mut unusable) = (sent.result, sent.unusable);
+        self.document.resumed += if sent.is_resumed { lines.len() as u64 } else { 0 };
+        let mut undefined = self.defined.add(&result.assumptions, &result.definitions);
+        let mut notes = BTreeMap::from_iter(result.notes.into_iter().map(|note| (note.line, note.reason)));
+        let [waiting, without_domain] = [result.waiting, result.without_domain].map(BTreeSet::from_iter);
+        for (number, (line, outcome)) in (1_usize..).zip(lines.iter().zip(result.outcomes)) {
+            // The upload of an earlier run may have served the message.
+            let of_file = unusable
+                .remove(&(number - 1))
+                .filter(|_| mode == Mode::Validate || outcome == Outcome::Refused);
+            let refusal = undefined
+                .remove(&number)
+                .or(of_file)
+                .or_else(|| self.conflict(line));
+            let outcome = refusal.as_ref().map_or(outcome, |_| Outcome::Refused);
+            match mode {
+                Mode::Compare => self.compared[line.kind as usize].add(outcome),
+                Mode::Apply | Mode::Validate => self.imported[line.kind as usize].add(outcome),
+            }
+            if is_first && without_domain.contains(&number) {
+                self.add_without_domain(&line.place);
+            }
+            // One finding stands for all waiting messages of a conversation.
+            if refusal.is_none()
+                && waiting.contains(&number)
+                && std::mem::replace(&mut self.waiting, line.subject.clone()) == line.subject
+            {
+                continue;
+            }
+            match (
+                outcome,
+                refusal.or_else(|| notes.remove(&number)).filter(|_| is_first),
+            ) {
+                // The import has reported why it refused records. Their differences still fail the command.
+                (Outcome::Created | Outcome::Updated, _)
+                    if !is_first && self.imported[line.kind as usize].refused > 0 => {}
+                (Outcome::Created, _) if mode == Mode::Compare => {
+                    self.add_problem(&line.place, "the cluster lacks it".to_owned())
+                }
+                (Outcome::Updated, _) if mode == Mode::Compare => {
+                    self.add_problem(&line.place, "the cluster has another value".to_owned())
+                }
+                (Outcome::Refused, reason) if is_first => {
+                    self.add_problem(&line.place, reason.unwrap_or_default())
+                }
+                (_, Some(reason)) => self.add_note(&line.place, reason),
+                (_, None) => {}
             }
         }
-        findings.sort_by_key(|(place, ..)| place.index);
-        let mut printed = Vec::new();
-        for (place, is_problem, reason) in findings {
-            printed.extend(self.list(input, &place.text, is_problem, reason));
-        }
-        printed
     }
 
-    pub(super) fn add_empty(&mut self, input: &Input, mode: Mode) -> Option<String> {
-        if mode != self.mode {
-            return None;
-        }
-        self.list(
-            input,
-            "",
-            true,
-            "it is empty, or holds no records; check the export".to_owned(),
-        )
-    }
-
-    fn list(&mut self, input: &Input, place: &str, is_problem: bool, reason: String) -> Option<String> {
-        let document = &mut self.document;
-        document.problem_count += u64::from(is_problem);
-        let (listed, printed_max, label) = match is_problem {
-            true => (&mut document.problems, LISTED_MAX, ""),
-            false => (&mut document.notes, PRINTED_NOTES_MAX, "note: "),
+    fn conflict(&self, line: &Line) -> Option<String> {
+        let other = line.conflict.as_ref()?;
+        let remedy = match line.kind {
+            Kind::Message => "make the IDs unique within their conversation",
+            Kind::Read => "remove one",
+            _ => "remove one, or rename it",
         };
-        let separator = if place.is_empty() { "" } else { ", " };
-        let line = (listed.len() < printed_max)
-            .then(|| format!("{label}{}{separator}{place}: {reason}", input.name));
-        if listed.len() < LISTED_MAX {
-            listed.push(Finding {
-                input: input.name.clone(),
-                place: place.to_owned(),
-                reason,
-            });
-        }
-        line
+        let (input, kind) = (&self.inputs[other.input], Kind::NAMES[line.kind as usize]);
+        Some(format!(
+            "{input}, {} has the same {kind} record with other values; {remedy}",
+            other.text
+        ))
     }
 
-    pub(super) fn into_document(self) -> BulkImportDocument {
+    fn finding(&self, place: &Place, reason: String) -> Finding {
+        Finding {
+            number: place.number,
+            input: self.inputs[place.input].clone(),
+            place: place.text.clone(),
+            reason,
+        }
+    }
+
+    pub(super) fn add_invalid(&mut self, invalid: Vec<(Place, String)>) {
+        for (place, cause) in invalid {
+            self.document.invalid += 1;
+            self.add_problem(&place, cause);
+        }
+    }
+
+    pub(super) fn add_problem(&mut self, place: &Place, reason: String) {
+        self.document.problem_count += 1;
+        if self.document.problems.len() < LISTED_MAX {
+            let finding = self.finding(place, reason);
+            self.unprinted.push(finding.to_string());
+            self.document.problems.push(finding);
+        }
+    }
+
+    fn add_note(&mut self, place: &Place, reason: String) {
+        let (finding, count) = (self.finding(place, reason), self.document.notes.len());
+        self.unprinted
+            .extend((count < PRINTED_NOTES_MAX).then(|| format!("note: {finding}")));
+        self.document
+            .notes
+            .extend((count < LISTED_MAX).then_some(finding));
+    }
+
+    /// `count` is the number of warnings of its kind, including this one.
+    fn add_warning(&mut self, count: u64, finding: Finding) {
+        self.unprinted
+            .extend((count <= PRINTED_NOTES_MAX as u64).then(|| format!("warning: {finding}")));
+        self.document
+            .warnings
+            .extend((count <= LISTED_MAX as u64).then_some(finding));
+    }
+
+    fn add_without_domain(&mut self, place: &Place) {
+        self.document.without_domain += 1;
+        let reason = "the account's domain is unknown, so its tenant cannot reach it before its first login; pass --fallback-domain";
+        self.add_warning(
+            self.document.without_domain,
+            self.finding(place, reason.to_owned()),
+        );
+    }
+
+    pub(super) fn add_over_budget(&mut self, storage: &Storage, bytes: u64) {
+        self.document.over_budget += 1;
+        let finding = Finding {
+            number: 0,
+            input: String::new(),
+            place: format!("account {}", storage.name),
+            reason: format!(
+                "with about {bytes} bytes, it exceeds its budget of {} and cannot send; raise stored_bytes_per_account_max, or import less",
+                storage.limit
+            ),
+        };
+        self.add_warning(self.document.over_budget, finding);
+    }
+
+    pub(super) fn add_surplus(&mut self, conversation: &str, number: u64) {
+        self.document.surplus += 1;
+        let history = match conversation.split_once('|') {
+            Some((one, other)) => format!("accounts/{one}/history/{other}"),
+            None => format!("rooms/{conversation}/history"),
+        };
+        let reason = format!(
+            "it lacks an imported message; if that was revoked, erase it with DELETE /api/v1/{history}/{number}"
+        );
+        self.add_problem(&Place::default(), reason);
+    }
+
+    /// Prints the new findings.
+    pub(super) fn print(&mut self, progress: &Progress<'_>) {
+        self.unprinted.drain(..).for_each(|line| progress.message(&line));
+    }
+
+    pub(super) fn into_document(mut self) -> BulkImportDocument {
+        self.document.problems.sort_by_key(|finding| finding.number);
+        self.document.notes.sort_by_key(|finding| finding.number);
         let imported = (self.mode != Mode::Compare).then_some(&self.imported[..]);
         let compared = (self.mode != Mode::Validate).then_some(&self.compared[..]);
         self.document.with_counts(imported, compared)
