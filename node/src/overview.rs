@@ -21,8 +21,8 @@ use tim_node_runtime::peers::caller;
 use tim_proto::control::v1::{DataCenterPeer, RebalanceRequest, RebalanceStatus};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
-    NodeProblem, NodeSummaryReply, NodeSummaryRequest, SessionLoadReply, SessionLoadRequest, ShedReply,
-    ShedRequest,
+    DatabaseUseReply, DatabaseUseRequest, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
+    SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest,
 };
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -56,6 +56,16 @@ impl Overview for PeerService {
     ) -> Result<Response<SessionLoadReply>, tonic::Status> {
         caller(&request)?;
         Ok(Response::new(self.0.rebalancing.shedder.load()))
+    }
+
+    async fn database_use(
+        &self,
+        request: Request<DatabaseUseRequest>,
+    ) -> Result<Response<DatabaseUseReply>, tonic::Status> {
+        caller(&request)?;
+        Ok(Response::new(
+            self.0.databases.database_use(request.into_inner()).await,
+        ))
     }
 
     async fn shed(&self, request: Request<ShedRequest>) -> Result<Response<ShedReply>, tonic::Status> {

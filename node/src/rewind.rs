@@ -5,55 +5,122 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
-use tim_core::control::{Command, ControlState};
+use tim_cluster::control::ProposeError;
+use tim_core::control::{Command, ControlState, MAX_SETTING_BYTES};
 use tim_core::id::DatabaseName;
-use tim_core::rewind::{Cause, Mark, Summary};
+use tim_core::rewind::{Cause, Ledger, Mark, Summary};
 use tim_core::slots::Slots;
+use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
-use tim_store::Store;
 
 /// Starts the name of the setting that holds a database's mark.
 const MARK_SETTING: &str = "mark.";
+/// The same for the records of its rewinds.
+const RECORDS_SETTING: &str = "rewinds.";
+/// How often the grace periods are checked.
+const GRACE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the leader copies the marks to the control group.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often a pending repair is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Makes the store refuse a database that is behind its mark in the control group.
-pub(crate) fn expect_marks(store: &Store, state: &ControlState) {
+/// Makes the node refuse a database that lacks what the control group knows of it.
+pub(crate) fn expect(databases: &Databases, state: &ControlState) {
+    databases.expect_data(state);
+    // The records come first, because they decide what a lower mark means.
+    for (_, value) in state
+        .settings
+        .iter()
+        .filter(|(name, _)| name.starts_with(RECORDS_SETTING))
+    {
+        databases.store().adopt_ledger(&Ledger::parse(value));
+    }
     for (name, value) in &state.settings {
         if let Some(name) = name.strip_prefix(MARK_SETTING)
             && let (Ok(name), Ok(mark)) = (DatabaseName::new(name), value.parse())
         {
-            store.expect_mark(&name, Mark(mark));
+            databases.store().expect_mark(&name, Mark(mark));
         }
     }
 }
 
-/// Adopts the control group's marks, and saves its own there while this node leads. Never returns.
+/// Adopts the control group's marks and records, and saves its own there. Never returns.
 pub(crate) async fn exchange_marks(node: Arc<Layers>) {
     let (mut view, mut interval) = (node.control.view(), tokio::time::interval(SAVE_INTERVAL));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ledger = node.databases.store().rewind_ledger();
     loop {
-        expect_marks(node.databases.store(), &view.borrow_and_update().state);
+        expect(&node.databases, &view.borrow_and_update().state);
         tokio::select! {
             Ok(()) = view.changed() => continue,
+            // The probes write the records to the databases.
+            Ok(()) = ledger.changed() => node.databases.probe_now(),
+            () = node.databases.until_settled() => {}
             _ = interval.tick() => {}
         }
-        for name in node.databases.migrated() {
-            let Ok(database) = node.databases.store().database(&name) else {
-                continue;
-            };
-            let (name, value) = (format!("{MARK_SETTING}{name}"), database.mark().0.to_string());
-            let is_saved = node.control.view().borrow().state.settings.get(&name) == Some(&value);
-            let is_leader = node.control.status().borrow().is_leader;
-            if is_leader
-                && !is_saved
-                && let Err(error) = node.control.propose(Command::Set { name, value }).await
-            {
-                tracing::debug!(%error, "a mark cannot be saved yet");
-            }
+        if let Err(error) = Box::pin(save(&node)).await {
+            tracing::debug!(%error, "a mark cannot be saved yet");
+        }
+    }
+}
+
+/// Every node saves records that the group lacks, and only the leader saves marks.
+async fn save(node: &Layers) -> Result<(), ProposeError> {
+    let store = node.databases.store();
+    let saved = |name: &str| {
+        node.control
+            .view()
+            .borrow()
+            .state
+            .settings
+            .get(name)
+            .cloned()
+            .unwrap_or_default()
+    };
+    for database in node.databases.declared() {
+        let name = format!("{RECORDS_SETTING}{database}");
+        let (known, held) = (store.rewind_summary().ledger, Ledger::parse(&saved(&name)));
+        let records: Ledger = known.of(&database).chain(held.records()).cloned().collect();
+        let value = records.to_string();
+        // Otherwise only the databases hold them.
+        if records != held && value.len() <= MAX_SETTING_BYTES {
+            node.control.propose(Command::Set { name, value }).await?;
+        }
+        let (name, mark) = (format!("{MARK_SETTING}{database}"), store.mark_of(&database).0);
+        let is_leader = node.control.status().borrow().is_leader;
+        if is_leader && saved(&name).parse().unwrap_or(0_u64) < mark {
+            let value = mark.to_string();
+            node.control.propose(Command::Set { name, value }).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Confirms the rewinds whose grace period has ended. Never returns.
+pub(crate) async fn confirm_after_grace(node: Arc<Layers>) {
+    let days = node.config.storage.rewind_grace_days;
+    loop {
+        tokio::time::sleep(GRACE_INTERVAL).await;
+        let (ledger, now) = (
+            node.databases.store().rewind_summary().ledger,
+            clock::wall_ms().unsigned_abs() / 1_000,
+        );
+        let due = ledger
+            .records()
+            .iter()
+            .rfind(|record| record.confirms_at(days).is_some_and(|end| end <= now));
+        let Some(epoch) = due.map(|record| record.rewind.epoch) else {
+            continue;
+        };
+        match node.databases.confirm_rewinds(epoch).await {
+            Ok(_) => tracing::warn!(
+                code = REWOUND.code,
+                epoch,
+                "the grace period has ended, so the rewind is confirmed"
+            ),
+            Err(report) => tracing::debug!(%report, "a rewind cannot be confirmed yet"),
         }
     }
 }
@@ -93,6 +160,7 @@ fn report(summary: &Summary) -> Report {
         Cause::Restore => format!("database {name} was restored; "),
         Cause::LostCommits => format!("database {name} has lost commits; "),
         Cause::Failover => format!("database {name} has failed over and may have lost commits; "),
+        Cause::Return => format!("the newer database {name} has returned; "),
     });
     Report::new(&REWOUND, events.collect::<String>() + "the repair is in progress")
 }

@@ -76,7 +76,7 @@ pub struct StartOptions {
     pub max_pause_ms: Option<u64>,
     /// Unix time at which the request was accepted, in milliseconds; 0 if unknown.
     pub started_ms: i64,
-    /// The cluster's rewind epoch at that time. A later rewind ends the repartition.
+    /// The cluster's rewind epoch at that time. A later rewind of its source or target ends the repartition.
     #[serde(skip_serializing_if = "is_default")]
     pub rewind_epoch: u64,
 }

@@ -59,6 +59,8 @@ pub enum Feature {
     NodeFanOut,
     /// A node can hold a fraction of a database's homes.
     WeightedHomes,
+    /// Every rewind has a record, so it ends only the repartitions of the databases that it involves.
+    RewindRecords,
 }
 
 impl Feature {
@@ -86,7 +88,7 @@ impl Feature {
             | Self::ResumableUploads
             | Self::FederatedStorage
             | Self::ClusterKeyRotation => FeatureLevel(3),
-            Self::Journal | Self::NodeFanOut | Self::WeightedHomes => FeatureLevel(4),
+            Self::Journal | Self::NodeFanOut | Self::WeightedHomes | Self::RewindRecords => FeatureLevel(4),
         }
     }
 }

@@ -2,13 +2,24 @@
 //!
 //! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a [`Mark`] that only rises. A database is
 //! not used while either differs from what the node expects. [`Timeline::settled`] then declares a rewind by raising the *epoch*, which
-//! spreads to the other databases and stays unrepaired until one node has scanned the conversations.
+//! spreads to the other databases and stays unrepaired until one node has scanned the conversations. The [`Ledger`] records whether
+//! the loss is final.
 
+mod ledger;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use crate::id::{DatabaseName, Slot};
 use crate::placement::SLOT_COUNT;
+
+pub use ledger::{Ledger, Record, State};
+
+/// The longest time for which a switchover can be announced.
+pub const SWITCHOVER_MAX: Duration = Duration::from_hours(1);
+/// How far the mark jumps on a new server. The former primary then lacks it, even if it had ticks that no node has seen.
+const PROMOTION_TICKS: u64 = 1_024;
 
 /// The server ID with which a restore declares itself.
 pub const RESTORED: &str = "restored";
@@ -53,13 +64,15 @@ pub enum Cause {
     LostCommits = 2,
     /// Another server has taken over, and nothing shows that it had the last commits.
     Failover = 3,
+    /// The newer database has replaced the copy that an earlier rewind adopted.
+    Return = 4,
 }
 
 impl Cause {
     /// Returns the cause that is stored under a number.
     #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {
-        let all = [Self::Restore, Self::LostCommits, Self::Failover];
+        let all = [Self::Restore, Self::LostCommits, Self::Failover, Self::Return];
         all.into_iter().find(|cause| *cause as i16 == code)
     }
 
@@ -70,6 +83,7 @@ impl Cause {
             Self::Restore => "restore",
             Self::LostCommits => "lostCommits",
             Self::Failover => "failover",
+            Self::Return => "return",
         }
     }
 }
@@ -158,8 +172,10 @@ impl Repair {
 }
 
 /// What a node knows apart from a database's row.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Known {
+    pub database: DatabaseName,
+    pub ledger: Ledger,
     /// The highest mark that the database has had.
     pub mark: Mark,
     /// The records of all databases, merged.
@@ -170,6 +186,14 @@ pub struct Known {
     pub is_in_map: bool,
     /// The Unix time in milliseconds.
     pub now_ms: i64,
+}
+
+impl Known {
+    /// Returns the mark that the database must have.
+    #[must_use]
+    pub fn required_mark(&self) -> Mark {
+        self.mark.max(self.ledger.floor(&self.database))
+    }
 }
 
 /// A database's row.
@@ -183,6 +207,10 @@ pub struct Timeline {
     pub rewind: Option<Rewind>,
     /// Its epoch is that of the mark.
     pub repair: Repair,
+    /// Its copy of the cluster's records.
+    pub ledger: Ledger,
+    /// Until this Unix time in milliseconds, the next change of server is a planned switchover.
+    pub switchover_until_ms: i64,
 }
 
 impl Timeline {
@@ -195,6 +223,8 @@ impl Timeline {
             server,
             rewind: None,
             repair,
+            ledger: Ledger::default(),
+            switchover_until_ms: 0,
         }
     }
 
@@ -223,51 +253,125 @@ impl Timeline {
         self.server.id == server.id && self.mark >= known
     }
 
+    /// Adds the record of a rewind that a restore or an older node has declared. Such a repair, once complete, is final.
+    pub fn record_own_rewind(&mut self, database: &DatabaseName) {
+        if let Some(rewind) = self
+            .rewind
+            .filter(|rewind| self.ledger.find(database, rewind.epoch).is_none())
+        {
+            let mut record = Record::new(database.clone(), rewind);
+            if self.repair.completed >= rewind.epoch {
+                record.state = State::Confirmed;
+            }
+            self.ledger.merge(&[record]);
+        }
+    }
+
+    /// Returns whether the database should hold a range, but has only its tables, and nothing shows that it was restored.
+    #[must_use]
+    pub fn is_blank(&self, server: &Server, known: &Known) -> bool {
+        let is_behind = self.server.id == server.id && self.mark < known.required_mark();
+        is_behind && known.is_in_map && !known.has_fences
+    }
+
     /// Returns the row that the database should have. It is intact, and settling it again changes nothing.
     #[must_use]
     pub fn settled(&self, server: &Server, known: &Known) -> Self {
+        let mark = known.required_mark();
         let mut next = Self {
             server: server.clone(),
+            mark: self.mark.max(mark),
             ..self.clone()
         };
-        if let Some(cause) = self.cause(server, known) {
-            let latest = known.repair.epoch.max(known.mark.max(self.mark).epoch());
+        next.ledger.merge(known.ledger.records());
+        let latest = known.repair.epoch.max(next.mark.epoch());
+        let undone = self.undone(server, known);
+        if let Some(cause) = undone
+            .map(|_| Cause::Return)
+            .or_else(|| self.cause(server, mark, known))
+        {
             let epoch = (known.now_ms / 1_000).unsigned_abs().max(latest + 1);
-            let intact_ms = self.marked_ms;
-            // A failover soon after a restore must not hide how much that has lost.
-            let earlier = self
-                .rewind
-                .filter(|earlier| epoch - earlier.epoch < REPAIR_SETTLES_MS.unsigned_abs() / 1_000);
-            next.rewind = Some(Rewind {
-                epoch,
-                cause: earlier.map_or(cause, |earlier| cause.min(earlier.cause)),
-                intact_ms: earlier.map_or(intact_ms, |earlier| intact_ms.min(earlier.intact_ms)),
-            });
-            next.repair = self.repair.merge(known.repair).followed_by(epoch, intact_ms);
+            let (rewind, since_ms) = self.declared(epoch, cause, known);
+            let mut record = Record::new(known.database.clone(), rewind);
+            record.abandoned = next.mark;
+            if undone.is_some_and(|first| !next.ledger.undo(&known.database, first)) {
+                record.state = State::Undone;
+            }
+            next.ledger.merge(&[record]);
+            next.rewind = Some(rewind);
+            next.repair = self.repair.merge(known.repair).followed_by(epoch, since_ms);
             next.marked_ms = known.now_ms;
-        } else if known.repair.epoch.max(known.mark.epoch()) > self.repair.epoch {
-            let epoch = known.repair.epoch.max(known.mark.epoch());
-            next.repair = self.repair.followed_by(epoch, known.repair.since_ms);
+        } else if latest > self.repair.epoch {
+            next.repair = self.repair.followed_by(latest, known.repair.since_ms);
+        }
+        if self.server.id != server.id {
+            next.mark.0 += PROMOTION_TICKS;
+            next.switchover_until_ms = 0;
         }
         next.repair.completed = next.repair.completed.max(known.repair.completed);
-        next.mark = self.mark.max(known.mark).max(Mark::first(next.repair.epoch));
+        next.mark = next.mark.max(Mark::first(next.repair.epoch));
         next
     }
 
-    fn cause(&self, server: &Server, known: &Known) -> Option<Cause> {
+    /// Returns the epoch of the unconfirmed rewind that left this branch, if the branch has lost nothing since.
+    fn undone(&self, server: &Server, known: &Known) -> Option<u64> {
+        let left = known.ledger.unconfirmed().find(|record| {
+            record.database == known.database
+                && record.rewind.cause != Cause::Return
+                && (Mark(1)..=self.mark).contains(&record.abandoned)
+                && self.mark.epoch() < record.rewind.epoch
+                && self.cause(server, record.abandoned, known).is_none()
+        });
+        left.map(|record| record.rewind.epoch)
+    }
+
+    /// Returns a new rewind, and the time from which its repair must scan.
+    fn declared(&self, epoch: u64, cause: Cause, known: &Known) -> (Rewind, i64) {
+        let mut rewind = Rewind {
+            epoch,
+            cause,
+            intact_ms: self.marked_ms,
+        };
+        let Some(earlier) = self
+            .rewind
+            .filter(|earlier| ![cause, earlier.cause].contains(&Cause::Return))
+        else {
+            return (rewind, self.marked_ms);
+        };
+        // A copy that is adopted for the second time lacks what it lacked at first.
+        let record = known.ledger.find(&known.database, earlier.epoch);
+        let is_repeated = record.is_some_and(|record| record.state == State::Undone);
+        // A failover soon after a restore must not hide how much that has lost.
+        if is_repeated || epoch - earlier.epoch < REPAIR_SETTLES_MS.unsigned_abs() / 1_000 {
+            rewind.cause = cause.min(earlier.cause);
+            rewind.intact_ms = self.marked_ms.min(earlier.intact_ms);
+        }
+        (
+            rewind,
+            if is_repeated {
+                rewind.intact_ms
+            } else {
+                self.marked_ms
+            },
+        )
+    }
+
+    /// Returns the evidence that the database lacks commits of the branch that has had `mark`.
+    fn cause(&self, server: &Server, mark: Mark, known: &Known) -> Option<Cause> {
         let is_same_server = self.server.id == server.id;
         // An empty database on the same server is new, or the DSN is wrong. Either way it has not gone back.
-        let is_used = known.has_fences || (!is_same_server && (known.is_in_map || self.mark < known.mark));
+        let is_used = known.has_fences || (!is_same_server && (known.is_in_map || self.mark < mark));
         let copies = self.server.id.split_once(' ').zip(server.id.split_once(' '));
         if !is_used {
             None
         } else if self.server.id == RESTORED || copies.is_some_and(|(old, new)| old.0 != new.0) {
             Some(Cause::Restore)
-        } else if self.mark < known.mark {
+        } else if self.mark < mark {
             Some(Cause::LostCommits)
         } else {
-            // Without a known mark, this could be a point-in-time recovery of a synchronous server.
-            let is_lossless = is_same_server || (self.server.is_synchronous && known.mark > Mark::default());
+            let has_waited = self.server.is_synchronous || known.now_ms < self.switchover_until_ms;
+            // Without a known mark, this could be a point-in-time recovery.
+            let is_lossless = is_same_server || (has_waited && mark > Mark::default());
             (!is_lossless).then_some(Cause::Failover)
         }
     }
@@ -279,10 +383,51 @@ pub struct Summary {
     pub repair: Repair,
     /// The databases that went back then, or within the hour before.
     pub databases: Vec<(DatabaseName, Rewind)>,
+    pub ledger: Ledger,
 }
 
 impl Summary {
-    /// Combines the rows of all databases.
+    /// Returns whether data may be deleted or overwritten because a row is absent.
+    #[must_use]
+    pub fn trusts_absence(&self) -> bool {
+        !self.repair.is_pending() && self.ledger.unconfirmed().next().is_none()
+    }
+
+    /// Returns [`State::Unconfirmed`] if any record is, or the latest has not been read yet. Otherwise the state of the latest.
+    #[must_use]
+    pub fn state(&self) -> State {
+        match self.ledger.unconfirmed().next().or(self.latest()) {
+            Some(record) => record.state,
+            None if self.repair.is_pending() => State::Unconfirmed,
+            None => State::Confirmed,
+        }
+    }
+
+    /// Returns whether an administrator or the grace period has confirmed the current epoch.
+    #[must_use]
+    pub fn is_acknowledged(&self) -> bool {
+        self.latest().is_some_and(|record| record.is_acknowledged)
+    }
+
+    /// Returns the record of the current epoch, if it is known.
+    #[must_use]
+    pub fn latest(&self) -> Option<&Record> {
+        self.ledger
+            .records()
+            .last()
+            .filter(|record| record.rewind.epoch >= self.repair.epoch)
+    }
+
+    /// Returns whether the latest or an unconfirmed record is of a database that lacks the writes of its copy.
+    #[must_use]
+    pub fn is_diverged(&self) -> bool {
+        self.ledger
+            .unconfirmed()
+            .chain(self.latest())
+            .any(Record::is_diverged)
+    }
+
+    /// Combines the rows of all databases, without their ledgers.
     pub fn of<'a>(rows: impl IntoIterator<Item = (&'a DatabaseName, &'a Timeline)>) -> Self {
         let mut summary = Self::default();
         for (name, row) in rows {

@@ -2,7 +2,7 @@
 
 use super::limits;
 use super::measurements::{Measurements, Recorder};
-use super::rewind::is_cleaned;
+use super::rewind::{Duty, duty};
 use super::steps::Steps;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -39,15 +39,19 @@ pub(crate) async fn drive(driver: Driver) {
     let mut status = driver.control.status();
     let mut view = driver.control.view();
     let mut rewinds = driver.databases.store().rewinds();
+    let mut ledger = driver.databases.store().rewind_ledger();
     loop {
         let group = Arc::clone(&status.borrow_and_update());
         let seen = Arc::clone(&view.borrow_and_update());
         let epoch = *rewinds.borrow_and_update();
         let running = seen.state.running();
-        let is_rewound = running.map_or(!is_cleaned(&seen.state, epoch), |held| {
-            held.options.rewind_epoch < epoch
-        });
-        if group.is_leader && is_rewound {
+        ledger.mark_unchanged();
+        let duty = duty(driver.databases.store(), &seen.state);
+        if group.is_leader && duty == Duty::Wait {
+            sleep(BACKOFF).await;
+            continue;
+        }
+        if group.is_leader && duty == Duty::Recover {
             tokio::select! {
                 result = Box::pin(driver.after_rewind(epoch, group.term, running)) => if let Err(reason) = result {
                     tracing::debug!(%reason, "the cleanup after a rewind waits");
@@ -64,6 +68,7 @@ pub(crate) async fn drive(driver: Driver) {
             tokio::select! {
                 () = Box::pin(driver.coordinate(group.term, running.clone())) => {}
                 () = Box::pin(driver.replicate_measurements()) => {}
+                _ = ledger.changed() => {}
                 _ = rewinds.changed() => {}
             }
             sleep(BACKOFF).await;
@@ -73,6 +78,7 @@ pub(crate) async fn drive(driver: Driver) {
             changed = status.changed() => changed,
             changed = view.changed() => changed,
             changed = rewinds.changed() => changed,
+            changed = ledger.changed() => changed,
         };
         if changed.is_err() {
             return;

@@ -12,8 +12,8 @@ use tim_core::id::{DatabaseName, Term};
 use tim_core::map::HomePlacement;
 use tim_core::repartition::{OperationId, Plan, Progress, Settings};
 use tim_node_runtime::{Runtime, clock};
+use tim_store::Database;
 use tim_store::repartition::Standbys;
-use tim_store::{Database, StoreError};
 use tokio::time::{Instant, timeout};
 
 /// How long a request waits for a just-started node's partition map, or for a newly configured database. Shorter than
@@ -235,21 +235,14 @@ fn open(runtime: &Runtime, target: &DatabaseName) -> Result<Database, Refusal> {
 fn plan(runtime: &Runtime, state: &ControlState, request: &Request) -> Result<Plan, Refusal> {
     let map = state.map.as_ref();
     let map = map.ok_or_else(|| Refusal::NotYet(refusal(&Refused::NoMap)))?;
-    let repair = runtime.databases.store().rewind_summary().repair;
-    if repair.is_pending() {
-        return Err(Refusal::NotYet(StoreError::RepairPending.report()));
-    }
-    if !super::rewind::is_cleaned(state, repair.epoch) {
-        let observed = "outdated rows are being deleted after a rewind, which waits for the standbys";
-        return Err(Refusal::NotYet(Report::new(
-            &tim_catalogue::storage::REWOUND,
-            observed,
-        )));
-    }
+    let summary = runtime.databases.store().rewind_summary();
+    super::rewind::check_recovered(state, &summary).map_err(Refusal::NotYet)?;
     request.check_slots(map).map_err(Refusal::Final)?;
     let target = request.target_in(map).map_err(Refusal::Final)?;
     let homes = open(runtime, &target)?.home_placement();
-    Ok(request.plan(map, target, homes))
+    let plan = request.plan(map, target, homes);
+    super::rewind::check_confirmed(&plan, &summary).map_err(Refusal::NotYet)?;
+    Ok(plan)
 }
 
 /// Replaces the settings of a repartition. The cutover policy and an earlier rollback request are kept.

@@ -1,20 +1,25 @@
-//! The leader's work after a rewind: it ends the running repartition, publishes the map of the fences, and deletes the rows that
-//! no fence serves. No repartition starts until that is done.
+//! The leader's work after a rewind. It ends the running repartition if the rewind involves it, and publishes the map of the fences.
+//! Once the rewind is confirmed or undone, it deletes the rows that no fence serves.
 
 use super::Driver;
 use super::standbys::StandbyWait;
 use std::time::Duration;
 use tim_catalogue::repartition::{AWAITING_STANDBYS, REWOUND};
+use tim_catalogue::{Report, storage};
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, Repartition};
-use tim_core::id::Term;
+use tim_core::feature::Feature;
+use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::map::PartitionMap;
-use tim_core::repartition::{Ending, Kind, Phase};
+use tim_core::repartition::{Ending, Kind, Phase, Plan};
+use tim_core::rewind::{Record, State, Summary};
 use tim_node_runtime::clock;
-use tim_store::StoreError;
+use tim_store::{Store, StoreError};
 
 /// The setting that holds the latest rewind epoch whose cleanup is complete.
 const CLEANED_SETTING: &str = "rewind.cleaned";
+/// The same for the publication of the map.
+const PUBLISHED_SETTING: &str = "rewind.published";
 /// Pause between two batches of deletions.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -29,13 +34,87 @@ pub(super) enum Unfinished {
     Control(#[from] ProposeError),
 }
 
-/// Returns whether the cleanup after a rewind epoch is complete.
-pub(super) fn is_cleaned(state: &ControlState, epoch: u64) -> bool {
-    let cleaned = state
-        .settings
-        .get(CLEANED_SETTING)
-        .and_then(|epoch| epoch.parse().ok());
-    cleaned.unwrap_or(0) >= epoch
+/// What the leader does next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Duty {
+    /// It coordinates the running repartition, if there is one.
+    Coordinate,
+    /// It runs [`Driver::after_rewind`].
+    Recover,
+    /// It waits for the probes to spread the rewind.
+    Wait,
+}
+
+/// Returns whether the leader has work left that it may do now.
+fn is_unfinished(state: &ControlState, summary: &Summary) -> bool {
+    let is_done = |setting: &str| {
+        let epoch = state.settings.get(setting).and_then(|epoch| epoch.parse().ok());
+        epoch.unwrap_or(0_u64) >= summary.repair.epoch
+    };
+    let waits = is_done(PUBLISHED_SETTING) && summary.state() == State::Unconfirmed;
+    !is_done(CLEANED_SETTING) && !waits
+}
+
+pub(super) fn duty(store: &Store, state: &ControlState) -> Duty {
+    let summary = store.rewind_summary();
+    let Some(running) = state.running() else {
+        return if is_unfinished(state, &summary) {
+            Duty::Recover
+        } else {
+            Duty::Coordinate
+        };
+    };
+    let (plan, began, epoch) = (
+        &running.progress.plan,
+        running.options.rewind_epoch,
+        summary.repair.epoch,
+    );
+    let sides = [&plan.source, &plan.target];
+    let is_involved = sides
+        .iter()
+        .any(|name| summary.ledger.involves_after(name, began));
+    // Key epochs must not go back when the range moves. A cancellation moves nothing.
+    let is_behind = !running.cancel && sides.iter().any(|name| store.mark_of(name).epoch() < epoch);
+    match summary.latest() {
+        _ if began >= epoch => Duty::Coordinate,
+        _ if is_involved || !store.features().enables(Feature::RewindRecords) => Duty::Recover,
+        None if summary.repair.is_pending() => Duty::Wait,
+        None => Duty::Recover,
+        Some(_) if is_behind => Duty::Wait,
+        Some(_) => Duty::Coordinate,
+    }
+}
+
+/// Fails while the repair or the leader's work after a rewind delays all new repartitions.
+pub(super) fn check_recovered(state: &ControlState, summary: &Summary) -> Result<(), Report> {
+    if summary.repair.is_pending() {
+        return Err(StoreError::RepairPending.report());
+    }
+    let observed =
+        "the fences and outdated rows are being cleaned up after a rewind, which waits for the standbys";
+    match is_unfinished(state, summary) {
+        true => Err(Report::new(&storage::REWOUND, observed)),
+        false => Ok(()),
+    }
+}
+
+/// Fails if the return of a newer database could contradict the plan.
+pub(super) fn check_confirmed(plan: &Plan, summary: &Summary) -> Result<(), Report> {
+    let ledger = &summary.ledger;
+    for record in ledger.unconfirmed() {
+        // After a return, the undone records name the stand-ins.
+        let is_related =
+            |other: &&Record| *other == record || (record.is_diverged() && other.state == State::Undone);
+        let mut related = ledger.of(&record.database).filter(is_related);
+        if related.any(|record| record.involves(&plan.source) || record.involves(&plan.target)) {
+            let observed = format!(
+                "the rewind of database {} has not been acknowledged",
+                record.database
+            );
+            return Err(Report::new(&storage::REWIND_UNCONFIRMED, observed));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the phase in which a repartition ends, given who serves its range.
@@ -63,10 +142,13 @@ impl Driver {
         running: Option<&Repartition>,
     ) -> Result<(), Unfinished> {
         let store = self.databases.store();
-        if running.is_some() {
-            // Its coordinator may have marked them again. Other databases abort it when they get the epoch.
-            for name in self.databases.map().databases() {
-                store.database(name)?.abort_repartitions().await?;
+        if let Some(running) = running {
+            // Its coordinator may have marked them again. One that is down and serves nothing aborts it when it gets the epoch.
+            let (plan, map) = (&running.progress.plan, self.databases.map());
+            for name in [&plan.source, &plan.target] {
+                if !self.is_dispensable(name, &map) {
+                    store.database(name)?.abort_repartitions().await?;
+                }
             }
         }
         let map = self.databases.agreed_map().await.ok_or(Unfinished::Fences)?;
@@ -74,10 +156,21 @@ impl Driver {
         // The source of a completed repartition may be dropped, so that waits for the standbys.
         let is_failure = |held: &&Repartition| matches!(outcome(held, &map), Phase::Ended(_));
         self.end(running.filter(is_failure), term, &map).await?;
-        self.clean(&map).await?;
-        self.end(running.filter(|held| !is_failure(held)), term, &map)
-            .await?;
-        let (name, value) = (CLEANED_SETTING.to_owned(), epoch.to_string());
+        let completed = running.filter(|held| !is_failure(held));
+        let may_clean = store.rewind_summary().state() != State::Unconfirmed;
+        if may_clean {
+            self.clean(&map).await?;
+        } else if let Some(held) = completed {
+            self.await_standbys(&map, held.progress.plan.from, held.progress.plan.until)
+                .await?;
+        }
+        self.end(completed, term, &map).await?;
+        let setting = if may_clean {
+            CLEANED_SETTING
+        } else {
+            PUBLISHED_SETTING
+        };
+        let (name, value) = (setting.to_owned(), epoch.to_string());
         Ok(self.control.propose(Command::Set { name, value }).await?)
     }
 
@@ -112,32 +205,44 @@ impl Driver {
         Ok(())
     }
 
-    /// Skips a database that serves no range and is down.
+    /// Returns whether a database serves no range and is down or removed.
+    fn is_dispensable(&self, name: &DatabaseName, map: &PartitionMap) -> bool {
+        let is_down = !self.databases.is_open(name) || self.databases.error_at(name).is_some();
+        is_down && map.ranges_of(name).next().is_none()
+    }
+
     async fn clean(&self, map: &PartitionMap) -> Result<(), StoreError> {
-        let store = self.databases.store();
         for name in self.databases.migrated() {
-            if map.ranges_of(&name).next().is_none() && self.databases.error_at(&name).is_some() {
+            if self.is_dispensable(&name, map) {
                 continue;
             }
-            let database = store.database(&name)?;
+            let database = self.databases.store().database(&name)?;
             for fence in database.leftovers().await? {
-                let holders = map
-                    .ranges()
-                    .iter()
-                    .filter(|range| range.from < fence.to && fence.from < map.end_of(range.from));
-                for range in holders {
-                    let (holder, mut wait) = (store.database(&range.database)?, StandbyWait::default());
-                    if let Some(reason) = wait.poll(&holder, range.from).await? {
-                        tracing::warn!(
-                            code = AWAITING_STANDBYS.code,
-                            "repartitions wait for the cleanup after a rewind: {reason}"
-                        );
-                        while wait.poll(&holder, range.from).await?.is_some() {}
-                    }
-                }
+                self.await_standbys(map, fence.from, fence.to).await?;
                 while !database.clean_leftover(&fence).await? {
                     tokio::time::sleep(PAUSE).await;
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the standbys of the databases that serve some slots.
+    async fn await_standbys(&self, map: &PartitionMap, from: Slot, until: Slot) -> Result<(), StoreError> {
+        for range in map.ranges() {
+            if until <= range.from || map.end_of(range.from) <= from {
+                continue;
+            }
+            let (holder, mut wait) = (
+                self.databases.store().database(&range.database)?,
+                StandbyWait::default(),
+            );
+            if let Some(reason) = wait.poll(&holder, range.from).await? {
+                tracing::warn!(
+                    code = AWAITING_STANDBYS.code,
+                    "repartitions wait for the cleanup after a rewind: {reason}"
+                );
+                while wait.poll(&holder, range.from).await?.is_some() {}
             }
         }
         Ok(())
@@ -148,10 +253,10 @@ impl Driver {
 mod tests {
     use super::*;
     use tim_core::control::StartOptions;
-    use tim_core::id::{DatabaseName, Epoch, Slot};
+    use tim_core::id::Epoch;
     use tim_core::map::HomePlacement;
     use tim_core::placement::SLOT_COUNT;
-    use tim_core::repartition::{Direction, OperationId, Plan, Progress, Rollback, Settings};
+    use tim_core::repartition::{Direction, OperationId, Progress, Rollback, Settings};
 
     const HOMES: HomePlacement = HomePlacement::PerDatabase;
 

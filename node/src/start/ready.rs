@@ -22,17 +22,24 @@ const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 /// The databases belong to a data centre that this node is not configured as, or hold an account that prevents
 /// federation.
 pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
-    crate::rewind::expect_marks(node.databases.store(), &node.control.view().borrow().state);
+    crate::rewind::expect(&node.databases, &node.control.view().borrow().state);
+    node.databases.consult(
+        node.name.clone(),
+        node.peers.links().clone(),
+        node.members.clone(),
+    );
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
         databases: Arc::clone(&node.databases),
         node: node.name.clone(),
     }));
     say(node, "waiting for databases");
+    let deadline = tokio::time::Instant::now() + PARTIAL_AFTER;
     let map = tokio::select! {
         map = map_of_fences(node) => map,
         map = map_of_peers(node) => map,
     };
+    let _ = tokio::time::timeout_at(deadline, until_checked(node)).await;
     Box::pin(node.databases.refresh_level()).await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
@@ -51,6 +58,18 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         .wait_for(|members| members.view().contains(&node.name))
         .await;
     Ok(())
+}
+
+/// Waits until every database is open or has failed. Requests are refused while it is being checked.
+async fn until_checked(node: &Layers) {
+    let (databases, mut opened) = (&node.databases, node.databases.opened());
+    while databases
+        .declared()
+        .iter()
+        .any(|name| !databases.is_open(name) && databases.error_at(name).is_none())
+    {
+        let _ = tokio::time::timeout(RETRY, opened.changed()).await;
+    }
 }
 
 fn say(node: &Layers, what: &str) {

@@ -88,7 +88,7 @@ pub use journal::JournalTrimmer;
 pub use keys::StorageKeys;
 pub use load::{EntriesAfter, Position, PositionQuery};
 pub use member_state::{MAX_RECEIPTS, MemberStateId, MemberStateOutcome, ReceiptPage};
-pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas};
+pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas, Content};
 pub use outbox::{
     Announce, Event, EventBody, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomEvent,
 };

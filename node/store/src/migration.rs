@@ -12,12 +12,14 @@
 mod account_rule;
 mod bind;
 mod bootstrap;
+mod content;
 mod data_center;
 pub mod online;
 mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tim_core::map::PartitionMap;
@@ -29,6 +31,7 @@ use crate::store::Database;
 use crate::transaction::{Backoff, Transaction, summary};
 
 pub use bootstrap::{Bootstrap, BootstrapReplica, BootstrapReplicas};
+pub use content::Content;
 
 /// The current schema version, which is the number of migration steps.
 pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
@@ -51,6 +54,16 @@ impl Database {
     /// [`StoreError::ForeignName`], [`StoreError::WrongStorageKey`], [`StoreError::OtherAccountIds`] and
     /// [`StoreError::SchemaTooNew`] need action. None of them changes anything.
     pub async fn prepare(&self) -> Result<(), StoreError> {
+        if self.inner.is_prepared.load(Ordering::Relaxed) && self.content().await? == Content::Empty {
+            return Err(self.empty("has become empty"));
+        }
+        Box::pin(self.migrate_and_check()).await?;
+        self.inner.is_prepared.store(true, Ordering::Relaxed);
+        self.inner.is_unchecked.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    async fn migrate_and_check(&self) -> Result<(), StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
             match self.prepare_once().await {

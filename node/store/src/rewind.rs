@@ -5,8 +5,9 @@ mod scan;
 use std::sync::atomic::Ordering;
 
 use sea_orm::QueryResult;
-use tim_core::id::Slot;
-use tim_core::rewind::{Known, Rewind};
+use tim_core::feature::Feature;
+use tim_core::id::{DatabaseName, Slot};
+use tim_core::rewind::{Known, Rewind, Server, Timeline};
 
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -15,6 +16,14 @@ use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 pub use scan::{ChangedConversation, ScanPosition, ScannedPage};
+
+/// What an administrator asks of an intact timeline.
+#[derive(Clone, Copy)]
+enum Change {
+    None,
+    Confirm(u64),
+    Switchover(i64),
+}
 
 fn now_ms() -> i64 {
     tim_environment::clock::unix_time().as_millis() as i64
@@ -27,23 +36,31 @@ impl Database {
         self.inner.timeline.is_outdated.load(Ordering::Relaxed)
     }
 
-    /// Makes the database usable again after [`StoreError::ServerChanged`], and gives it the cluster's rewind epoch. A new epoch aborts
-    /// its repartitions. Returns the rewind if this call has declared one. Safe to repeat.
+    /// Returns whether the database is on the branch that the cluster uses. It changes nothing.
+    ///
+    /// # Errors
+    /// [`StoreError::Empty`] if [`Self::settle_timeline`] would refuse it.
+    pub async fn is_intact(&self, is_in_map: bool) -> Result<bool, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            let (row, server) = transaction.timeline("").await?;
+            let known = transaction.known_with_fences(&row, &server, is_in_map).await?;
+            Ok(row.is_intact(&server, known.required_mark()))
+        })
+        .await
+    }
+
+    /// Makes the database usable again after [`StoreError::ServerChanged`], and gives it the cluster's rewind epoch. That aborts the
+    /// repartitions that the rewind involves. Returns the rewind if this call has declared one. Safe to repeat.
+    ///
+    /// # Errors
+    /// [`StoreError::Empty`] if it should hold a range, and has only its tables.
     pub async fn settle_timeline(&self, is_in_map: bool) -> Result<Option<Rewind>, StoreError> {
         let (before, after) = self
             .transact(Access::Write, async |transaction| {
                 let (before, server) = transaction.timeline(transaction.row_lock()).await?;
-                let known = Known {
-                    has_fences: !transaction.all_fences().await?.is_empty(),
-                    is_in_map,
-                    ..transaction.known()
-                };
+                let known = transaction.known_with_fences(&before, &server, is_in_map).await?;
                 let after = before.settled(&server, &known);
-                if after.mark.epoch() != before.mark.epoch() {
-                    Box::pin(transaction.abort_repartitions()).await?;
-                    transaction.continue_journal().await?;
-                }
-                transaction.write_timeline(&after).await?;
+                transaction.replace_timeline(&before, &after).await?;
                 Ok((before.rewind, after))
             })
             .await?;
@@ -53,11 +70,56 @@ impl Database {
         Ok(declared)
     }
 
+    /// Gives an intact database the cluster's epoch and records. Safe to repeat.
+    pub async fn update_timeline(&self) -> Result<(), StoreError> {
+        self.change_timeline(Change::None).await
+    }
+
+    /// Confirms the cluster's rewinds up to an epoch. The probes pass that on to the other databases. Safe to repeat.
+    pub async fn confirm_rewinds(&self, epoch: u64) -> Result<(), StoreError> {
+        self.change_timeline(Change::Confirm(epoch)).await
+    }
+
+    /// Records that the next change of server before a Unix time in milliseconds is planned. Safe to repeat.
+    pub async fn announce_switchover(&self, until_ms: i64) -> Result<(), StoreError> {
+        self.change_timeline(Change::Switchover(until_ms)).await
+    }
+
+    #[tim_macros::boxed]
+    async fn change_timeline(&self, change: Change) -> Result<(), StoreError> {
+        let changed = self.transact(Access::Write, async |transaction| {
+            let (before, server) = transaction.timeline(transaction.row_lock()).await?;
+            let known = transaction.known();
+            if !before.is_intact(&server, known.required_mark()) {
+                return Err(self.server_changed());
+            }
+            let mut after = before.settled(&server, &known);
+            match change {
+                Change::None => {}
+                Change::Confirm(epoch) => after.ledger.confirm(epoch),
+                // A standby that has missed a withdrawal then lacks the mark.
+                Change::Switchover(until_ms) => {
+                    (after.switchover_until_ms, after.mark.0) = (until_ms, after.mark.0 + 1)
+                }
+            }
+            transaction.replace_timeline(&before, &after).await?;
+            Ok(after)
+        });
+        self.adopt_timeline(changed.await?);
+        self.inner.timeline.is_outdated.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// Raises the mark if this store has written to the database since the last call.
     pub async fn advance_mark(&self) -> Result<(), StoreError> {
         if !self.inner.timeline.has_writes.swap(false, Ordering::Relaxed) {
             return Ok(());
         }
+        self.raise_mark().await
+    }
+
+    /// Raises the mark, which every existing copy of the database then lacks.
+    pub async fn raise_mark(&self) -> Result<(), StoreError> {
         let advanced = self.transact(Access::Write, async |transaction| {
             transaction.check_timeline().await?;
             let text = "UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE id = 1";
@@ -93,13 +155,56 @@ impl Database {
 
 impl Transaction {
     fn known(&self) -> Known {
+        let seen = self.database.inner.shared.timelines.summary();
         Known {
+            database: self.database.name().clone(),
+            ledger: seen.ledger,
             mark: self.mark,
-            repair: self.database.inner.shared.timelines.summary().repair,
+            repair: seen.repair,
             has_fences: true,
             is_in_map: true,
             now_ms: now_ms(),
         }
+    }
+
+    async fn known_with_fences(
+        &self,
+        row: &Timeline,
+        server: &Server,
+        is_in_map: bool,
+    ) -> Result<Known, StoreError> {
+        let known = Known {
+            has_fences: !self.all_fences().await?.is_empty(),
+            is_in_map,
+            ..self.known()
+        };
+        match row.is_blank(server, &known) {
+            true => Err(self
+                .database
+                .empty("is empty apart from its tables, but should hold a range")),
+            false => Ok(known),
+        }
+    }
+
+    #[tim_macros::boxed]
+    async fn replace_timeline(&mut self, before: &Timeline, after: &Timeline) -> Result<(), StoreError> {
+        let epoch = before.mark.epoch();
+        if after.mark.epoch() != epoch {
+            let is_involved = |name: &DatabaseName| after.ledger.involves_after(name, epoch);
+            let ends_all = is_involved(self.database.name())
+                || !self.database.features().enables(Feature::RewindRecords);
+            let mut fences = self.all_fences().await?;
+            fences.retain(|fence| {
+                ends_all
+                    || fence
+                        .moving
+                        .as_ref()
+                        .is_some_and(|moving| is_involved(&moving.other))
+            });
+            self.abort_repartitions(fences).await?;
+            self.continue_journal().await?;
+        }
+        self.write_timeline(after).await
     }
 
     /// Adopts the row, or fails with [`StoreError::ServerChanged`].

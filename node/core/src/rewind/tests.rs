@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::id::Epoch;
 
 const NOW_MS: i64 = 1_800_000_000_000;
 
@@ -9,8 +10,14 @@ fn server(id: &str, is_synchronous: bool) -> Server {
     Server { id, is_synchronous }
 }
 
+fn name(index: usize) -> DatabaseName {
+    DatabaseName::new(format!("d{index}")).unwrap()
+}
+
 fn known(mark: u64) -> Known {
     Known {
+        database: name(0),
+        ledger: Ledger::default(),
         mark: Mark(mark),
         repair: Repair::default(),
         has_fences: true,
@@ -63,6 +70,7 @@ fn empty_database_is_rewound_only_if_it_failed_over_and_was_in_use() {
         };
         let settled = row.settled(&server(now, false), &known);
         assert_eq!(settled.rewind.is_some(), is_rewound);
+        assert_eq!(row.is_blank(&server(now, false), &known), now == "7 1");
         assert!(settled.is_intact(&server(now, false), known.mark));
     }
 }
@@ -80,6 +88,139 @@ fn failover_soon_after_a_restore_still_shows_the_restore() {
     };
     assert_eq!(after(600_000), (Cause::Restore, 5));
     assert_eq!(after(REPAIR_SETTLES_MS), (Cause::Failover, NOW_MS));
+}
+
+fn row_at(mark: u64) -> Timeline {
+    Timeline {
+        mark: Mark(mark),
+        marked_ms: mark.cast_signed(),
+        ..Timeline::new(server("7 1", false), Repair::default())
+    }
+}
+
+/// Settles `row` on the server `id`, two hours after `current` became the database.
+fn replace(current: &Timeline, row: &Timeline, id: &str) -> Timeline {
+    let known = Known {
+        ledger: current.ledger.clone(),
+        repair: current.repair,
+        now_ms: current.marked_ms.max(NOW_MS) + 2 * REPAIR_SETTLES_MS,
+        ..known(current.mark.0)
+    };
+    row.settled(&server(id, false), &known)
+}
+
+fn history(row: &Timeline) -> Vec<String> {
+    let shown = |record: &Record| format!("{} {}", record.rewind.cause.name(), record.state.name());
+    row.ledger.records().iter().map(shown).collect()
+}
+
+#[test]
+fn announcement_covers_one_switchover_that_has_the_mark() {
+    let row = Timeline {
+        switchover_until_ms: NOW_MS + 1,
+        ..row_at(5)
+    };
+    let cause = |row: &Timeline, id, known: Known| {
+        row.settled(&server(id, false), &known)
+            .rewind
+            .map(|one| one.cause)
+    };
+    assert_eq!(cause(&row, "7 2", known(6)), Some(Cause::LostCommits));
+    assert_eq!(cause(&row, "8 1", known(5)), Some(Cause::Restore));
+    assert_eq!(
+        history(&replace(&row, &row, "7 2")),
+        ["failover unconfirmed"],
+        "expired"
+    );
+    let promoted = row.settled(&server("7 2", false), &known(5));
+    assert_eq!((promoted.rewind, promoted.repair), (None, row.repair));
+    assert!(!row.is_intact(&row.server, promoted.mark), "the former primary");
+    assert_eq!(cause(&promoted, "7 3", known(5)), Some(Cause::Failover));
+}
+
+#[test]
+fn only_the_whole_abandoned_branch_undoes_a_rewind() {
+    let real = row_at(9);
+    let copy = replace(&real, &row_at(5), "8 1");
+    let after = |mark, id| history(&replace(&copy, &row_at(mark), id));
+    assert_eq!(after(9, "7 1"), ["restore undone", "return undone"]);
+    assert_eq!(
+        after(8, "7 1"),
+        ["restore unconfirmed", "lostCommits unconfirmed"]
+    );
+    assert_eq!(after(9, "9 1"), ["restore unconfirmed", "restore unconfirmed"]);
+
+    let second = replace(&copy, &row_at(7), "9 1");
+    let back = replace(&second, &real, "7 1");
+    assert_eq!(
+        history(&back),
+        ["restore undone", "restore undone", "return undone"]
+    );
+    assert!(back.repair.is_pending() && back.mark > second.mark);
+    let again = replace(&back, &copy, "8 1");
+    assert_eq!(history(&again)[3], "restore unconfirmed");
+    assert_eq!(again.rewind.unwrap().intact_ms, 5);
+
+    let mut confirmed = copy.clone();
+    confirmed.ledger.confirm(copy.repair.epoch);
+    let late = replace(&confirmed, &real, "7 1");
+    assert_eq!(history(&late), ["restore confirmed", "lostCommits unconfirmed"]);
+}
+
+#[test]
+fn writes_on_the_copy_or_a_stand_in_keep_the_gate_closed_until_confirmed() {
+    for is_stand_in in [false, true] {
+        let mut copy = replace(&row_at(9), &row_at(5), "8 1");
+        match is_stand_in {
+            true => copy.ledger.note_stand_in(&name(0), &name(1), Epoch(3)),
+            false => copy.ledger.note_writes(&name(0), copy.repair.epoch),
+        }
+        assert!(!copy.ledger.reclaims(&name(0), &name(1), Epoch(3)));
+        let Timeline {
+            ledger, mut repair, ..
+        } = replace(&copy, &row_at(9), "7 1");
+        let reclaims = [3, 4].map(|epoch| ledger.reclaims(&name(0), &name(1), Epoch(epoch)));
+        assert_eq!(reclaims, [is_stand_in, false]);
+        let ends = [0, 7].map(|days| ledger.records()[1].confirms_at(days));
+        assert_eq!(ends, [None, Some(repair.epoch + 604_800)]);
+        repair.completed = repair.epoch;
+        let mut summary = Summary {
+            repair,
+            ledger,
+            ..Summary::default()
+        };
+        summary.ledger.confirm(repair.epoch - 1);
+        assert!(summary.is_diverged() && !summary.trusts_absence());
+        summary.ledger.confirm(repair.epoch);
+        assert!(summary.trusts_absence() && summary.is_acknowledged());
+    }
+}
+
+#[test]
+fn rewind_without_a_record_is_confirmed_only_if_it_is_repaired() {
+    for (completed, expected) in [(0, "restore unconfirmed"), (7, "restore confirmed")] {
+        let mut row = Timeline::restored(Server::default(), 7, 0);
+        row.repair.completed = completed;
+        row.record_own_rewind(&name(0));
+        assert_eq!(history(&row), [expected]);
+    }
+}
+
+/// Valid and damaged lines of a ledger.
+const LINES: &str = "((d[01] 1?[0-9] [1-5] -?[0-9] (unconfirmed|confirmed|undone) [0-9] (true|false)( d[23]:[0-9]| acknowledged){0,2}\n){4}[ -~]{0,9}\n){0,9}";
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+    #[test]
+    fn ledgers_survive_storage_and_merge_in_any_order(texts in prop::array::uniform3(LINES)) {
+        let ledgers = texts.map(|text| Ledger::parse(&text));
+        let merged = |order: &[usize]| {
+            let mut all = Ledger::default();
+            order.iter().for_each(|index| all.merge(ledgers[*index].records()));
+            all
+        };
+        prop_assert_eq!(merged(&[0, 1, 2]), Ledger::parse(&merged(&[2, 0, 1, 2]).to_string()));
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -123,7 +264,8 @@ proptest! {
                     }
                 }
                 Step::Settle(at) => {
-                    let known = Known { repair, now_ms, ..known(seen[at].mark.0) };
+                    let ledger = seen.iter().flat_map(|row| row.ledger.records()).cloned().collect();
+                    let known = Known { database: name(at), ledger, repair, now_ms, ..known(seen[at].mark.0) };
                     let next = rows[at].settled(&servers[at], &known);
                     prop_assert!(next.is_intact(&servers[at], known.mark));
                     prop_assert_eq!(next.mark.epoch(), next.repair.epoch);

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_config::Storage;
 use tim_core::id::DatabaseName;
 use tim_store::{Database, Limits};
@@ -83,11 +84,19 @@ impl Databases {
         let database = self.store.database(name);
         self.store.remove(name);
         self.health.retain(|database| database != name);
+        self.set_leaving(name, false);
+        self.observe_dsn(name, None);
         if let Ok(database) = database {
             // Closing waits for running statements.
             tokio::spawn(async move { database.close().await });
         }
         tracing::info!(database = %name, "database closed; its content is unchanged");
+    }
+
+    /// Reports that a database's new DSN is refused and the previous one stays in use, or clears that report.
+    pub(super) fn observe_dsn(&self, name: &DatabaseName, refusal: Option<Report>) {
+        self.registry
+            .observe_input(&format!("storage.databases.{name}"), refusal);
     }
 
     /// Clears the errors of databases that are neither declared nor in the map. No probe would clear them.

@@ -47,6 +47,7 @@ impl Evidence {
             | StoreError::RowTooNew { .. }
             | StoreError::TooLarge { .. }
             | StoreError::RepairPending
+            | StoreError::RewindUnconfirmed
             | StoreError::StaleTerm { .. }
             | StoreError::StepRefused { .. }
             | StoreError::FenceRefused { .. } => None,

@@ -1,4 +1,6 @@
 //! One task per database: reads its DSN, opens and migrates it until that works, and then probes its health.
+//!
+//! A changed DSN replaces the pool only after it has passed the same checks.
 
 use super::health::Evidence;
 use super::{Databases, stats};
@@ -9,7 +11,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, storage as causes};
 use tim_core::id::DatabaseName;
 use tim_store::connection::within;
-use tim_store::{Database, Dsn, Limits, Retry, StoreError};
+use tim_store::{Content, Database, Limits, Retry, StoreError};
 
 /// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage of an idle
 /// database within five seconds.
@@ -18,8 +20,37 @@ const HEALTHY_INTERVAL: Duration = Duration::from_secs(2);
 /// A database that responds to neither the probe nor any request for this long is reported as timed out.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
+/// The pause before an empty database is read again, while it is unknown whether it is new.
+const UNDECIDED_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Why a database cannot be used, and how certain that is.
 type Finding = (Report, Evidence);
+
+/// A handle, and the DSN that it was created from.
+#[derive(Debug, Clone)]
+struct Opened {
+    dsn: String,
+    database: Database,
+}
+
+/// The result of checking a new DSN.
+enum Replacement {
+    /// It leads to the same data.
+    Same,
+    /// It leads to another copy, and no peer stays with the current one.
+    Copy,
+}
+
+/// Returns whether no statement may reach the database, because it is not the cluster's.
+fn is_refusal(error: &StoreError) -> bool {
+    error.retry() == Retry::AfterRemedy
+        || matches!(error, StoreError::Empty { .. } | StoreError::ServersDiffer { .. })
+}
+
+/// Closing waits for running statements.
+fn close_later(database: Database) {
+    tokio::spawn(async move { database.close().await });
+}
 
 /// The connection manager of one database.
 #[derive(Debug)]
@@ -48,27 +79,64 @@ impl Manager {
         Ok(text.trim().to_owned())
     }
 
-    /// Opens the database once. `used` is the DSN that the store has. A database that `was_refused` stays hidden from
-    /// requests until it has passed the checks.
-    async fn open(&self, used: &mut Option<String>, was_refused: bool) -> Result<Database, Finding> {
-        let dsn = self.read_dsn().map_err(|report| (report, Evidence::Certain))?;
-        let store = self.databases.store();
-        let database = if used.as_ref() == Some(&dsn) {
-            store.database(&self.name)
-        } else {
-            store.detached(self.name.clone(), &dsn, self.limits)
-        };
-        let database = database.map_err(|error| (error.report(), Evidence::Certain))?;
-        if !was_refused {
-            store.insert(database.clone());
-            *used = Some(dsn.clone());
+    /// Returns the handle for a DSN. It reuses `held`, whose pool then keeps its backoff.
+    fn handle(&self, dsn: String, held: Option<Opened>) -> Result<Opened, StoreError> {
+        if let Some(held) = held.filter(|held| held.dsn == dsn) {
+            return Ok(held);
         }
-        let Err(error) = self.prepare(&database).await else {
-            store.insert(database.clone());
-            *used = Some(dsn);
-            return Ok(database);
+        let database = self
+            .databases
+            .store()
+            .detached(self.name.clone(), &dsn, self.limits)?
+            .unchecked();
+        Ok(Opened { dsn, database })
+    }
+
+    /// Migrates a database unless it lacks data that it should hold. Returns `false` while that is unknown.
+    async fn prepare(&self, database: &Database) -> Result<bool, StoreError> {
+        match database.content().await? {
+            Content::Empty if !self.databases.is_new(database).await? => Ok(false),
+            Content::Partial(table) => Err(database.empty(&format!(
+                "is incomplete: table {table} is missing or still being loaded"
+            ))),
+            _ => Box::pin(database.prepare()).await.map(|()| true),
+        }
+    }
+
+    /// [`Self::prepare`] for a database that replaces an open one.
+    async fn prepare_again(&self, database: &Database) -> Result<(), StoreError> {
+        match self.prepare(database).await? {
+            true => Ok(()),
+            false => Err(database.empty("is empty, and may have held a range")),
+        }
+    }
+
+    /// Tries to open the database. Until one `is_hidden`, requests get its connection errors, but pass no fence.
+    async fn open(&self, held: &mut Option<Opened>, is_hidden: &mut bool) -> Result<Option<Opened>, Finding> {
+        let dsn = self
+            .read_dsn()
+            .or_else(|report| held.as_ref().map(|held| held.dsn.clone()).ok_or(report));
+        let opened = self.handle(dsn.map_err(|report| (report, Evidence::Certain))?, held.take());
+        let opened = opened.map_err(|error| (error.report(), Evidence::Certain))?;
+        *held = Some(opened.clone());
+        if !*is_hidden {
+            self.databases.store().insert(opened.database.clone());
+        }
+        let checked = match self.prepare(&opened.database).await {
+            Ok(true) => self.databases.settle(&opened.database).await,
+            Ok(false) => return Ok(None),
+            Err(error) => Err(error),
         };
-        self.remove_if_foreign(&error, used);
+        let Err(error) = checked else {
+            return Ok(Some(opened));
+        };
+        if is_refusal(&error) {
+            self.databases.store().remove(&self.name);
+            *is_hidden = true;
+            // The next handle opens the file or server that is there by then.
+            *held = self.handle(opened.dsn, None).ok();
+            close_later(opened.database);
+        }
         let evidence = match Evidence::of(&error) {
             Some(Evidence::Transient) => Evidence::Transient,
             _ => Evidence::Certain,
@@ -76,72 +144,157 @@ impl Manager {
         Err((error.report(), evidence))
     }
 
-    async fn prepare(&self, database: &Database) -> Result<(), StoreError> {
-        database.prepare().await?;
-        match database.current_fences().await {
-            Err(StoreError::ServerChanged { .. }) => self.databases.settle(database).await,
-            read => read.map(drop),
-        }
-    }
-
-    /// No statement may reach a database of another cluster, key or schema.
-    fn remove_if_foreign(&self, error: &StoreError, used: &mut Option<String>) {
-        if error.retry() == Retry::AfterRemedy {
-            self.databases.store().remove(&self.name);
-            *used = None;
-        }
-    }
-
-    async fn open_until_ready(&self, used: &mut Option<String>, mut was_refused: bool) -> Database {
+    /// `held` is the handle to try first when the database is opened again.
+    async fn open_until_ready(&self, mut held: Option<Opened>) -> Opened {
+        let mut is_hidden = self.databases.is_open(&self.name);
         loop {
-            match Box::pin(self.open(used, was_refused)).await {
-                Ok(database) => return database,
-                Err((report, evidence)) => self.databases.record_failure(&self.name, report, evidence),
-            }
-            was_refused = used.is_none();
-            tokio::time::sleep(self.retry_interval).await;
-        }
-    }
-
-    /// Probes the database until it must be reopened: its DSN has changed, or leads to another database.
-    async fn monitor(&self, database: &Database, used: &mut Option<String>) {
-        let mut seen = used.clone();
-        loop {
-            self.databases.resize_pool(database);
-            let requested = self.databases.need_probe.notified();
-            if let Err(error) = Box::pin(self.probe(database)).await {
-                self.remove_if_foreign(&error, used);
-            }
-            let is_failing = self.databases.error_at(&self.name).is_some();
-            let interval = if is_failing {
-                self.retry_interval
-            } else {
-                HEALTHY_INTERVAL
-            };
-            let _ = tokio::time::timeout(interval, requested).await;
-            if used.is_none() {
-                return;
-            }
-            let Some(dsn) = self.read_dsn().ok().filter(|dsn| seen.as_ref() != Some(dsn)) else {
-                continue;
-            };
-            match dsn.parse::<Dsn>() {
-                Ok(_) => return,
-                Err(source) => {
-                    let database = self.name.clone();
-                    let report = StoreError::BadDsn { database, source }.report();
-                    tracing::error!(code = report.cause().code, "keeping the previous DSN: {report}");
-                    seen = Some(dsn);
+            match Box::pin(self.open(&mut held, &mut is_hidden)).await {
+                Ok(Some(opened)) => {
+                    self.databases.store().insert(opened.database.clone());
+                    return opened;
+                }
+                Ok(None) => {
+                    self.databases.health.answered(&self.name, false);
+                    tokio::time::sleep(UNDECIDED_INTERVAL).await;
+                }
+                Err((report, evidence)) => {
+                    self.databases.record_failure(&self.name, report, evidence);
+                    tokio::time::sleep(self.retry_interval).await;
                 }
             }
         }
+    }
+
+    /// Probes the database until it must be reopened, because it is refused or its DSN leads to another copy. Returns the next
+    /// handle.
+    async fn monitor(&self, mut current: Opened) -> Option<Opened> {
+        let mut candidate = None;
+        loop {
+            self.databases.resize_pool(&current.database);
+            let requested = self.databases.need_probe.notified();
+            if Box::pin(self.probe(&current.database))
+                .await
+                .is_err_and(|error| is_refusal(&error))
+            {
+                close_later(current.database);
+                return self.handle(current.dsn, None).ok();
+            }
+            let interval = match self.databases.error_at(&self.name) {
+                Some(_) => self.retry_interval,
+                None => HEALTHY_INTERVAL,
+            };
+            let _ = tokio::time::timeout(interval, requested).await;
+            match Box::pin(self.replacement(&current, &mut candidate)).await {
+                Some((Replacement::Same, opened)) => {
+                    self.databases.store().insert(opened.database.clone());
+                    tracing::info!(database = %self.name, "database reopened");
+                    current = opened;
+                }
+                Some((Replacement::Copy, opened)) => {
+                    let error = StoreError::ServerChanged {
+                        database: self.name.clone(),
+                    };
+                    self.databases
+                        .record_failure(&self.name, error.report(), Evidence::Transient);
+                    return Some(opened);
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Returns the handle of a changed DSN once it may be used. Until then it is reported, and kept in `candidate`.
+    async fn replacement(
+        &self,
+        current: &Opened,
+        candidate: &mut Option<Opened>,
+    ) -> Option<(Replacement, Opened)> {
+        let held = candidate.take();
+        let dsn = self.read_dsn().ok().filter(|dsn| *dsn != current.dsn);
+        let checked = match dsn.map(|dsn| self.handle(dsn, held)).transpose() {
+            Ok(Some(opened)) => match self.check(&current.database, &opened.database).await {
+                Ok(replacement) => Ok(Some((replacement, opened))),
+                Err(error) => {
+                    match is_refusal(&error) {
+                        true => close_later(opened.database),
+                        false => *candidate = Some(opened),
+                    }
+                    Err(error)
+                }
+            },
+            other => other.map(|_| None),
+        };
+        if !matches!(
+            checked,
+            Ok(Some((Replacement::Copy, _))) | Err(StoreError::ServersDiffer { .. })
+        ) {
+            self.databases.set_leaving(&self.name, false);
+        }
+        self.databases
+            .observe_dsn(&self.name, checked.as_ref().err().map(StoreError::report));
+        checked.ok().flatten()
+    }
+
+    async fn check(&self, current: &Database, candidate: &Database) -> Result<Replacement, StoreError> {
+        self.prepare_again(candidate).await?;
+        // It needs the privileges to store a message.
+        match candidate.probe().await {
+            Ok(()) | Err(StoreError::ServerChanged { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        let has_data = self.databases.should_hold_data(&self.name);
+        if has_data {
+            // Only the same database sees the new mark. This fails if the old DSN no longer works.
+            let _ = within(SILENCE_MAX, Box::pin(current.raise_mark())).await;
+        }
+        if candidate.is_intact(has_data).await? {
+            return Ok(Replacement::Same);
+        }
+        self.databases.set_leaving(&self.name, true);
+        match self.databases.other_user(&self.name).await {
+            // The peer may have adopted this very copy meanwhile.
+            Some(user) if !user.is_leaving && !candidate.is_intact(has_data).await? => {
+                Err(user.conflict(candidate))
+            }
+            _ => Ok(Replacement::Copy),
+        }
+    }
+
+    /// Probes the database, and handles a change of what its DSN leads to.
+    async fn probe_and_settle(&self, database: &Database) -> Result<(), StoreError> {
+        let probed = match database.probe().await {
+            Ok(()) if database.is_timeline_outdated() => database.update_timeline().await,
+            Ok(()) => return Ok(()),
+            Err(error) => Err(error),
+        };
+        match probed {
+            Ok(()) => {}
+            Err(StoreError::ServerChanged { .. }) => Box::pin(self.check_again(database)).await?,
+            Err(error @ (StoreError::Engine { .. } | StoreError::DamagedRow { .. })) => {
+                match database.content().await {
+                    Ok(Content::Empty) => return Err(database.empty("has become empty")),
+                    Ok(Content::Outdated) => Box::pin(self.check_again(database)).await?,
+                    _ => return Err(error),
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        self.databases.need_map.notify_one();
+        Ok(())
+    }
+
+    async fn check_again(&self, database: &Database) -> Result<(), StoreError> {
+        // A connection that still leads to the previous server must not be taken for that server's return.
+        database.reconnect();
+        self.prepare_again(database).await?;
+        self.databases.settle(database).await
     }
 
     /// Runs one probe to its end, so that the pool sees its timeout, but reports silence earlier.
     async fn probe(&self, database: &Database) -> Result<(), StoreError> {
         let health = &self.databases.health;
         let before = health.answers(&self.name);
-        let mut probe = pin!(self.databases.probe_and_settle(database));
+        let mut probe = pin!(self.probe_and_settle(database));
         let result = match within(SILENCE_MAX, probe.as_mut()).await {
             Some(result) => result,
             None => {
@@ -160,17 +313,20 @@ impl Manager {
 
 /// Opens a database and keeps it open until the task is aborted.
 pub(super) async fn keep(manager: Manager) {
-    let mut used = None;
-    let mut database = manager.open_until_ready(&mut used, false).await;
+    let first = manager.open_until_ready(None).await;
     // Before the database counts as open, so that the status of an open database always has its schema version.
     stats::learn_schema(&manager.databases, &manager.name).await;
     manager.databases.is_open_now(&manager.name);
     let stats = stats::follow(Arc::clone(&manager.databases), manager.name.clone());
     let monitoring = async {
+        let (databases, mut opened) = (&manager.databases, first);
         loop {
-            manager.monitor(&database, &mut used).await;
-            let was_refused = used.is_none();
-            database = manager.open_until_ready(&mut used, was_refused).await;
+            let next = manager.monitor(opened).await;
+            databases.store().remove(&manager.name);
+            databases.observe_dsn(&manager.name, None);
+            opened = manager.open_until_ready(next).await;
+            databases.set_leaving(&manager.name, false);
+            databases.need_map.notify_one();
             tracing::info!(database = %manager.name, "database reopened");
         }
     };

@@ -4,6 +4,7 @@
 //! slot, the one with the higher epoch wins. An unreachable database keeps its last known ranges, and does not hide
 //! changes to the others.
 
+pub(super) mod expected;
 mod missing;
 mod repair;
 
@@ -192,6 +193,15 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
     seen
 }
 
+/// Returns whether the fences have covered all slots at some time.
+async fn is_founded(store: &Store, seen: &Seen) -> Result<bool, StoreError> {
+    let mut founded = seen.fences.iter().any(|(_, _, fence)| fence.epoch > Epoch(1));
+    for name in &seen.answered {
+        founded |= store.database(name)?.has_joined_founded_cluster().await?;
+    }
+    Ok(founded)
+}
+
 /// Returns the map at startup. Founds a new cluster at the feature level `level`, for which all databases must respond.
 ///
 /// Several nodes may do this concurrently. A database gets fences only if it has none and the fences of all databases
@@ -218,10 +228,7 @@ pub(super) async fn founding_map(
         return Err(error);
     }
     // Nor is a cluster founded again because the database that holds the missing slots has left the configuration.
-    let mut founded = seen.fences.iter().any(|(_, _, fence)| fence.epoch > Epoch(1));
-    for name in &seen.answered {
-        founded |= store.database(name)?.has_joined_founded_cluster().await?;
-    }
+    let founded = is_founded(store, &seen).await?;
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
     let mut ranges = Vec::new();
     for start in partitioning.ranges(&names) {

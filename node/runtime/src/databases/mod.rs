@@ -9,6 +9,7 @@
 
 mod accounts;
 mod admission;
+mod agreement;
 mod append;
 mod attachments;
 
@@ -103,6 +104,8 @@ pub struct Databases {
     pub need_map: Arc<Notify>,
     /// Notified to probe all databases at once.
     need_probe: Notify,
+    /// See [`Self::until_settled`].
+    settled: Notify,
     /// Changes to contacts and rooms that sessions have not been notified of.
     pub changes: CoalescingQueue<ConversationId, Change>,
     changes_dropped: AtomicU64,
@@ -129,6 +132,8 @@ pub struct Databases {
     pub(crate) index: parking_lot::RwLock<Index>,
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
+    expected: map::expected::Expected,
+    agreement: agreement::Agreement,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     registry: Arc<HealthRegistry>,
     health: DatabaseHealth,
@@ -191,6 +196,7 @@ impl Databases {
             missing: parking_lot::Mutex::default(),
             need_map: Arc::default(),
             need_probe: Notify::new(),
+            settled: Notify::new(),
             changes: CoalescingQueue::default(),
             changes_dropped: AtomicU64::new(0),
             pin_changes: CoalescingQueue::default(),
@@ -205,6 +211,8 @@ impl Databases {
             request_load: Arc::default(),
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
+            expected: map::expected::Expected::default(),
+            agreement: agreement::Agreement::default(),
             initial_layout: parking_lot::RwLock::default(),
             health: DatabaseHealth::new(Arc::clone(&registry)),
             registry,
@@ -233,7 +241,9 @@ impl Databases {
     }
 
     fn database(&self, name: &DatabaseName) -> Result<Database, Report> {
-        self.store.database(name).map_err(|error| error.report())
+        // A database that is refused is not in the store.
+        let report = |error: StoreError| self.error_at(name).unwrap_or_else(|| error.report());
+        self.store.database(name).map_err(report)
     }
 
     fn queues(&self, name: &DatabaseName) -> Arc<Queues> {
@@ -284,7 +294,7 @@ impl Databases {
             Ok(_) => self.health.answered(database, wrote),
             Err(StoreError::FenceRefused { .. }) => self.need_map.notify_one(),
             Err(StoreError::ServerChanged { .. }) => self.need_probe.notify_waiters(),
-            Err(StoreError::RepairPending) => {}
+            Err(StoreError::RepairPending | StoreError::RewindUnconfirmed) => {}
             Err(error) => self.health.failed(database, error, wrote, crate::clock::now()),
         }
     }

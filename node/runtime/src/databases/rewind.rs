@@ -1,18 +1,24 @@
 //! Keeps each database's timeline current, and runs the reads of the repair; see [`tim_core::rewind`].
 
 use super::Databases;
+use super::agreement::User;
 use super::forward::forward;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, DatabaseName, Slot};
-use tim_core::rewind::Mark;
+use tim_core::rewind::{Cause, Mark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
 use tim_store::{Database, ScanPosition, ScannedPage, StoreError};
 
 /// How often a database's mark rises while it is written.
 const MARK_INTERVAL: Duration = Duration::from_secs(2);
+/// The same while a switchover is announced, when only the mark shows a loss.
+const SWITCHOVER_MARK_INTERVAL: Duration = Duration::from_millis(100);
+/// How often, and how many times, a node asks whether the leaving peers have released a database.
+const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
+const RELEASE_POLLS_MAX: usize = 30;
 
 forward! {
     pub fn record_repair(name: &DatabaseName, epoch: u64, scanned: Option<Slot>) -> () => write_database;
@@ -26,6 +32,53 @@ impl Databases {
     /// Returns the cluster's rewind epoch.
     pub fn rewind_epoch(&self) -> u64 {
         self.store.rewind_epoch()
+    }
+
+    /// See [`tim_store::Store::trusts_absence`].
+    pub fn trusts_absence(&self) -> bool {
+        self.store.trusts_absence()
+    }
+
+    /// Confirms the rewinds up to an epoch, and returns how many were unconfirmed. One database must respond.
+    #[crate::boxed]
+    pub async fn confirm_rewinds(&self, epoch: u64) -> Result<usize, Report> {
+        let (map, ledger) = (self.map(), self.store.rewind_summary().ledger);
+        let count = ledger
+            .unconfirmed()
+            .filter(|record| record.rewind.epoch <= epoch)
+            .count();
+        let mut names = map.databases();
+        names.sort_by_key(|name| self.error_at(name).is_some());
+        let mut result = Ok(());
+        for name in names {
+            result = self
+                .on_database(name, true, |database| async move {
+                    database.confirm_rewinds(epoch).await
+                })
+                .await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        self.probe_now();
+        result.map(|()| count)
+    }
+
+    /// Announces that a database's next change of server within `duration` loses nothing. Returns the end in Unix milliseconds.
+    #[crate::boxed]
+    pub async fn announce_switchover(&self, name: &DatabaseName, duration: Duration) -> Result<i64, Report> {
+        let until_ms = crate::clock::wall_ms() + duration.min(SWITCHOVER_MAX).as_millis() as i64;
+        let stored = if duration.is_zero() { 0 } else { until_ms };
+        self.on_database(name, true, |database| async move {
+            database.announce_switchover(stored).await
+        })
+        .await?;
+        Ok(until_ms)
+    }
+
+    /// Waits until this node has checked a database's server, whose mark may then have jumped. For one caller.
+    pub async fn until_settled(&self) {
+        self.settled.notified().await;
     }
 
     /// Probes all databases now. That passes a new epoch or a completed repair on to them, and reads those of other nodes.
@@ -48,34 +101,55 @@ impl Databases {
         .await
     }
 
-    /// Probes a database, and declares a rewind if it finds one.
-    pub(super) async fn probe_and_settle(&self, database: &Database) -> Result<(), StoreError> {
-        match database.probe().await {
-            Ok(()) if !database.is_timeline_outdated() => Ok(()),
-            Ok(()) | Err(StoreError::ServerChanged { .. }) => self.settle(database).await,
-            Err(error) => Err(error),
-        }
-    }
-
+    /// Makes a prepared database usable, and declares a rewind if it finds one.
+    ///
+    /// # Errors
+    /// [`StoreError::ServersDiffer`] while a peer works with another server.
     #[crate::boxed]
     pub(super) async fn settle(&self, database: &Database) -> Result<(), StoreError> {
         let name = database.name();
-        let is_in_map = self
-            .known_map()
-            .is_some_and(|map| map.ranges_of(name).next().is_some());
-        if let Some(rewind) = database.settle_timeline(is_in_map).await? {
-            let (code, cause) = (REWOUND.code, rewind.cause.name());
-            tracing::error!(code, database = %name, cause, intact_until_unix_ms = rewind.intact_ms, "{}", REWOUND.what);
+        let (mut user, mut polls) = (None::<User>, 0);
+        // It is read after each query of the peers, because one of them may have settled this very server.
+        while !database.is_intact(self.is_in_map(name)).await? {
+            match &user {
+                None if polls > 0 => return self.change_branch(database).await,
+                None => {}
+                Some(user) if user.is_leaving && polls < RELEASE_POLLS_MAX => {
+                    tokio::time::sleep(RELEASE_INTERVAL).await
+                }
+                Some(user) => return Err(user.conflict(database)),
+            }
+            user = self.other_user(name).await;
+            polls += 1;
         }
-        self.need_map.notify_one();
+        self.settled.notify_one();
+        Ok(())
+    }
+
+    async fn change_branch(&self, database: &Database) -> Result<(), StoreError> {
+        let (name, code) = (database.name(), REWOUND.code);
+        match database.settle_timeline(self.is_in_map(name)).await? {
+            None => {
+                tracing::info!(database = %name, host = database.place(), "the database's server has been checked")
+            }
+            Some(rewind) if rewind.cause == Cause::Return => {
+                let is_diverged = self.store.rewind_summary().is_diverged();
+                tracing::warn!(code, database = %name, is_diverged, "the newer database has returned");
+            }
+            Some(rewind) => {
+                let cause = rewind.cause.name();
+                tracing::error!(code, database = %name, cause, intact_until_unix_ms = rewind.intact_ms, "{}", REWOUND.what);
+            }
+        }
+        self.settled.notify_one();
         Ok(())
     }
 
     /// Advances a database's mark. Of the nodes that write, one is enough. Never returns.
     pub(super) async fn advance_marks(&self, name: &DatabaseName) {
-        let mut previous = Mark::default();
+        let (mut previous, mut interval) = (Mark::default(), MARK_INTERVAL);
         loop {
-            tokio::time::sleep(MARK_INTERVAL).await;
+            tokio::time::sleep(interval).await;
             let Ok(database) = self.store.database(name) else {
                 continue;
             };
@@ -86,6 +160,10 @@ impl Databases {
                 tracing::debug!(database = %name, %error, "the mark cannot be advanced yet");
             }
             previous = database.mark();
+            interval = match database.timeline() {
+                Some(row) if crate::clock::wall_ms() < row.switchover_until_ms => SWITCHOVER_MARK_INTERVAL,
+                _ => MARK_INTERVAL,
+            };
         }
     }
 }

@@ -288,7 +288,7 @@ causes! {
         reason: "DatabaseRewound",
         what: "A rewind has ended the repartition.",
         why: "A database was restored or failed over to an asynchronous standby, so the copy may be incomplete.",
-        meaning: "The database that has the whole range serves it, and the other's copy is deleted.",
+        meaning: "The database that has the whole range serves it, and the other's copy is deleted once the rewind is confirmed.",
         remedy: "start it again; if a split had passed its cutover, the slots are now a range of their own, so move them instead",
         severity: Stays,
     }

@@ -409,7 +409,7 @@ causes! {
         what: "A database has gone back in time, or may have.",
         why: "It was restored, or an asynchronous standby was promoted.",
         meaning: "Its latest commits may be lost. Chat continues. Until the nodes have repaired the cluster, no account can be created, and no backup or repartition can start.",
-        remedy: "wait for the repair, which needs every database, then repeat the lost deletions, blocks and password changes; synchronous replication prevents the loss",
+        remedy: "correct the DSN if it leads to an old copy; otherwise wait for the repair, run tim acknowledge, and repeat the lost deletions, blocks and password changes",
         severity: Retried,
     }
 
@@ -430,6 +430,36 @@ causes! {
         why: "Another server holds it, or it lacks commits that a node has seen.",
         meaning: "It is not used until a node has checked it, normally within a second.",
         remedy: "retry; if no node is running, start one",
+        severity: Retried,
+    }
+
+    DATABASE_EMPTY = "TIM-S173" {
+        name: "database_empty",
+        reason: "DatabaseEmpty",
+        what: "A database that should hold data is empty or only partly loaded.",
+        why: "Its DSN is wrong, its server has lost its volume, or a dump is still being loaded.",
+        meaning: "The node does not use or modify it. It opens the database once the data is complete.",
+        remedy: "check the DSN, or restore the database; if it was restored to a time before it held a range, declare the restore",
+        severity: Stays,
+    }
+
+    SERVERS_DIFFER = "TIM-S174" {
+        name: "database_servers_differ",
+        reason: "DatabaseServersDiffer",
+        what: "A DSN leads to another server or copy than the one that the cluster uses.",
+        why: "A former primary accepts writes again, or a changed DSN has not reached every node.",
+        meaning: "This node does not use that server.",
+        remedy: "stop the former primary, and give all nodes the same DSN; to use an outdated host, list only that host",
+        severity: Retried,
+    }
+
+    REWIND_UNCONFIRMED = "TIM-S175" {
+        name: "rewind_unconfirmed",
+        reason: "RewindUnconfirmed",
+        what: "An operation waits until a rewind is confirmed.",
+        why: "A database has gone back in time, and the newer one may still return.",
+        meaning: "Nothing is deleted because of the rewind, and no range moves from or to that database. Chat continues.",
+        remedy: "correct the DSN if it leads to an old copy; otherwise run tim acknowledge, or wait for storage.rewind_grace_days",
         severity: Retried,
     }
 

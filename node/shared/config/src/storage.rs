@@ -22,6 +22,8 @@ pub struct Storage {
     pub statement_timeout_millis: u64,
     /// Retry interval for an unreachable database, in milliseconds.
     pub retry_interval_millis: u64,
+    /// Days after which a rewind counts as acknowledged, and what it has orphaned is deleted. With 0, only an administrator confirms it.
+    pub rewind_grace_days: u32,
     /// Automatic message deletion.
     pub retention: Retention,
 }
@@ -35,6 +37,7 @@ impl Default for Storage {
             connect_timeout_millis: 3_000,
             statement_timeout_millis: 5_000,
             retry_interval_millis: 2_000,
+            rewind_grace_days: 7,
             retention: Retention::default(),
         }
     }

@@ -1,9 +1,10 @@
 //! Makes the fences agree again after a rewind, and deletes the rows that no fence serves.
 //!
-//! No repartition survives a rewind, because its copy may lack rows, or hold rows that the source has lost. A source records
-//! that its rows are still whole from its cutover until its cleanup begins, so that it can take the range back.
+//! A rewind of its source or target ends a repartition, because the copy may lack rows, or hold rows that the source has lost. A source
+//! records that its rows are still whole from its cutover until its cleanup begins, so that it can take the range back.
 
 use tim_core::id::{DatabaseName, Epoch, Slot};
+use tim_core::rewind::{Cause, Ledger};
 
 use super::rows::SlotRange;
 use crate::error::StoreError;
@@ -42,40 +43,66 @@ impl Database {
 
     /// Applies a repair to the fence `seen`. Returns whether it did.
     pub async fn repair_fence(&self, seen: &Fence, repair: &FenceRepair) -> Result<bool, StoreError> {
-        self.transact(Access::Write, async |transaction| {
+        let repaired = self.transact(Access::Write, async |transaction| {
+            let known = self.inner.shared.timelines.summary();
             // Clients must get new key epochs with a range that has lost commits.
-            if transaction.rewind_epoch() < self.inner.shared.timelines.summary().repair.epoch {
+            if transaction.rewind_epoch() < known.repair.epoch {
                 return Err(self.server_changed());
             }
             if transaction.raise_at(seen.from).await?.as_ref() != Some(seen) {
-                return Ok(false);
+                return Ok(None);
             }
+            let (mut row, _) = transaction.timeline(transaction.row_lock()).await?;
+            row.ledger.merge(known.ledger.records());
             let fences = match repair {
-                FenceRepair::Supersede { holder, newer } => superseded(seen, holder, newer),
+                // The caller has not read of the return yet.
+                FenceRepair::Supersede { holder, newer }
+                    if row.ledger.reclaims(self.name(), holder, newer.epoch) =>
+                {
+                    return Err(self.server_changed());
+                }
+                FenceRepair::Supersede { holder, newer } => {
+                    if row.ledger.reclaims(holder, self.name(), seen.epoch) {
+                        // It can stand in again.
+                        transaction.set_retained(newer.epoch).await?;
+                    }
+                    superseded(seen, holder, newer)
+                }
                 FenceRepair::Renew(_)
                     if !seen.is_serving() && !transaction.end_retention(seen.epoch).await? =>
                 {
-                    return Ok(false);
+                    return Ok(None);
                 }
-                FenceRepair::Renew(epoch) => vec![Fence {
-                    epoch: *epoch,
-                    ..idle(seen)
-                }],
+                FenceRepair::Renew(epoch) => {
+                    for database in replaced(&row.ledger, self.name(), seen) {
+                        row.ledger.note_stand_in(&database, self.name(), *epoch);
+                    }
+                    vec![Fence {
+                        epoch: *epoch,
+                        ..idle(seen)
+                    }]
+                }
             };
             for fence in &fences {
                 transaction.written.resets_readers = true;
                 transaction.write_fence(fence).await?;
             }
-            Ok(true)
-        })
-        .await
+            transaction.write_timeline(&row).await?;
+            Ok(Some(row))
+        });
+        let Some(row) = repaired.await? else {
+            return Ok(false);
+        };
+        self.adopt_timeline(row);
+        Ok(true)
     }
 
     /// Stops every repartition from or to this database, and closes any rollback window. Safe to repeat.
     pub async fn abort_repartitions(&self) -> Result<(), StoreError> {
         self.transact(Access::Write, async |transaction| {
             transaction.check_timeline().await?;
-            transaction.abort_repartitions().await
+            let fences = transaction.all_fences().await?;
+            transaction.abort_repartitions(fences).await
         })
         .await
     }
@@ -98,11 +125,15 @@ impl Database {
 
     /// Deletes a batch of the rows under one of [`Self::leftovers`]. Another database must serve its slots. Returns whether
     /// none is left, or the fence has changed.
+    ///
+    /// # Errors
+    /// [`StoreError::RewindUnconfirmed`] while the rows may be the only copy of some commits.
     pub async fn clean_leftover(&self, seen: &Fence) -> Result<bool, StoreError> {
         self.transact(Access::Write, async |transaction| {
             if transaction.raise_at(seen.from).await?.as_ref() != Some(seen) || !is_leftover(seen) {
                 return Ok(true);
             }
+            transaction.check_absence_trusted()?;
             transaction.check_known_schema(slots(seen)).await?;
             transaction.end_retention(seen.epoch).await?;
             let finished = transaction.delete_range(slots(seen)).await?;
@@ -113,6 +144,21 @@ impl Database {
         })
         .await
     }
+}
+
+/// Returns the databases in whose place `database` may serve slots if it renews a fence.
+fn replaced(ledger: &Ledger, database: &DatabaseName, fence: &Fence) -> Vec<DatabaseName> {
+    if let FenceState::Moved(target) = &fence.state {
+        return vec![target.clone()];
+    }
+    // If both sides of a move have gone back, no fence names the target.
+    let rewinds = ledger
+        .unconfirmed()
+        .filter(|record| record.rewind.cause != Cause::Return);
+    let (own, others): (Vec<_>, Vec<_>) = rewinds
+        .map(|record| record.database.clone())
+        .partition(|name| name == database);
+    if own.is_empty() { Vec::new() } else { others }
 }
 
 fn slots(fence: &Fence) -> SlotRange {
@@ -174,8 +220,8 @@ fn aborted(fence: &Fence) -> Fence {
 }
 
 impl Transaction {
-    pub(crate) async fn abort_repartitions(&mut self) -> Result<(), StoreError> {
-        for seen in self.all_fences().await? {
+    pub(crate) async fn abort_repartitions(&mut self, fences: Vec<Fence>) -> Result<(), StoreError> {
+        for seen in fences {
             if aborted(&seen) != seen
                 && let Some(fence) = self.raise(seen.from).await?
             {

@@ -135,6 +135,25 @@ pub enum StoreError {
     /// The operation must wait for the repair after a rewind. Nothing changed; retry.
     #[error("the cluster is being repaired after a database went back in time")]
     RepairPending,
+    /// The operation would make a loss final that may still be undone. Nothing changed; retry once it is confirmed.
+    #[error("a database went back in time, and the loss has not been confirmed")]
+    RewindUnconfirmed,
+    /// The database lacks the data that it should hold. Nothing changed; retry once the DSN is corrected or the data is loaded.
+    #[error("database {database} ({place}) {found}")]
+    Empty {
+        database: DatabaseName,
+        /// Host and port, or the file.
+        place: String,
+        /// What it lacks, as the predicate of a sentence.
+        found: String,
+    },
+    /// The DSN leads to another server than the cluster uses. Nothing changed; retry.
+    #[error("database {database}: {reason}")]
+    ServersDiffer {
+        database: DatabaseName,
+        /// Names the hosts.
+        reason: String,
+    },
     /// The schema needs a newer node. Nothing changed; needs an upgrade.
     #[error("database {database} requires schema version {needed} or newer; this node supports {known}")]
     SchemaTooNew {
@@ -305,6 +324,9 @@ impl StoreError {
             | Self::DiskFull { .. }
             | Self::ServerChanged { .. }
             | Self::RepairPending
+            | Self::RewindUnconfirmed
+            | Self::Empty { .. }
+            | Self::ServersDiffer { .. }
             | Self::Engine { .. } => Retry::Soon,
             Self::UnknownDatabase { .. }
             | Self::FenceRefused { .. }
@@ -356,6 +378,9 @@ impl StoreError {
             Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
             Self::ServerChanged { .. } => &storage::SERVER_CHANGED,
             Self::RepairPending => &storage::REWOUND,
+            Self::RewindUnconfirmed => &storage::REWIND_UNCONFIRMED,
+            Self::Empty { .. } => &storage::DATABASE_EMPTY,
+            Self::ServersDiffer { .. } => &storage::SERVERS_DIFFER,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,
             Self::StorageKeyMissing { .. } | Self::StorageKeyRetired { .. } => &storage::KEY_RING_INCOMPLETE,

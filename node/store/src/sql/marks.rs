@@ -69,6 +69,12 @@ impl Written {
         !self.taken.is_empty()
     }
 
+    /// Returns whether it has changed a conversation, an account or a mailbox. Lists and cursors, which nodes write by
+    /// themselves, do not count.
+    pub(crate) fn has_user_data(&self) -> bool {
+        self.kinds.load(Ordering::Relaxed) & !bits(&[Kind::Membership]) != 0
+    }
+
     /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then marked.
     pub(crate) fn narrow<'a>(&mut self, ids: impl DoubleEndedIterator<Item = &'a [u8]>) {
         for ((slot, hash), id) in self.taken.iter_mut().rev().zip(ids.rev()) {

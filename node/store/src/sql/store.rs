@@ -100,6 +100,10 @@ pub(crate) struct Inner {
     /// For each kind of rare rows, whether the last probe found none.
     pub(crate) lacks: [AtomicBool; 3],
     pub(crate) timeline: Arc<Seen>,
+    /// See [`Database::unchecked`].
+    pub(crate) is_unchecked: AtomicBool,
+    /// Whether [`Database::prepare`] has succeeded on this handle.
+    pub(crate) is_prepared: AtomicBool,
     /// The active key generation as last seen. Each transaction reads it again.
     pub(crate) active_key: AtomicU32,
     /// How often a value named a key that is not loaded.
@@ -300,6 +304,8 @@ impl Database {
                 level: RwLock::default(),
                 key_state: RwLock::default(),
                 lacks: Default::default(),
+                is_unchecked: AtomicBool::new(false),
+                is_prepared: AtomicBool::new(false),
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
                 statements: Arc::default(),
@@ -363,6 +369,13 @@ impl Database {
         if let Connections::Server(pool) = &self.inner.connections {
             pool.limit(most);
             self.inner.queues.resize(self.inner.connections.readers_max());
+        }
+    }
+
+    /// Replaces the connections to a server, so that all lead to where the DSN leads now.
+    pub fn reconnect(&self) {
+        if self.engine() != Engine::Sqlite {
+            self.inner.connections.retire();
         }
     }
 

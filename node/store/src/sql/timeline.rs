@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use sea_orm::{DbErr, QueryResult, Value};
 use tim_core::id::{DatabaseName, Slot};
-use tim_core::rewind::{Cause, Mark, Repair, Rewind, Server, Summary, Timeline};
+use tim_core::rewind::{Cause, Ledger, Mark, Repair, Rewind, Server, Summary, Timeline};
 use tokio::sync::watch;
 
 use crate::dsn::Engine;
@@ -19,14 +19,14 @@ use crate::transaction::{Transaction, summary};
 pub(crate) const TABLE: &str = "tim_timeline";
 const COLUMNS: &str = "server, synchronous, mark, marked_ms, rewind_epoch, rewind_cause, intact_ms, \
                        repaired_epoch, repair_since_ms, repair_slot";
-/// The number of [`COLUMNS`], plus the two of the server.
-pub(crate) const COLUMN_COUNT: usize = 12;
+/// The number of [`COLUMNS`], plus the two of the server and the two of `tim_rewind`.
+pub(crate) const COLUMN_COUNT: usize = 14;
 
 /// Returns the SQL expression for [`Server::id`].
 fn server_id(engine: Engine) -> &'static str {
     match engine {
         Engine::Sqlite => "'sqlite'",
-        // Loading a dump gives the table another OID. Aurora has no write-ahead log to query, and its failover loses nothing.
+        // Loading a dump gives the table another OID. Aurora has no write-ahead log to query, so only the mark shows a loss there.
         Engine::Postgres => {
             "'tim_timeline'::regclass::oid::text || ' ' || CASE WHEN to_regproc('aurora_version') IS NULL \
              THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) ELSE '' END"
@@ -49,6 +49,7 @@ pub(crate) struct Timelines {
     /// The value of `changes`, without a lock.
     epoch: AtomicU64,
     changes: watch::Sender<u64>,
+    ledger: watch::Sender<Ledger>,
     seen: Mutex<BTreeMap<DatabaseName, Arc<Seen>>>,
 }
 
@@ -60,6 +61,8 @@ pub(crate) struct Seen {
     row: Mutex<Option<Timeline>>,
     /// Set by every commit that has taken a fence.
     pub(crate) has_writes: AtomicBool,
+    /// The highest epoch under which this store has committed users' data.
+    written_epoch: AtomicU64,
     /// Whether the last probe found an intact row that needs an update.
     pub(crate) is_outdated: AtomicBool,
 }
@@ -79,6 +82,23 @@ impl Timelines {
         seen.mark.fetch_max(mark.0, Ordering::SeqCst);
     }
 
+    /// Merges records into the ledger. A database is then refused on the branches that they have left.
+    fn adopt_ledger(&self, other: &Ledger) {
+        let records = other.records().iter();
+        let seen = Vec::from_iter(records.map(|record| (record, self.of(&record.database))));
+        self.ledger.send_if_modified(|ledger| {
+            let before = ledger.clone();
+            ledger.merge(other.records());
+            for (record, seen) in &seen {
+                ledger.note_writes(&record.database, seen.written_epoch.load(Ordering::SeqCst));
+            }
+            *ledger != before
+        });
+        for (record, seen) in seen {
+            self.raise(&seen, Mark::first(record.rewind.epoch));
+        }
+    }
+
     /// Returns the rows that have been read. The epoch may be newer than all of them.
     pub(crate) fn summary(&self) -> Summary {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,6 +111,8 @@ impl Timelines {
             epoch: self.epoch.load(Ordering::SeqCst),
             ..Repair::default()
         });
+        // Last, because a row's records are adopted before the row.
+        summary.ledger = self.ledger.borrow().clone();
         summary
     }
 }
@@ -120,6 +142,29 @@ impl Store {
         self.shared.timelines.summary()
     }
 
+    /// Watches the records of all rewinds.
+    #[must_use]
+    pub fn rewind_ledger(&self) -> watch::Receiver<Ledger> {
+        self.shared.timelines.ledger.subscribe()
+    }
+
+    /// Returns whether data may be deleted or overwritten because a row is absent. Call it after the read.
+    #[must_use]
+    pub fn trusts_absence(&self) -> bool {
+        self.rewind_epoch() == 0 || self.rewind_summary().trusts_absence()
+    }
+
+    /// Adopts the records of another node or an earlier process.
+    pub fn adopt_ledger(&self, ledger: &Ledger) {
+        self.shared.timelines.adopt_ledger(ledger);
+    }
+
+    /// Returns [`Database::mark`], also of a database that is not open.
+    #[must_use]
+    pub fn mark_of(&self, name: &DatabaseName) -> Mark {
+        Mark(self.shared.timelines.of(name).mark.load(Ordering::SeqCst))
+    }
+
     /// Records a mark that a database has had, according to another node or an earlier process.
     pub fn expect_mark(&self, name: &DatabaseName, mark: Mark) {
         let timelines = &self.shared.timelines;
@@ -142,6 +187,7 @@ impl Database {
 
     /// Records a committed row.
     pub(crate) fn adopt_timeline(&self, row: Timeline) {
+        self.inner.shared.timelines.adopt_ledger(&row.ledger);
         let (seen, mark) = (&self.inner.timeline, row.mark);
         let mut held = seen.row.lock().unwrap_or_else(PoisonError::into_inner);
         // Reads can finish in any order.
@@ -161,7 +207,7 @@ impl Database {
     /// Reads the row, and adopts it if it is intact. Creates a missing one.
     pub(crate) async fn load_timeline(&self) -> Result<(), StoreError> {
         let known = self.mark();
-        let read = || self.read_once(async |transaction| transaction.find_timeline("").await);
+        let read = || self.read_once(async |transaction| transaction.find_timeline().await);
         let mut found = read().await?;
         if found.is_none() {
             self.transact(Access::Write, async |transaction| {
@@ -183,6 +229,27 @@ impl Transaction {
         self.mark.epoch()
     }
 
+    /// Makes the mark rise, and records the first write of a user on each branch. Called before the commit.
+    pub(crate) fn note_writes(&self) {
+        let (inner, epoch) = (&self.database.inner, self.rewind_epoch());
+        inner.timeline.has_writes.store(true, Ordering::Relaxed);
+        if epoch > 0
+            && self.written.has_user_data()
+            && inner.timeline.written_epoch.fetch_max(epoch, Ordering::SeqCst) < epoch
+        {
+            let ledger = &inner.shared.timelines.ledger;
+            ledger.send_modify(|ledger| ledger.note_writes(self.database.name(), epoch));
+        }
+    }
+
+    /// Fails unless [`Store::trusts_absence`].
+    pub(crate) fn check_absence_trusted(&self) -> Result<(), StoreError> {
+        match self.database.inner.shared.timelines.summary().trusts_absence() {
+            true => Ok(()),
+            false => Err(StoreError::RewindUnconfirmed),
+        }
+    }
+
     /// Checks the column of [`mark_column`].
     pub(crate) fn check_mark(&self, row: &QueryResult, column: usize) -> Result<(), StoreError> {
         let database = &self.database;
@@ -191,7 +258,7 @@ impl Transaction {
             .map_err(|error| database.error(error))?;
         let mark = mark
             .map(|mark| Mark(mark.unsigned_abs()))
-            .filter(|mark| *mark >= self.mark);
+            .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed));
         let mark = mark.ok_or_else(|| database.server_changed())?;
         if mark > self.mark {
             database
@@ -233,13 +300,18 @@ impl Transaction {
 
     /// Returns the row, and the server that has responded.
     pub(crate) async fn timeline(&self, lock: &str) -> Result<(Timeline, Server), StoreError> {
-        let found = self.find_timeline(lock).await?;
+        if !lock.is_empty() {
+            // A statement that has waited for the lock would still read the old ledger.
+            let text = format!("SELECT mark FROM tim_timeline WHERE id = 1{lock}");
+            self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        }
+        let found = self.find_timeline().await?;
         found.ok_or_else(|| self.database.damaged(TABLE))
     }
 
-    async fn find_timeline(&self, lock: &str) -> Result<Option<(Timeline, Server)>, StoreError> {
+    async fn find_timeline(&self) -> Result<Option<(Timeline, Server)>, StoreError> {
         let text = format!(
-            "SELECT {} FROM tim_timeline WHERE id = 1{lock}",
+            "SELECT {} FROM tim_timeline WHERE id = 1",
             self.timeline_columns()
         );
         let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
@@ -248,12 +320,22 @@ impl Transaction {
 
     /// Returns the [`COLUMN_COUNT`] columns that a row for [`Self::decode_timeline`] begins with.
     pub(crate) fn timeline_columns(&self) -> String {
-        format!("{}, {COLUMNS}", self.server_columns())
+        let records = match self.engine() {
+            Engine::MySql => "CAST(records AS CHAR)",
+            Engine::Sqlite | Engine::Postgres => "records",
+        };
+        format!(
+            "{}, {COLUMNS}, (SELECT {records} FROM tim_rewind WHERE id = 1), \
+             (SELECT switchover_until_ms FROM tim_rewind WHERE id = 1)",
+            self.server_columns()
+        )
     }
 
     pub(crate) fn decode_timeline(&self, row: &QueryResult) -> Result<(Timeline, Server), StoreError> {
         let error = |error| self.database.error(error);
-        Ok((decode(row).map_err(error)?, decode_server(row, 0).map_err(error)?))
+        let mut timeline = decode(row).map_err(error)?;
+        timeline.record_own_rewind(self.database.name());
+        Ok((timeline, decode_server(row, 0).map_err(error)?))
     }
 
     fn server_columns(&self) -> String {
@@ -291,6 +373,21 @@ impl Transaction {
     }
 
     pub(crate) async fn write_timeline(&self, row: &Timeline) -> Result<(), StoreError> {
+        let conflict = match self.engine() {
+            Engine::MySql => "ON DUPLICATE KEY UPDATE",
+            Engine::Sqlite | Engine::Postgres => "ON CONFLICT (id) DO UPDATE SET",
+        };
+        let text = format!(
+            "INSERT INTO tim_rewind (id, records, switchover_until_ms) VALUES (1, ?, ?) \
+             {conflict} records = ?, switchover_until_ms = ?"
+        );
+        let values: [Value; 2] = [row.ledger.to_string().into(), row.switchover_until_ms.into()];
+        self.run(
+            summary("INSERT", "tim_rewind"),
+            &text,
+            [values.clone(), values].concat(),
+        )
+        .await?;
         let text = format!(
             "UPDATE tim_timeline SET {} = ? WHERE id = 1",
             COLUMNS.replace(',', " = ?,")
@@ -348,5 +445,7 @@ fn decode(row: &QueryResult) -> Result<Timeline, DbErr> {
             since_ms: row.try_get_by_index(10)?,
             scanned: Slot(read::number(row, 11)? as u32),
         },
+        ledger: Ledger::parse(&row.try_get_by_index::<Option<String>>(12)?.unwrap_or_default()),
+        switchover_until_ms: row.try_get_by_index::<Option<i64>>(13)?.unwrap_or_default(),
     })
 }

@@ -346,11 +346,7 @@ impl Transaction {
             self.upsert_unrecorded(&CHANGE, changes).await?;
         }
         if self.written.has_slots() {
-            self.database
-                .inner
-                .timeline
-                .has_writes
-                .store(true, Ordering::Relaxed);
+            self.note_writes();
         }
         let journal = self.write_journal().await?;
         let Self { inner, database, .. } = self;

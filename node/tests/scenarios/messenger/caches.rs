@@ -363,10 +363,13 @@ async fn partial_list_skips_a_failed_database_until_it_is_back() {
     for (failed, other) in [(0, 1), (1, 0)] {
         let skipped = alice.session.send_text_in(&rooms[failed], "skipped").await.mid;
         let shown = alice.session.send_text_in(&rooms[other], "shown").await.mid;
-        let file = cluster.directory.path().join(format!("dsn/d{failed}"));
-        let dsn = std::fs::read_to_string(&file).unwrap();
-        replace_file(&file, &format!("sqlite:{}/unusable.db", file.display()));
-        cluster.until_text(0, "/status", "unusable.db").await;
+        let file = cluster.directory.path().join(format!("data/d{failed}.db"));
+        let rename = |name: &str| {
+            crate::support::virtual_time::settle();
+            crate::support::sqlite::query(&file, &format!("UPDATE tim_binding SET name = '{name}'"));
+        };
+        rename("unusable");
+        cluster.until_text(0, "/status", "unusable").await;
         let exact = TimRequest {
             token: alice.list.token.clone(),
             ..request(op::CONVERSATIONS)
@@ -375,7 +378,7 @@ async fn partial_list_skips_a_failed_database_until_it_is_back() {
         assert!(alice.list.sync_partially(&mut alice.session).await);
         assert!(shows(&alice.list, &rooms[other], shown) && !shows(&alice.list, &rooms[failed], skipped));
 
-        replace_file(&file, &dsn);
+        rename(&format!("d{failed}"));
         eventually("a complete list", async || {
             !alice.list.sync_partially(&mut alice.session).await
         })

@@ -1,7 +1,8 @@
 //! Completes a cutover whose coordinator has failed, and makes the fences agree again after a rewind.
 //!
 //! A slot belongs to the highest epoch that any fence or map gives it. If that database has lost it, the source of the last move takes
-//! it back, or else the newest fence that still serves it. The fences are read at different times, so the store checks each again.
+//! it back, or else the newest fence that still serves it. A database that returns gets such slots again.
+//! The fences are read at different times, so the store checks each again.
 
 #[cfg(test)]
 mod tests;
@@ -10,6 +11,7 @@ use super::Seen;
 use crate::databases::Databases;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::PartitionMap;
+use tim_core::rewind::Ledger;
 use tim_store::repartition::FenceRepair;
 use tim_store::{Fence, FenceState, StoreError};
 
@@ -31,6 +33,7 @@ fn overlap(one: &Fence, other: &Fence) -> bool {
 fn repairs<'a>(
     seen: &'a Seen,
     map: &PartitionMap,
+    ledger: &Ledger,
     is_rewound: impl Fn(&DatabaseName) -> bool,
 ) -> Repairs<'a> {
     let all = || seen.fences.iter().map(|(name, _, fence)| (name, fence));
@@ -68,6 +71,9 @@ fn repairs<'a>(
                 }
             }
             (FenceState::Moved(_), _) => {}
+            (_, Some(newest)) if ledger.reclaims(name, holder(newest), newest.1.epoch) => {
+                others.push((name, fence, renew()));
+            }
             (_, Some(newest)) if holder(newest) != name => {
                 let (holder, newer) = (holder(newest).clone(), newest.1.clone());
                 others.push((
@@ -90,7 +96,7 @@ fn repairs<'a>(
 
 impl Databases {
     pub(super) fn fence_repairs<'a>(&self, seen: &'a Seen, map: &PartitionMap) -> Repairs<'a> {
-        repairs(seen, map, |name| {
+        repairs(seen, map, &self.store.rewind_summary().ledger, |name| {
             let timeline = self
                 .store
                 .database(name)

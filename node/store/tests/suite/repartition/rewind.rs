@@ -55,10 +55,15 @@ impl Copied {
     }
 }
 
-/// Deletes the rows under the only fence that has leftovers.
+/// Deletes the rows under the only fence that has leftovers, which must wait for the confirmation.
 async fn clean(database: &Database) {
     let leftovers = database.leftovers().await.unwrap();
     assert_eq!(leftovers.len(), 1, "{leftovers:?}");
+    let epoch = database.mark().epoch();
+    database.record_repair(epoch, None).await.unwrap();
+    let refused = database.clean_leftover(&leftovers[0]).await.unwrap_err();
+    assert_eq!(refused.cause().code, "TIM-S175");
+    database.confirm_rewinds(epoch).await.unwrap();
     while !database.clean_leftover(&leftovers[0]).await.unwrap() {}
     assert_eq!(database.leftovers().await.unwrap(), []);
 }

@@ -68,6 +68,8 @@ enum Target {
     Intact,
     Rewound,
     Unreachable,
+    /// It is back, after d0 has stood in for it under epoch 3.
+    Returned,
 }
 
 /// Returns the repairs for a node that has the map of the fences `before`.
@@ -79,7 +81,11 @@ fn shown(before: &[Held], fences: &[&Held], target: Target) -> Vec<String> {
         error: None,
     };
     let is_rewound = |database: &DatabaseName| *database == name(1) && target == Target::Rewound;
-    let found = repairs(&seen, &assemble(before).unwrap(), is_rewound);
+    let ledger = match target {
+        Target::Returned => Ledger::parse("d1 7 1 0 undone 5 false d0:3\nd1 8 4 0 unconfirmed 9 false"),
+        _ => Ledger::default(),
+    };
+    let found = repairs(&seen, &assemble(before).unwrap(), &ledger, is_rewound);
     let shown = found.into_iter().map(|(database, fence, repair)| {
         let action = match repair {
             Repair::FinishMove => "finish".to_owned(),
@@ -135,6 +141,11 @@ fn only_a_database_that_has_lost_a_range_is_replaced() {
         shown(&[joined], &[&rest, &returned], Target::Intact),
         ["d0 at 0: renew as 5", "d0 at 1000: renew as 5"]
     );
+
+    // Only the real target gets its range back from the source.
+    let fences = [&rest, &returned, &open];
+    assert_eq!(after(&fences, Target::Returned), ["d1 at 1000: renew as 4"]);
+    assert_eq!(after(&fences, Target::Rewound), ["d1 at 1000: give to d0"]);
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -226,7 +237,9 @@ async fn repartitions_need_no_repair_except_to_finish_a_cutover() {
                 let expected = is_decided.then_some((&plan.source, plan.from, Repair::FinishMove));
                 for map in &maps {
                     // An old rewind stays on record. A repair is tried only if the earlier ones do not apply.
-                    let found = repairs(&seen, map, |_| true).into_iter().next();
+                    let found = repairs(&seen, map, &Ledger::default(), |_| true)
+                        .into_iter()
+                        .next();
                     let found = found.map(|(database, fence, repair)| (database, fence.from, repair));
                     assert_eq!(found, expected, "{step:?} of {plan:?}");
                 }

@@ -1,0 +1,160 @@
+//! Keeps all nodes on one server for each database.
+//!
+//! A node adopts another server or copy only when no peer works with the current one. After a change of DSN, each node is first
+//! *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A peer that does not respond has no say.
+
+use super::Databases;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tim_cluster::links::Links;
+use tim_cluster::membership::Members;
+use tim_core::id::{DatabaseName, NodeName};
+use tim_core::rewind::{Ledger, Mark};
+use tim_proto::peer::v1::{DatabaseUseReply, DatabaseUseRequest};
+use tim_store::connection::within;
+use tim_store::{Database, StoreError};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+/// The limit for a peer's query of its database, and for its response.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that a starting node has to find its peers.
+const JOIN_TIME: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Agreement {
+    peers: OnceLock<Peers>,
+    leaving: Mutex<BTreeSet<DatabaseName>>,
+}
+
+struct Peers {
+    own: NodeName,
+    links: Links,
+    members: watch::Receiver<Arc<Members>>,
+    started: Instant,
+}
+
+impl std::fmt::Debug for Peers {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Peers").finish_non_exhaustive()
+    }
+}
+
+/// A peer that works with a database.
+#[derive(Debug)]
+pub(super) struct User {
+    node: NodeName,
+    host: String,
+    pub(super) is_leaving: bool,
+}
+
+impl User {
+    /// Returns the error for a handle that leads elsewhere.
+    pub(super) fn conflict(&self, database: &Database) -> StoreError {
+        let (node, theirs, ours) = (&self.node, &self.host, database.place());
+        StoreError::ServersDiffer {
+            database: database.name().clone(),
+            reason: format!(
+                "nodes reach different servers: {node} uses {theirs}, and this node's DSN leads to another copy at {ours}"
+            ),
+        }
+    }
+}
+
+impl Peers {
+    async fn ask_all(&self, request: DatabaseUseRequest) -> Vec<(NodeName, DatabaseUseReply)> {
+        let mut members = self.members.clone();
+        let joined = members.wait_for(|members| members.nodes().keys().any(|name| *name != self.own));
+        let _ = timeout_at(self.started + JOIN_TIME, joined).await;
+        let mut names: Vec<NodeName> = self.members.borrow().nodes().keys().cloned().collect();
+        names.retain(|name| *name != self.own);
+        let asked = names
+            .into_iter()
+            .map(|name| within(PEER_TIMEOUT, Box::pin(self.ask(name, request.clone()))));
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+
+    async fn ask(&self, peer: NodeName, request: DatabaseUseRequest) -> Option<(NodeName, DatabaseUseReply)> {
+        let mut client = self.links.link(&peer).await.ok()?.overview();
+        Some((peer, client.database_use(request).await.ok()?.into_inner()))
+    }
+}
+
+impl Databases {
+    /// Names the peers to consult. Call it before the databases are declared.
+    pub fn consult(&self, own: NodeName, links: Links, members: watch::Receiver<Arc<Members>>) {
+        let started = Instant::now();
+        let _ = self.agreement.peers.set(Peers {
+            own,
+            links,
+            members,
+            started,
+        });
+    }
+
+    pub(super) fn set_leaving(&self, name: &DatabaseName, is_leaving: bool) {
+        let mut leaving = self.agreement.leaving.lock();
+        match is_leaving {
+            true => leaving.insert(name.clone()),
+            false => leaving.remove(name),
+        };
+    }
+
+    /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers' marks and records.
+    #[crate::boxed]
+    pub(super) async fn other_user(&self, name: &DatabaseName) -> Option<User> {
+        let request = DatabaseUseRequest {
+            database: name.to_string(),
+            mark: self.store.mark_of(name).0,
+        };
+        let mut users = Vec::new();
+        for (node, reply) in self.agreement.peers.get()?.ask_all(request).await {
+            self.store.adopt_ledger(&Ledger::parse(&reply.ledger));
+            self.store.expect_mark(name, Mark(reply.mark));
+            if !reply.host.is_empty() {
+                let (host, is_leaving) = (reply.host, reply.leaving);
+                users.push(User {
+                    node,
+                    host,
+                    is_leaving,
+                });
+            }
+        }
+        users.into_iter().min_by_key(|user| user.is_leaving)
+    }
+
+    /// Responds to a peer's query.
+    #[crate::boxed]
+    pub async fn database_use(&self, request: DatabaseUseRequest) -> DatabaseUseReply {
+        let mut reply = DatabaseUseReply::default();
+        let Some(name) = self
+            .declared()
+            .into_iter()
+            .find(|name| name.as_str() == request.database)
+        else {
+            return reply;
+        };
+        self.store.expect_mark(&name, Mark(request.mark));
+        if self.is_open(&name)
+            && let Ok(database) = self.store.database(&name)
+        {
+            let before = self.health.answers(&name);
+            let works = match within(QUERY_TIMEOUT, Box::pin(database.probe())).await {
+                Some(probed) => probed.is_ok(),
+                // It is only busy if other requests succeed.
+                None => self.health.answers(&name) != before,
+            };
+            if works {
+                reply.host = database.place().to_owned();
+            }
+        }
+        reply.leaving = self.agreement.leaving.lock().contains(&name);
+        reply.mark = self.store.mark_of(&name).0;
+        reply.ledger = self.store.rewind_summary().ledger.to_string();
+        reply
+    }
+}
