@@ -141,7 +141,7 @@ impl Foreign {
                     connect: timeout,
                     statement: timeout,
                 };
-                Connections::Server(Pool::new(server, limits, Purpose::External))
+                Connections::Server(Pool::new(server, limits, Purpose::External, None))
             }
         };
         Ok(Self {

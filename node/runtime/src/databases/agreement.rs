@@ -55,7 +55,7 @@ pub(super) struct User {
 impl User {
     /// Returns the error for a handle that leads elsewhere.
     pub(super) fn conflict(&self, database: &Database) -> StoreError {
-        let (node, theirs, ours) = (&self.node, &self.host, database.place());
+        let (node, theirs, ours) = (&self.node, &self.host, database.host());
         StoreError::ServersDiffer {
             database: database.name().clone(),
             reason: format!(
@@ -149,7 +149,7 @@ impl Databases {
                 None => self.health.answers(&name) != before,
             };
             if works {
-                reply.host = database.place().to_owned();
+                reply.host = database.host().to_owned();
             }
         }
         reply.leaving = self.agreement.leaving.lock().contains(&name);

@@ -130,7 +130,7 @@ impl Databases {
         let (name, code) = (database.name(), REWOUND.code);
         match database.settle_timeline(self.is_in_map(name)).await? {
             None => {
-                tracing::info!(database = %name, host = database.place(), "the database's server has been checked")
+                tracing::info!(database = %name, host = database.host(), "the database's server has been checked")
             }
             Some(rewind) if rewind.cause == Cause::Return => {
                 let is_diverged = self.store.rewind_summary().is_diverged();

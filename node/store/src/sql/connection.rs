@@ -9,6 +9,7 @@ mod ddl;
 mod deadline;
 mod driver;
 mod handshake;
+mod hosts;
 mod lease;
 mod pool;
 mod sqlite;
@@ -22,6 +23,7 @@ pub(crate) use ddl::run_ddl;
 pub use deadline::within;
 pub(crate) use driver::{Driver, Isolation, Response};
 pub(crate) use handshake::Purpose;
+pub(crate) use hosts::Lineage;
 pub(crate) use lease::Lease;
 pub(crate) use pool::Pool;
 pub(crate) use sqlite::SqlitePools;
@@ -71,10 +73,12 @@ pub(crate) enum Connections {
 }
 
 impl Connections {
-    pub(crate) fn new(target: &Target, limits: Limits) -> Self {
+    pub(crate) fn new(target: &Target, limits: Limits, lineage: Lineage) -> Self {
         match target {
             Target::Sqlite(path) => Self::Sqlite(SqlitePools::new(path)),
-            Target::Server(server) => Self::Server(Pool::new(server, limits, Purpose::Partition)),
+            Target::Server(server) => {
+                Self::Server(Pool::new(server, limits, Purpose::Partition, Some(lineage)))
+            }
         }
     }
 

@@ -288,12 +288,13 @@ impl Store {
 
 impl Database {
     fn new(name: DatabaseName, dsn: Dsn, limits: Limits, shared: Arc<Shared>) -> Self {
-        let connections = Connections::new(&dsn.target, limits);
+        let timeline = shared.timelines.of(&name);
+        let connections = Connections::new(&dsn.target, limits, timeline.lineage(dsn.engine()));
         Self {
             inner: Arc::new(Inner {
                 queues: Queues::new(&connections),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
-                timeline: shared.timelines.of(&name),
+                timeline,
                 connections,
                 limits,
                 name,
@@ -347,6 +348,15 @@ impl Database {
     #[must_use]
     pub fn place(&self) -> &str {
         self.inner.dsn.place()
+    }
+
+    /// Returns the host of [`Self::place`] that is in use, or the file.
+    #[must_use]
+    pub fn host(&self) -> &str {
+        match &self.inner.connections {
+            Connections::Server(pool) => pool.host(),
+            Connections::Sqlite(_) => self.place(),
+        }
     }
 
     /// Returns how homes are placed for its ranges. A SQLite file has one writer, and so one home.
@@ -529,6 +539,10 @@ impl Database {
                 database,
                 place,
                 reason,
+            },
+            Fault::Superseded => StoreError::ServersDiffer {
+                database,
+                reason: reason.to_string(),
             },
             Fault::Stalled => StoreError::CommitStalled { database, reason },
             Fault::Unsupported => StoreError::UnsupportedServer {

@@ -9,6 +9,7 @@ use tim_core::id::{DatabaseName, Slot};
 use tim_core::rewind::{Cause, Ledger, Mark, Repair, Rewind, Server, Summary, Timeline};
 use tokio::sync::watch;
 
+use crate::connection::Lineage;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -56,7 +57,7 @@ pub(crate) struct Timelines {
 /// What a store has seen of one timeline.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    mark: AtomicU64,
+    mark: Arc<AtomicU64>,
     /// The row, as of the last time that it was intact.
     row: Mutex<Option<Timeline>>,
     /// Set by every commit that has taken a fence.
@@ -118,6 +119,18 @@ impl Timelines {
 }
 
 impl Seen {
+    /// Returns what a pool needs to choose among hosts.
+    pub(crate) fn lineage(&self, engine: Engine) -> Lineage {
+        let text = if engine == Engine::MySql { "CHAR" } else { "TEXT" };
+        Lineage {
+            query: format!(
+                "SELECT CAST(mark AS {text}), CASE WHEN server = {} THEN '1' ELSE '0' END FROM tim_timeline WHERE id = 1",
+                server_id(engine)
+            ),
+            mark: Arc::clone(&self.mark),
+        }
+    }
+
     fn row(&self) -> Option<Timeline> {
         self.row.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -96,8 +96,9 @@ impl Runner<'_> {
             Engine::Postgres => self.pace.postgres_lock_wait,
             Engine::MySql | Engine::Sqlite => BLOCKING_LOCK_WAIT,
         };
+        let lineage = inner.timeline.lineage(self.database.engine());
         let result = tokio::select! {
-            result = Box::pin(run_ddl(&inner.dsn.target, inner.limits, lock_wait, statement)) => result,
+            result = Box::pin(run_ddl(&inner.dsn.target, lineage, inner.limits, lock_wait, statement)) => result,
             () = Box::pin(self.supervise(index)) => Err(DriverError::timeout()),
         };
         result.map_err(|error| self.database.driver_error(error))?;

@@ -7,7 +7,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, Executor as _};
 
 use super::handshake::Connector;
-use super::{Driver, Limits, Purpose, within};
+use super::{Driver, Limits, Lineage, Purpose, within};
 use crate::dsn::{Server, Target};
 use crate::error::DriverError;
 
@@ -20,6 +20,7 @@ const DURATION_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// the caller must cancel a statement that waits too long.
 pub(crate) async fn run_ddl(
     target: &Target,
+    lineage: Lineage,
     limits: Limits,
     lock_wait: Duration,
     text: &str,
@@ -27,7 +28,7 @@ pub(crate) async fn run_ddl(
     let run = async {
         match target {
             Target::Sqlite(path) => Ok(on_sqlite(path, lock_wait, text).await?),
-            Target::Server(server) => on_server(server, limits, lock_wait, text).await,
+            Target::Server(server) => on_server(server, lineage, limits, lock_wait, text).await,
         }
     };
     let outcome = within(DURATION_MAX, Box::pin(run)).await;
@@ -48,6 +49,7 @@ async fn on_sqlite(path: &Path, lock_wait: Duration, text: &str) -> Result<(), s
 
 async fn on_server(
     server: &Server,
+    lineage: Lineage,
     limits: Limits,
     lock_wait: Duration,
     text: &str,
@@ -56,7 +58,7 @@ async fn on_server(
         statement: DURATION_MAX,
         ..limits
     };
-    let connector = Connector::new(server, limits, Purpose::Partition);
+    let connector = Connector::new(server, limits, Purpose::Partition, Some(lineage));
     let mut connection = connector.connect().await?;
     if !connection.stateless {
         let setting = match connection.driver {

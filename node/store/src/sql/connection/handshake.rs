@@ -2,11 +2,13 @@
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
 use sqlx::ConnectOptions as _;
 
+use super::hosts::{Lineage, Standing};
 use super::{Driver, Isolation, Limits, compatible, within};
 use crate::dsn::{Host, Options, Role, Server};
 use crate::error::{DriverError, Fault};
@@ -19,6 +21,9 @@ const IDLE_TRANSACTION_LIMIT: Duration = Duration::from_secs(3);
 
 /// MySQL's `wait_timeout` between transactions. The pool closes an idle connection well before that.
 const IDLE_CONNECTION_LIMIT: Duration = Duration::from_secs(120);
+
+/// For this long after all hosts were compared, the chosen one need not be current. A promoted standby is settled meanwhile.
+const CHOICE_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Returns: read-only, in recovery, direct connection, session ID.
 ///
@@ -89,10 +94,14 @@ pub(super) struct Connector {
     pub(super) purpose: Purpose,
     /// The host that worked last. It is tried first.
     preferred: AtomicUsize,
+    /// Present if there are hosts to compare.
+    lineage: Option<Lineage>,
+    /// When they were last compared.
+    compared: Mutex<Option<Instant>>,
 }
 
 impl Connector {
-    pub(super) fn new(server: &Server, limits: Limits, purpose: Purpose) -> Self {
+    pub(super) fn new(server: &Server, limits: Limits, purpose: Purpose, lineage: Option<Lineage>) -> Self {
         Self {
             server: server.clone(),
             limits: Limits {
@@ -101,6 +110,8 @@ impl Connector {
             },
             purpose,
             preferred: AtomicUsize::new(0),
+            lineage: lineage.filter(|_| server.hosts.len() > 1),
+            compared: Mutex::default(),
         }
     }
 
@@ -123,7 +134,12 @@ impl Connector {
         )
     }
 
-    /// Connects to the first suitable host.
+    /// Returns the host that worked last.
+    pub(super) fn host(&self) -> &str {
+        &self.server.hosts[self.preferred.load(Ordering::Relaxed)].place
+    }
+
+    /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one.
     pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
         for file in &self.server.files {
             // The driver would fail in mid-handshake, and would not name the file.
@@ -136,19 +152,52 @@ impl Connector {
         }
         let hosts = &self.server.hosts;
         let first = self.preferred.load(Ordering::Relaxed);
-        let mut failures = Vec::new();
+        let compared = *self.compared.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut failures, mut writable) = (Vec::new(), Vec::new());
         for index in (first..hosts.len()).chain(0..first) {
             let opened = within(self.limits.connect, Box::pin(self.open(&hosts[index]))).await;
             match opened.unwrap_or_else(|| Err(self.timed_out())) {
-                Ok(connection) => {
-                    self.preferred.store(index, Ordering::Relaxed);
-                    return Ok(connection);
+                Ok((standing, connection)) => {
+                    let is_chosen = |at: Instant| {
+                        standing.is_current() || (at.elapsed() < CHOICE_LIFETIME && !standing.is_superseded())
+                    };
+                    if self.lineage.is_none() || (index == first && compared.is_some_and(is_chosen)) {
+                        self.preferred.store(index, Ordering::Relaxed);
+                        return Ok(connection);
+                    }
+                    writable.push((standing, index, connection));
                 }
                 Err(error) => failures.push((index, error)),
             }
         }
+        Box::pin(self.choose(writable, failures)).await
+    }
+
+    /// Keeps the best connection. A superseded host is used only if all others have responded, and none is better.
+    async fn choose(
+        &self,
+        mut writable: Vec<(Standing, usize, Connection)>,
+        mut failures: Vec<(usize, DriverError)>,
+    ) -> Result<Connection, DriverError> {
+        writable.sort_by_key(|(standing, index, _)| (*standing, std::cmp::Reverse(*index)));
+        let have_responded = failures.iter().all(|(_, error)| error.fault == Fault::ReadOnly);
+        let best = writable.pop_if(|(standing, ..)| have_responded || !standing.is_superseded());
+        for (_, index, connection) in writable {
+            connection.driver.close().await;
+            let text = "the server accepts writes but lacks commits, as a former primary does";
+            failures.push((index, DriverError::new(Fault::Superseded, text)));
+        }
+        let (_, index, connection) = best.ok_or_else(|| self.combined(failures))?;
+        self.preferred.store(index, Ordering::Relaxed);
+        *self.compared.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        Ok(connection)
+    }
+
+    /// Returns one error for those of all hosts.
+    fn combined(&self, mut failures: Vec<(usize, DriverError)>) -> DriverError {
+        let hosts = &self.server.hosts;
         if failures.len() == 1 {
-            return Err(failures.remove(0).1);
+            return failures.remove(0).1;
         }
         failures.sort_by_key(|(index, _)| *index);
         let text: Vec<String> = failures
@@ -158,6 +207,7 @@ impl Connector {
         // The error of a host that responded is more useful than that of one that is down.
         let fault = [
             Fault::Unsupported,
+            Fault::Superseded,
             Fault::Denied,
             Fault::Tls,
             Fault::Crowded,
@@ -167,10 +217,10 @@ impl Connector {
         ]
         .into_iter()
         .find(|fault| failures.iter().any(|(_, error)| error.fault == *fault));
-        Err(DriverError::new(fault.unwrap_or(Fault::Refused), text.join("; ")))
+        DriverError::new(fault.unwrap_or(Fault::Refused), text.join("; "))
     }
 
-    async fn open(&self, host: &Host) -> Result<Connection, DriverError> {
+    async fn open(&self, host: &Host) -> Result<(Standing, Connection), DriverError> {
         let connected = match &host.options {
             Options::Postgres(options) => Box::pin(options.connect()).await.map(Driver::Postgres),
             Options::MySql(options) => Box::pin(options.connect()).await.map(Driver::MySql),
@@ -181,13 +231,20 @@ impl Connector {
             Options::MySql(_) => self.prepare_mysql(&mut driver).await,
         };
         match prepared {
-            Ok(facts) => Ok(Connection {
-                driver,
-                stateless: facts.stateless,
-                session: facts.session,
-                timeouts: facts.timeouts,
-                opened: Instant::now(),
-            }),
+            Ok(facts) => {
+                let standing = match &self.lineage {
+                    Some(lineage) => lineage.standing(&mut driver).await,
+                    None => Standing::default(),
+                };
+                let connection = Connection {
+                    driver,
+                    stateless: facts.stateless,
+                    session: facts.session,
+                    timeouts: facts.timeouts,
+                    opened: Instant::now(),
+                };
+                Ok((standing, connection))
+            }
             Err(error) => {
                 driver.close().await;
                 Err(error)

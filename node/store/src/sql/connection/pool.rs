@@ -15,7 +15,7 @@ use tracing::Instrument as _;
 use super::abandoned::{self, Abandoned};
 use super::handshake::{Connection, Connector};
 use super::lease::Remains;
-use super::{Isolation, LIFETIME_MAX, Lease, Limits, Purpose, within};
+use super::{Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
 use crate::dsn::Server;
 use crate::error::{DriverError, Fault};
 
@@ -115,9 +115,9 @@ struct Failure {
 
 impl Pool {
     /// Creates a pool without connecting.
-    pub(crate) fn new(server: &Server, limits: Limits, purpose: Purpose) -> Self {
+    pub(crate) fn new(server: &Server, limits: Limits, purpose: Purpose, lineage: Option<Lineage>) -> Self {
         Self(Arc::new(Shared {
-            connector: Connector::new(server, limits, purpose),
+            connector: Connector::new(server, limits, purpose, lineage),
             queue: tokio::sync::Mutex::default(),
             changed: Notify::new(),
             commit_ended: Notify::new(),
@@ -126,6 +126,11 @@ impl Pool {
                 ..State::default()
             }),
         }))
+    }
+
+    /// Returns the host of the newest connection.
+    pub(crate) fn host(&self) -> &str {
+        self.connector().host()
     }
 
     pub(super) fn connector(&self) -> &Connector {

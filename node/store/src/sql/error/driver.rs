@@ -35,6 +35,8 @@ pub(crate) enum Fault {
     Crowded,
     /// The server is a standby or otherwise rejects all writes.
     ReadOnly,
+    /// The only host that accepts writes is a former primary.
+    Superseded,
     /// The statement timed out, or no connection became available.
     Timeout,
     /// Not sent, because an earlier commit is still waiting on the server.
