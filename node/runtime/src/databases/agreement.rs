@@ -1,4 +1,4 @@
-//! Keeps all nodes on one server for each database.
+//! Keeps all nodes on one server for each database, and shares that server's connections.
 //!
 //! A node adopts another server or copy only when no peer works with the current one. After a change of DSN, each node is first
 //! *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A peer that does not respond has no say.
@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tim_catalogue::storage::CONNECTION_LIMIT;
 use tim_cluster::links::Links;
 use tim_cluster::membership::Members;
 use tim_core::id::{DatabaseName, NodeName};
@@ -110,6 +111,7 @@ impl Databases {
         let request = DatabaseUseRequest {
             database: name.to_string(),
             mark: self.store.mark_of(name).0,
+            needs_connections: false,
         };
         let mut users = Vec::new();
         for (node, reply) in self.agreement.peers.get()?.ask_all(request).await {
@@ -127,6 +129,39 @@ impl Databases {
         users.into_iter().min_by_key(|user| user.is_leaving)
     }
 
+    /// Makes all nodes give up connections to the server of a database that has none left for this one.
+    #[crate::boxed]
+    pub(super) async fn request_connections(&self, name: &DatabaseName) {
+        if self
+            .error_at(name)
+            .is_some_and(|report| *report.cause() == CONNECTION_LIMIT)
+            && let Some(peers) = self.agreement.peers.get()
+        {
+            self.shrink_pools(name);
+            let request = DatabaseUseRequest {
+                database: name.to_string(),
+                mark: 0,
+                needs_connections: true,
+            };
+            peers.ask_all(request).await;
+        }
+    }
+
+    /// The databases of one server share its limit.
+    fn shrink_pools(&self, name: &DatabaseName) {
+        let Ok(crowded) = self.store.database(name) else {
+            return;
+        };
+        let all = self
+            .store
+            .databases()
+            .into_iter()
+            .filter_map(|name| self.store.database(&name).ok());
+        for database in all.filter(|database| database.place() == crowded.place()) {
+            database.shrink_pool();
+        }
+    }
+
     /// Responds to a peer's query.
     #[crate::boxed]
     pub async fn database_use(&self, request: DatabaseUseRequest) -> DatabaseUseReply {
@@ -138,6 +173,10 @@ impl Databases {
         else {
             return reply;
         };
+        if request.needs_connections {
+            self.shrink_pools(&name);
+            return reply;
+        }
         self.store.expect_mark(&name, Mark(request.mark));
         if self.is_open(&name)
             && let Ok(database) = self.store.database(&name)

@@ -159,6 +159,7 @@ impl Manager {
                 }
                 Err((report, evidence)) => {
                     self.databases.record_failure(&self.name, report, evidence);
+                    self.databases.request_connections(&self.name).await;
                     tokio::time::sleep(self.retry_interval).await;
                 }
             }
@@ -179,6 +180,7 @@ impl Manager {
                 close_later(current.database);
                 return self.handle(current.dsn, None).ok();
             }
+            self.databases.request_connections(&self.name).await;
             let interval = match self.databases.error_at(&self.name) {
                 Some(_) => self.retry_interval,
                 None => HEALTHY_INTERVAL,

@@ -27,7 +27,7 @@ causes! {
         name: "storage_unavailable",
         reason: "DatabaseUnreachable",
         what: "A database is unreachable.",
-        why: "It is down or at its connection limit, the network is blocking connections, the address is wrong, or TLS verification failed.",
+        why: "It is down, the network is blocking connections, the address is wrong, or TLS verification failed.",
         meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost, and other databases are unaffected.",
         remedy: "check that the database is running and accepts connections from the nodes",
         severity: Retried,
@@ -460,6 +460,16 @@ causes! {
         why: "A database has gone back in time, and the newer one may still return.",
         meaning: "Nothing is deleted because of the rewind, and no range moves from or to that database. Chat continues.",
         remedy: "correct the DSN if it leads to an old copy; otherwise run tim acknowledge, or wait for storage.rewind_grace_days",
+        severity: Retried,
+    }
+
+    CONNECTION_LIMIT = "TIM-S176" {
+        name: "database_connection_limit",
+        reason: "DatabaseConnectionLimit",
+        what: "A database server has no connection left for a node.",
+        why: "The nodes' pools and other clients together have reached the limit of the server or the user.",
+        meaning: "The node keeps retrying, and the other nodes give up some of their connections. No acknowledged message is lost.",
+        remedy: "raise the server's connection limit, or lower storage.connections_max",
         severity: Retried,
     }
 

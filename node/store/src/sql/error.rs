@@ -45,7 +45,7 @@ pub enum StoreError {
     #[error("database {database} is not configured")]
     UnknownDatabase { database: DatabaseName },
     /// The database is unreachable, or the connection broke before the commit. Nothing changed; retry.
-    #[error("database {database} ({place}) is unreachable: {reason}")]
+    #[error("database {database} ({place}) {}: {reason}", .reason.predicate())]
     Unreachable {
         database: DatabaseName,
         /// Host and port, or the file.
@@ -364,6 +364,7 @@ impl StoreError {
             } => &storage::UNKNOWN_SCHEME,
             Self::BadDsn { .. } => &storage::MALFORMED_DSN,
             Self::UnknownDatabase { .. } => &storage::UNKNOWN_DATABASE,
+            Self::Unreachable { reason, .. } if reason.fault == Fault::Crowded => &storage::CONNECTION_LIMIT,
             Self::Unreachable { .. } => &storage::UNREACHABLE,
             Self::Timeout { .. } | Self::Contention { .. } | Self::Overloaded { .. } => &storage::TIMEOUT,
             Self::CommitInDoubt { .. } => &storage::COMMIT_IN_DOUBT,

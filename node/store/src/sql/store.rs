@@ -382,6 +382,14 @@ impl Database {
         }
     }
 
+    /// Gives up some connections to a server that has run out of them. [`Self::limit_connections`] restores them after a minute.
+    pub fn shrink_pool(&self) {
+        if let Connections::Server(pool) = &self.inner.connections {
+            pool.shrink();
+            self.inner.queues.resize(self.inner.connections.readers_max());
+        }
+    }
+
     /// Replaces the connections to a server, so that all lead to where the DSN leads now.
     pub fn reconnect(&self) {
         if self.engine() != Engine::Sqlite {

@@ -174,6 +174,7 @@ async fn server_connection_limit_is_shared_or_named(engine: Engine) {
     .await;
     let report = report_of(&dsn).await;
     let is_named = report.contains("too many connections") || report.contains("max_user_connections");
+    assert!(report.starts_with("TIM-S176"), "{report}");
     assert!(is_named && report.contains("storage.connections_max"), "{report}");
 }
 

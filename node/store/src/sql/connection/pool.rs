@@ -31,6 +31,9 @@ const BACKOFF: Backoff = Backoff::from_millis(50, 500);
 /// Maximum backoff after a TLS failure on MySQL, which counts it as an aborted handshake.
 const MYSQL_TLS_BACKOFF_MAX: Duration = Duration::from_secs(30);
 
+/// How long a pool stays smaller after the server has run out of connections.
+const SHRUNK_TIME: Duration = Duration::from_secs(60);
+
 /// Interval between checks of whether abandoned sessions have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -62,6 +65,8 @@ struct State {
     checker: Checker,
     /// The current maximum size.
     limit: u32,
+    /// When the limit was last lowered in favour of the server's other clients.
+    shrunk: Option<Instant>,
     connecting: bool,
     /// The latest connection attempt, if it failed.
     failure: Option<Failure>,
@@ -96,6 +101,16 @@ impl State {
             Use::Check => self.abandoned.count().min(self.limit.saturating_sub(1)),
         };
         self.limit.saturating_sub(self.leased + abandoned)
+    }
+
+    /// Gives up a quarter of the open connections, but keeps `least`.
+    fn shrink(&mut self, least: u32) {
+        let open = self.leased + self.idle.len() as u32;
+        if open > 0 {
+            self.limit = self.limit.min((open * 3 / 4).max(least));
+            self.shrunk = Some(Instant::now());
+            self.close_surplus();
+        }
     }
 
     fn close_surplus(&mut self) {
@@ -140,8 +155,17 @@ impl Pool {
     /// Changes the maximum size, up to the configured one. Surplus connections are closed once they are idle.
     pub(crate) fn limit(&self, most: u32) {
         let mut state = self.state();
-        state.limit = most.min(self.connector().limits.connections).max(1);
+        let ceiling = match state.shrunk {
+            Some(at) if at.elapsed() < SHRUNK_TIME => state.limit,
+            _ => self.connector().limits.connections,
+        };
+        state.limit = most.min(ceiling).max(1);
         state.close_surplus();
+    }
+
+    /// Frees connections for a client that has none. A later [`Self::limit`] restores the size.
+    pub(crate) fn shrink(&self) {
+        self.state().shrink(1);
     }
 
     pub(super) fn size_max(&self) -> u32 {
@@ -232,6 +256,13 @@ impl Pool {
         let state = self.state();
         match &state.failure {
             Some(failure) if state.leased == 0 || failure.error.is_connect_timeout() => failure.error.clone(),
+            Some(failure) if failure.error.fault == Fault::Crowded => {
+                let reason = format!(
+                    "all pooled connections are in use, and the server allows no more: {}",
+                    failure.error
+                );
+                DriverError::new(Fault::Timeout, reason)
+            }
             Some(failure) => DriverError::new(Fault::Connection, failure.error.to_string()),
             None if state.connecting && state.leased == 0 => self.connector().timed_out(),
             None => {
@@ -326,6 +357,10 @@ impl Pool {
             Ok(connection) => state.idle.push((connection, Instant::now())),
             Err(error) => {
                 tracing::debug!(%error, "failed to connect to a database");
+                if error.fault == Fault::Crowded && self.connector().purpose == Purpose::Partition {
+                    // Leaves room for new nodes and backups.
+                    state.shrink(2);
+                }
                 let is_counted = error.fault == Fault::Tls && self.connector().is_mysql();
                 // It grows from its last value, because the maximum depends on the error.
                 let max = if is_counted {
@@ -438,5 +473,28 @@ async fn sweep(shared: Weak<Shared>) {
         if let Some(since) = Instant::now().checked_sub(IDLE_MAX) {
             Pool(shared).evict_idle(since);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dsn::{Dsn, Target};
+
+    #[tokio::test]
+    async fn pool_gives_up_connections_for_a_limited_time() {
+        let Target::Server(server) = "postgres://tim@db/tim".parse::<Dsn>().unwrap().target else {
+            panic!("no server");
+        };
+        let pool = Pool::new(&server, Limits::default(), Purpose::Partition, None);
+        for (open, limit) in [(0, 16), (8, 6), (2, 1), (1, 1)] {
+            pool.state().leased = open;
+            pool.shrink();
+            pool.limit(16);
+            assert_eq!(pool.size_max(), limit);
+        }
+        pool.state().shrunk = Instant::now().checked_sub(SHRUNK_TIME);
+        pool.limit(16);
+        assert_eq!(pool.size_max(), 16);
     }
 }

@@ -97,13 +97,20 @@ impl DriverError {
         self.fault == Fault::ConnectTimeout
     }
 
+    /// Describes a database to which this error has prevented a connection.
+    pub(super) fn predicate(&self) -> &'static str {
+        match self.fault {
+            Fault::Crowded => "is at its connection limit",
+            _ => "is unreachable",
+        }
+    }
+
     /// A remedy that is more specific than the error code's.
     pub(super) fn remedy(&self) -> Option<&'static str> {
         match self.fault {
             Fault::Tls => {
                 Some("check the server's certificate against the TLS mode, CA file and host name in the DSN")
             }
-            Fault::Crowded => Some("raise the server's connection limit, or lower storage.connections_max"),
             _ => None,
         }
     }
