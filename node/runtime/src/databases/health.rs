@@ -127,6 +127,7 @@ impl DatabaseHealth {
     /// Records a failed operation.
     pub(super) fn failed(&self, database: &DatabaseName, error: &StoreError, wrote: bool, now: Moment) {
         let evidence = match (Evidence::of(error), error) {
+            _ if error.is_closed() => return,
             (Some(evidence), _) => evidence,
             // Every retry has failed: something holds a lock, such as a commit that hangs or another SQLite process.
             (None, StoreError::Contention { .. }) if wrote => Evidence::Rejected,
@@ -168,6 +169,7 @@ impl DatabaseHealth {
         };
         let after = self.answers(database);
         let evidence = match error {
+            _ if error.is_closed() => return,
             // The database is only busy.
             StoreError::Contention { .. } if after.writes != before.writes => return,
             StoreError::Contention { .. } | StoreError::Engine { .. } | StoreError::AccessDenied { .. } => {
@@ -333,6 +335,28 @@ mod tests {
 
     fn database() -> DatabaseName {
         DatabaseName::new("d0").unwrap()
+    }
+
+    #[tokio::test]
+    async fn pool_that_the_node_has_closed_is_no_failure() {
+        let store = tim_store::Store::new(tim_store::StoreConfig {
+            cluster: "test".to_owned(),
+            keys: tim_store::StorageKeys::single([1; 32].into()).unwrap(),
+        });
+        let (health, name) = (
+            DatabaseHealth::new(Arc::default()),
+            DatabaseName::new("d0").unwrap(),
+        );
+        for dsn in ["postgres://tim@127.0.0.1:1/tim", "sqlite:/nonexistent/d0.db"] {
+            let database = store
+                .add(name.clone(), dsn, tim_store::Limits::default())
+                .unwrap();
+            database.close().await;
+            let error = database.ping().await.unwrap_err();
+            health.failed(&name, &error, true, crate::clock::now());
+            health.probed(&name, &Err(error), Successes::default(), crate::clock::now());
+            assert!(health.is_healthy(), "{:?}", health.at(&name));
+        }
     }
 
     #[test]

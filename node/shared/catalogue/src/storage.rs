@@ -69,7 +69,7 @@ causes! {
         what: "A database is out of space.",
         why: "The volume or the tablespace is full.",
         meaning: "Writes fail until space is available; reads continue. No acknowledged message is lost.",
-        remedy: "raise spec.storage.size, or free space on the database server",
+        remedy: "on PostgreSQL or MySQL, free space on the database server; with SQLite, raise spec.storage.size",
         severity: Retried,
     }
 
@@ -126,10 +126,10 @@ causes! {
     DATABASE_TWICE = "TIM-S113" {
         name: "database_used_twice",
         reason: "DatabaseUsedTwice",
-        what: "Two DSNs point to the same database.",
-        why: "A database is bound to its name on first use, and the spec now lists it under a different name.",
+        what: "A DSN leads to another database of this cluster.",
+        why: "A database is bound to its name on first use, and two DSNs are swapped or equal, or the database was renamed.",
         meaning: "Nothing was changed. The database is not used under the second name.",
-        remedy: "use a separate database for each entry in databases",
+        remedy: "give each entry in databases the DSN of its own database",
         severity: Stays,
     }
 

@@ -118,8 +118,8 @@ pub enum StoreError {
         /// This node's cluster ID.
         cluster: String,
     },
-    /// The database is bound to this cluster under another name: two DSNs lead to one database. Nothing changed.
-    #[error("database {database} is already in use as {bound_to}: two DSNs point to the same database")]
+    /// The database is bound to this cluster under another name. Nothing changed.
+    #[error("{database}'s DSN leads to {bound_to}'s data")]
     ForeignName {
         /// The name it was opened under.
         database: DatabaseName,
@@ -299,6 +299,12 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Returns whether this process has closed the pool, which says nothing about the database.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        matches!(self, Self::Unreachable { reason, .. } if reason.fault == Fault::Closed)
+    }
+
     /// Returns whether the database may have been changed.
     #[must_use]
     pub fn changed(&self) -> Changed {

@@ -530,13 +530,16 @@ impl Database {
                 database,
                 attempts: 1,
             },
-            Fault::Connection | Fault::ConnectTimeout | Fault::Refused | Fault::Tls | Fault::Crowded => {
-                StoreError::Unreachable {
-                    database,
-                    place,
-                    reason,
-                }
-            }
+            Fault::Connection
+            | Fault::Closed
+            | Fault::ConnectTimeout
+            | Fault::Refused
+            | Fault::Tls
+            | Fault::Crowded => StoreError::Unreachable {
+                database,
+                place,
+                reason,
+            },
             Fault::Timeout => StoreError::Timeout { database, reason },
             Fault::Denied => StoreError::AccessDenied {
                 database,

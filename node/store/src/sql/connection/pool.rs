@@ -220,10 +220,7 @@ impl Pool {
     fn try_acquire(&self, requested: Instant, purpose: Use) -> Result<Option<Lease>, DriverError> {
         let mut state = self.state();
         if state.closed {
-            return Err(DriverError::new(
-                Fault::Connection,
-                "the connection pool is closed",
-            ));
+            return Err(DriverError::new(Fault::Closed, "the connection pool is closed"));
         }
         let has_room =
             state.room(purpose) > 0 && (purpose == Use::Check || state.checker != Checker::Acquiring);

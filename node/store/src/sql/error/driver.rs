@@ -25,6 +25,8 @@ pub(crate) enum Fault {
     Contention,
     /// The connection was lost or could not be opened.
     Connection,
+    /// This process has closed the pool.
+    Closed,
     /// The host did not complete the handshake in time.
     ConnectTimeout,
     /// The host refused the connection or the handshake.
@@ -136,7 +138,8 @@ impl DriverError {
             }
             sqlx::Error::Tls(error) => Self::new(Fault::Tls, format!("TLS: {error}")),
             sqlx::Error::PoolTimedOut => Self::new(Fault::Timeout, error.to_string()),
-            sqlx::Error::Protocol(_) | sqlx::Error::PoolClosed | sqlx::Error::WorkerCrashed => {
+            sqlx::Error::PoolClosed => Self::new(Fault::Closed, error.to_string()),
+            sqlx::Error::Protocol(_) | sqlx::Error::WorkerCrashed => {
                 Self::new(Fault::Connection, error.to_string())
             }
             _ => Self::new(Fault::Other, error.to_string()),
@@ -172,7 +175,7 @@ impl From<DbErr> for DriverError {
             | DbErr::Exec(RuntimeErr::SqlxError(source))
             | DbErr::Query(RuntimeErr::SqlxError(source)) => return Self::of_sqlx(source),
             DbErr::ConnectionAcquire(ConnAcquireErr::Timeout) => Fault::Timeout,
-            DbErr::ConnectionAcquire(_) => Fault::Connection,
+            DbErr::ConnectionAcquire(_) => Fault::Closed,
             _ => Fault::Other,
         };
         Self::new(fault, error.to_string())
