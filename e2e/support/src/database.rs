@@ -6,6 +6,7 @@
 //!
 //! A missing server never skips a test: the error names the package to install.
 
+mod patroni;
 mod pgbouncer;
 mod redis;
 mod seaweed;
@@ -24,6 +25,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::Progress;
 
+pub use patroni::Patroni;
 pub use pgbouncer::PgBouncer;
 pub use redis::Redis;
 pub use seaweed::Seaweed;

@@ -138,6 +138,8 @@ mod operation {
     mod telemetry;
     mod three_nodes;
     mod upgrades;
+    mod wrong_databases;
+    mod wrong_servers;
 }
 
 mod browser;

@@ -407,6 +407,12 @@ impl TestCluster {
         )
     }
 
+    /// A node that has a directory `dsn` of its own does not read the shared one.
+    fn dsn_directory(&self, node: &Node) -> PathBuf {
+        let own = Some(node.directory.join("dsn")).filter(|own| own.exists());
+        own.unwrap_or_else(|| self.directory.path().join("dsn"))
+    }
+
     fn write_config(&self, index: usize) {
         let (root, node) = (self.directory.path(), &self.nodes[index]);
         let seed = |node: &Node| format!("\"127.0.0.1:{}\"", node.peer_port);
@@ -443,7 +449,7 @@ reload_interval_millis = 200
 seeds = [{seeds}]
 {membership}[storage]
 databases = [{databases}]
-dsn_directory = "{root}/dsn"
+dsn_directory = "{dsns}"
 retry_interval_millis = 200
 {storage}[drain]
 settle_seconds = {settle_seconds}
@@ -464,6 +470,7 @@ log_filter = "info,tim_node=debug"
             client_certificate = self.certificate_lines(self.client_tls),
             admin_certificate = self.certificate_lines(self.admin_tls),
             settle_seconds = self.settle_seconds,
+            dsns = self.dsn_directory(node).display(),
             root = root.display(),
             seeds = seeds.join(", "),
             databases = databases.join(", "),

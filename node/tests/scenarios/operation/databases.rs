@@ -190,7 +190,7 @@ async fn people(cluster: &TestCluster) -> People {
 }
 
 /// Sends a message, and waits for its echo or its error code and text.
-async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32, String)> {
+pub(super) async fn outcome(client: &mut raw::Raw, to: &str, text: &str) -> Result<(), (i32, String)> {
     client.say(to, text).await;
     let answers = |frame: &ServerFrame| match frame.command() {
         Some(Command::Ack) => true,
