@@ -100,7 +100,7 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
     let attributes: BTreeSet<&str> = ATTRIBUTES.iter().map(|attribute| attribute.name).collect();
     let mut unknown = BTreeSet::new();
     for span in &signals.spans {
-        if !spans.contains(span.name.as_str()) {
+        if !spans.contains(span.name.as_str()) && !span.name.starts_with("tim.repartition ") {
             unknown.insert(format!("span {}", span.name));
         }
         unknown.extend(

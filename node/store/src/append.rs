@@ -112,8 +112,8 @@ impl Database {
         batches: &[ConversationBatch],
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
-        let span = tracing::info_span!(
-            "tim.home commit",
+        let span = tracing::debug_span!(
+            "append",
             tim.database.name = self.name().as_str(),
             tim.partition.epoch = batches.first().map_or(0, |batch| batch.epoch.0),
             messaging.batch.message_count =

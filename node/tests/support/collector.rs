@@ -17,6 +17,8 @@ pub struct Span {
     pub trace: Vec<u8>,
     pub id: Vec<u8>,
     pub parent: Vec<u8>,
+    /// The IDs of the linked spans.
+    pub links: Vec<Vec<u8>>,
     pub name: String,
     pub node: String,
     pub begin_ns: u64,
@@ -49,6 +51,7 @@ impl TraceService for Collector {
                     trace: span.trace_id,
                     id: span.span_id,
                     parent: span.parent_span_id,
+                    links: span.links.into_iter().map(|link| link.span_id).collect(),
                     name: span.name,
                     node: node.clone(),
                     begin_ns: span.start_time_unix_nano,

@@ -51,7 +51,7 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
     let (mut failures, mut attempts_without_progress) = (0, 0);
     loop {
         let n_rows = join.n_rows;
-        let attempt = Box::pin(join.attempt(failures)).instrument(tracing::info_span!("join"));
+        let attempt = Box::pin(join.attempt(failures)).instrument(tracing::info_span!("tim.border join"));
         match attempt.await {
             Ok(()) => break,
             Err(Interrupted::Restart(reason)) => {

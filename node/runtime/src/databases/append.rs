@@ -1,6 +1,7 @@
 //! The storage operations of homes: loading conversation versions, and the group commit.
 
 use super::Databases;
+use tim_catalogue::Cause;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
 use tim_core::feature::Feature;
 use tim_core::home::Load;
@@ -36,10 +37,15 @@ impl Databases {
         Some(loads)
     }
 
-    /// Commits one batch of a home.
-    pub async fn run_batch(&self, name: &DatabaseName, conversations: Vec<ConversationBatch>) -> BatchResult {
-        let Ok(database) = self.store.database(name) else {
-            return BatchResult::Failed;
+    /// Commits one batch of a home. Also returns the cause of a failure.
+    pub async fn run_batch(
+        &self,
+        name: &DatabaseName,
+        conversations: Vec<ConversationBatch>,
+    ) -> (BatchResult, Option<&'static Cause>) {
+        let database = match self.store.database(name) {
+            Ok(database) => database,
+            Err(error) => return (BatchResult::Failed, Some(error.cause())),
         };
         let now = AppendTime {
             wall_ns: crate::clock::wall_ns(),
@@ -47,11 +53,13 @@ impl Databases {
         };
         let result = database.append_at(&conversations, now).await;
         self.note(name, &result, true);
+        let cause = result.as_ref().err().map(StoreError::cause);
         // A retry would keep the senders waiting until an administrator frees space.
         if matches!(result, Err(StoreError::DiskFull { .. }))
             && self.store.features().enables(Feature::DiskFullRefusal)
         {
-            return batch_result(Box::pin(database.refuse_for_full_disk(&conversations)).await);
+            let refused = Box::pin(database.refuse_for_full_disk(&conversations)).await;
+            return (batch_result(refused), cause);
         }
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));
         if result.as_ref().is_ok_and(|outcomes| outcomes.iter().any(fenced)) {
@@ -65,6 +73,6 @@ impl Databases {
                 self.owed_to_router.send_replace(());
             }
         }
-        batch_result(result)
+        (batch_result(result), cause)
     }
 }

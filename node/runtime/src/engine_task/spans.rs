@@ -2,10 +2,13 @@
 
 use crate::session::Traces;
 use std::collections::HashMap;
-use tim_core::conversation::ConversationBatch;
+use tim_catalogue::Cause;
+use tim_core::conversation::{ConversationBatch, Refusal};
 use tim_core::delivery::{Committed, Push};
 use tim_core::id::{DatabaseName, MessageKey};
+use tim_core::submit::Outcome;
 use tim_core::time::Moment;
+use tim_store::Store;
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 
 /// A trace that is still open after this long has lost its message, and its spans are closed.
@@ -33,11 +36,18 @@ struct AtHome {
     since: Moment,
 }
 
-/// Spans of a transaction; they end when it does.
+/// The spans of a transaction, in the order of their start.
 #[derive(Debug, Default)]
-pub(super) struct CommitSpans {
-    _statement: Span,
-    _commit: Span,
+pub(super) struct CommitSpans(Vec<Span>);
+
+impl CommitSpans {
+    pub(super) fn end(self, failure: Option<&'static Cause>) {
+        for mut span in self.0.into_iter().rev() {
+            if let Some(cause) = failure {
+                span.fail(cause.name);
+            }
+        }
+    }
 }
 
 impl Traced {
@@ -78,17 +88,23 @@ impl Traced {
     }
 
     /// Ends the span of a submission.
-    pub(super) fn outcome(&mut self, key: MessageKey) {
+    pub(super) fn outcome(&mut self, key: MessageKey, outcome: &Outcome) {
         if !self.appends.is_empty()
             && let Some((mut span, _, remote)) = self.appends.remove(&key)
         {
             span.set(attribute(&names::HOME_REMOTE, remote));
+            match outcome {
+                Outcome::Stored { .. } | Outcome::Refused(Refusal::Unchanged) => {}
+                Outcome::Refused(_) => span.fail("refused"),
+                Outcome::Busy => span.fail("busy"),
+            }
         }
     }
 
-    /// Starts a transaction's span in the trace of its first sampled message, with links to the others.
+    /// Starts a commit span in the trace of each sampled message. The statement is traced once, under the first of them.
     pub(super) fn committing(
         &self,
+        store: &Store,
         database: &DatabaseName,
         conversations: &[ConversationBatch],
         messages: usize,
@@ -96,28 +112,37 @@ impl Traced {
         if self.homes.is_empty() {
             return CommitSpans::default();
         }
-        let sampled: Vec<TraceContext> = conversations
-            .iter()
-            .flat_map(|batch| &batch.submissions)
-            .filter_map(|submission| Some(self.homes.get(&submission.key)?.context))
-            .collect();
-        let Some(first) = sampled.first() else {
+        let count = i64::try_from(messages).unwrap_or(i64::MAX);
+        let mut spans = Vec::new();
+        for batch in conversations {
+            let epoch = i64::try_from(batch.epoch.0).unwrap_or(i64::MAX);
+            let submissions = batch.submissions.iter();
+            for home in submissions.filter_map(|submission| self.homes.get(&submission.key)) {
+                let mut commit = Span::child(&names::HOME_COMMIT, Kind::Internal, Some(home.context));
+                commit.set(attribute(&names::MESSAGING_BATCH_MESSAGE_COUNT, count));
+                commit.set(attribute(&names::DATABASE_NAME, database.as_str().to_owned()));
+                commit.set(attribute(&names::PARTITION_EPOCH, epoch));
+                spans.push(commit);
+            }
+        }
+        let Some((first, others)) = spans.split_first_mut() else {
             return CommitSpans::default();
         };
-        let mut commit = Span::child(&names::HOME_COMMIT, Kind::Internal, Some(*first));
-        let count = i64::try_from(messages).unwrap_or(i64::MAX);
-        commit.set(attribute(&names::MESSAGING_BATCH_MESSAGE_COUNT, count));
-        commit.set(attribute(&names::DATABASE_NAME, database.as_str().to_owned()));
-        for context in &sampled {
-            commit.link(*context);
+        for other in others {
+            if let Some((to_first, to_other)) = first.context().zip(other.context()) {
+                first.link(to_other);
+                other.link(to_first);
+            }
         }
-        let mut statement = Span::child(&names::INSERT_MESSAGE, Kind::Client, commit.context());
+        let mut statement = Span::child(&names::INSERT_MESSAGE, Kind::Client, first.context());
+        if let Ok(database) = store.database(database) {
+            statement.set(attribute(&names::DB_SYSTEM_NAME, database.engine().system_name()));
+        }
+        statement.set(attribute(&names::DB_OPERATION_NAME, "INSERT"));
         statement.set(attribute(&names::DB_OPERATION_BATCH_SIZE, count));
         statement.set(attribute(&names::DB_QUERY_SUMMARY, names::INSERT_MESSAGE.name));
-        CommitSpans {
-            _statement: statement,
-            _commit: commit,
-        }
+        spans.push(statement);
+        CommitSpans(spans)
     }
 
     /// Starts the spans for looking up the recipients of committed messages.
@@ -162,8 +187,12 @@ impl Traced {
         }
         self.swept = now;
         if !self.appends.is_empty() {
-            self.appends
-                .retain(|_, (_, since, _)| now.since_ms(*since) < KEPT_MS);
+            let old = self
+                .appends
+                .extract_if(|_, (_, since, _)| now.since_ms(*since) >= KEPT_MS);
+            for (_, (mut span, ..)) in old {
+                span.fail("timeout");
+            }
         }
         if !self.homes.is_empty() {
             self.homes.retain(|_, home| now.since_ms(home.since) < KEPT_MS);

@@ -219,13 +219,15 @@ impl Worker {
 
     fn run_batch(&mut self, request: RequestId, database: DatabaseName, batches: Vec<ConversationBatch>) {
         let messages: usize = batches.iter().map(|batch| batch.submissions.len()).sum();
-        let spans = self.traced.committing(&database, &batches, messages);
+        let spans = self
+            .traced
+            .committing(self.parts.databases.store(), &database, &batches, messages);
         let (parts, engine) = (self.parts.clone(), self.engine.clone());
         tokio::spawn(async move {
             let begun = Instant::now();
-            let result = parts.databases.run_batch(&database, batches).await;
+            let (result, cause) = parts.databases.run_batch(&database, batches).await;
             record_batch(&parts.metrics, &database, messages, begun.elapsed(), &result);
-            drop(spans);
+            spans.end(cause);
             engine.post(Input::BatchDone(request, result));
         });
     }
@@ -246,7 +248,7 @@ impl Sink for Worker {
             Effect::RunBatch(request, database, batches) => self.run_batch(request, database, batches),
             Effect::NeedMap => self.parts.need_map.notify_one(),
             Effect::Outcome(session, conversation, key, outcome) => {
-                self.traced.outcome(key);
+                self.traced.outcome(key, &outcome);
                 if let Some(reply) = self.told.remove(&session) {
                     self.finished.push(session);
                     drop(reply.send(outcome));

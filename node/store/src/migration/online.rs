@@ -182,7 +182,11 @@ impl Database {
                 id: rand::random_range(1..i64::MAX),
                 observe,
             };
-            let span = tracing::info_span!("tim.migration", database = %self.name(), migration = step.name);
+            let span = tracing::info_span!(
+                "tim.migration",
+                tim.database.name = self.name().as_str(),
+                tim.migration.name = step.name,
+            );
             Box::pin(runner.run()).instrument(span).await?;
         }
         observe(Event::Pending(0));

@@ -93,6 +93,76 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     }
 }
 
+/// Waits for a span of this name that fits.
+async fn exported(collector: &Collector, name: &str, fits: impl Fn(&Span) -> bool) -> Span {
+    let mut wait = Wait::start();
+    loop {
+        let mut spans = collector.spans();
+        spans.retain(|span| span.name == name);
+        if let Some(span) = spans.iter().find(|span| fits(span)) {
+            return span.clone();
+        }
+        assert!(wait.continues(), "no fitting {name} among {spans:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Only a process exports telemetry.
+#[tokio::test]
+async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
+    let (collector, endpoint) = Collector::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
+    let mut command = Command::new(node_binary());
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[0].directory.join("node.toml"))
+        .env("OTEL_BSP_SCHEDULE_DELAY", "20");
+    cluster.spawn_as(0, command);
+    cluster.ready(0).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let (carol, _) = cluster.friends("carol", "dave").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let login = exported(&collector, "tim.frame login", |_| true).await;
+    assert_eq!(login.attributes["tim.login.outcome"], "accepted");
+
+    let mut wait = Wait::start();
+    while collector.spans().iter().all(|span| span.links.len() < 2) {
+        assert!(wait.continues(), "no batch of three messages");
+        for _ in 0..8 {
+            alice.say(&bob, "together").await;
+        }
+        for _ in 0..8 {
+            alice.message().await;
+        }
+    }
+    let first = exported(&collector, "tim.home commit", |span| span.links.len() > 1).await;
+    let statement = exported(&collector, "INSERT tim_message", |span| span.parent == first.id).await;
+    assert_eq!(statement.attributes["db.system.name"], "sqlite");
+    for link in &first.links {
+        let other = exported(&collector, "tim.home commit", |span| span.id == *link).await;
+        assert_ne!(other.trace, first.trace);
+        assert_eq!(other.links, std::slice::from_ref(&first.id));
+        assert!(other.attributes.contains_key("tim.partition.epoch"));
+    }
+
+    let failed = |span: &Span| span.attributes.contains_key("error.type");
+    assert!(!failed(&first) && !failed(&statement));
+    alice.say(&carol, "not a friend").await;
+    exported(&collector, "tim.home append", failed).await;
+    support::sqlite::query(
+        &cluster.directory.path().join("data/d0.db"),
+        "CREATE TRIGGER broken BEFORE INSERT ON tim_message BEGIN SELECT RAISE(ABORT, 'broken'); END",
+    );
+    alice.say(&bob, "not stored").await;
+    let statement = exported(&collector, "INSERT tim_message", failed).await;
+    let commit = exported(&collector, "tim.home commit", |span| span.id == statement.parent).await;
+    assert_eq!(
+        commit.attributes["error.type"],
+        statement.attributes["error.type"]
+    );
+}
+
 /// Returns the number of acknowledged messages and their total latency, from the first node's metrics.
 async fn acknowledged(cluster: &TestCluster) -> (f64, f64) {
     let metrics = cluster.metrics(0).await;

@@ -16,16 +16,25 @@ use tim_node_service::Error;
 use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
 use tim_store::Priority;
-use tim_telemetry::{attribute, names};
+use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 use tokio::time::Instant;
+
+/// A login that has no outcome yet.
+struct Attempt {
+    begun: Instant,
+    span: Span,
+}
 
 /// Starts a login.
 pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let encoding = frame.encoding;
-    let begun = clock::ordered_now();
+    let attempt = Attempt {
+        begun: clock::ordered_now(),
+        span: Span::root(&names::FRAME_LOGIN, Kind::Server),
+    };
     if !connection.edge.runtime.takes_logins() {
-        return elsewhere(connection, begun);
+        return elsewhere(connection, attempt);
     }
     let auth = match TimAuth::decode_payload(&frame.payload, encoding) {
         Ok(auth) => auth,
@@ -34,7 +43,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                 ErrorCode::Parameters,
                 format!("cannot decode the login request: {error}"),
             );
-            return refused(connection, refusal, encoding, begun);
+            return refused(connection, refusal, encoding, attempt);
         }
     };
     let waiting = connection.edge.runtime.databases.waiting_logins();
@@ -42,7 +51,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     if let Some(retry_ms) = retry_ms {
         // The SDKs parse the end of this text.
         let detail = format!("too many logins wait for the databases; try again in {retry_ms} ms");
-        return refused(connection, Refusal::overloaded(&detail), encoding, begun);
+        return refused(connection, Refusal::overloaded(&detail), encoding, attempt);
     }
     let frame = frame.clone();
     let (accounts, from) = (Arc::clone(&connection.edge.service.accounts), connection.address);
@@ -54,8 +63,8 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                     .edge
                     .logins
                     .lock()
-                    .accepted(begun.elapsed().as_millis() as u64);
-                accepted(connection, logged_in, auth, encoding, begun);
+                    .accepted(attempt.begun.elapsed().as_millis() as u64);
+                accepted(connection, logged_in, auth, encoding, attempt);
                 if let Some(live) = &mut connection.live {
                     live.learn(&connection.edge, &frame);
                     if connection.is_tomcat && encoding == Encoding::Thrift {
@@ -63,32 +72,34 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
                     }
                 }
             }
-            Err(error) => refused(connection, error.into(), encoding, begun),
+            Err(error) => refused(connection, error.into(), encoding, attempt),
         },
     );
 }
 
-fn record(connection: &Connection, outcome: &'static str, begun: Instant) {
+fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) {
+    attempt.span.set(attribute(&names::LOGIN_OUTCOME, outcome));
     connection.edge.runtime.metrics.login_duration.record(
-        begun.elapsed().as_secs_f64(),
+        attempt.begun.elapsed().as_secs_f64(),
         &[attribute(&names::LOGIN_OUTCOME, outcome)],
     );
 }
 
 /// Closes the connection because this node is leaving. The client reconnects to another node, or to this one later.
-fn elsewhere(connection: &mut Connection, begun: Instant) {
-    record(connection, "busy", begun);
+fn elsewhere(connection: &mut Connection, attempt: Attempt) {
+    record(connection, "busy", attempt);
     connection.out.close(CloseReason::Restart);
 }
 
 /// Responds in the frame's own encoding, because no login has chosen one.
-fn refused(connection: &mut Connection, mut refusal: Refusal, encoding: Encoding, begun: Instant) {
+fn refused(connection: &mut Connection, mut refusal: Refusal, encoding: Encoding, mut attempt: Attempt) {
+    attempt.span.fail(refusal.error_type);
     let outcome = match refusal.code {
         ErrorCode::Overload => "busy",
         ErrorCode::Database => "failed",
         _ => "refused",
     };
-    record(connection, outcome, begun);
+    record(connection, outcome, attempt);
     let is_server_error = refusal.take_server_error();
     connection.edge.runtime.metrics.logins.count(is_server_error);
     if refusal.passes() {
@@ -103,10 +114,10 @@ fn accepted(
     logged_in: LoggedIn,
     auth: TimAuth,
     encoding: Encoding,
-    begun: Instant,
+    attempt: Attempt,
 ) {
     let edge = Arc::clone(&connection.edge);
-    let id = logged_in.grant.session();
+    let (id, begun) = (logged_in.grant.session(), attempt.begun);
     let account = logged_in.account;
     let sender = Sender::new(Tid {
         domain: logged_in.domain,
@@ -135,25 +146,25 @@ fn accepted(
     // Checked after registering, so that a drain either finds the session or is noticed here.
     if !edge.runtime.takes_logins() {
         live.forget(&edge);
-        return elsewhere(connection, begun);
+        return elsewhere(connection, attempt);
     }
     // Likewise, a block either finds the session or is noticed here.
     if let Some(until_ms) = edge.service.accounts.block_notices.until(&account, begun) {
         live.forget(&edge);
-        return refused(connection, Error::Banned { until_ms }.into(), encoding, begun);
+        return refused(connection, Error::Banned { until_ms }.into(), encoding, attempt);
     }
     // Likewise for a revocation. The credential may still be valid, which the client's next attempt shows.
     let checked = logged_in.stamp_read.unwrap_or(begun);
     if edge.service.accounts.grants.was_revoked_since(&account, checked) {
         live.forget(&edge);
         let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
-        return refused(connection, refusal, encoding, begun);
+        return refused(connection, refusal, encoding, attempt);
     }
     match edge.service.tenants.limits.open_session(&live.principal()) {
         Ok(session) => connection.tenant_session = session,
         Err(error) => {
             live.forget(&edge);
-            return refused(connection, error.into(), encoding, begun);
+            return refused(connection, error.into(), encoding, attempt);
         }
     }
     let answer = success(&edge, &live);
@@ -170,7 +181,7 @@ fn accepted(
     } else {
         "accepted"
     };
-    record(connection, outcome, begun);
+    record(connection, outcome, attempt);
     edge.runtime.metrics.logins.count(false);
     tracing::debug!(tim.session.id = id.0, "session opened");
 }

@@ -36,17 +36,17 @@ macro_rules! attributes {
 
 attributes! {
     ERROR_TYPE = "error.type" {
-        description: "snake_case error name from the error catalogue; absent on success",
+        description: "snake_case error name, usually from the error catalogue; absent on success",
         stability: Stable,
     }
 
     NETWORK_PROTOCOL_NAME = "network.protocol.name" {
-        description: "`websocket` or `http`",
+        description: "`websocket`",
         stability: Stable,
     }
 
     DB_SYSTEM_NAME = "db.system.name" {
-        description: "`sqlite`, `postgresql`, `mysql`, `mariadb`, `redis`",
+        description: "`sqlite`, `postgresql`, `mysql` (also MariaDB), `redis`",
         stability: Stable,
     }
 
@@ -61,7 +61,7 @@ attributes! {
     }
 
     DB_OPERATION_NAME = "db.operation.name" {
-        description: "transaction type: `append`, `open`, `cursors`, …",
+        description: "`INSERT`",
         stability: Stable,
     }
 
@@ -123,7 +123,7 @@ attributes! {
     }
 
     DATABASE_PRIORITY = "tim.database.priority" {
-        description: "`commit`, `cursor`, `interactive`, `login`, `backlog`, `repair`",
+        description: "`commit`, `cursor`, `interactive`, `login`, `repair`",
     }
 
     LOGIN_OUTCOME = "tim.login.outcome" {
@@ -240,6 +240,10 @@ attributes! {
 
     RECONCILE_ACTION_COUNT = "tim.reconcile.action.count" {
         description: "actions taken in one reconciliation",
+    }
+
+    MIGRATION_NAME = "tim.migration.name" {
+        description: "name of the online schema migration",
     }
 
     REPARTITION_ID = "tim.repartition.id" {

@@ -48,6 +48,12 @@ spans! {
         attributes: [REQUEST_OP, ERROR_TYPE],
     }
 
+    FRAME_LOGIN = "tim.frame login" {
+        kind: "SERVER",
+        description: "a login, from its frame to the response; root span",
+        attributes: [LOGIN_OUTCOME, ERROR_TYPE],
+    }
+
     HOME_APPEND = "tim.home append" {
         kind: "INTERNAL",
         description: "round trip from the sender's node to the conversation's home (owner node); child of the frame span",
@@ -56,7 +62,7 @@ spans! {
 
     HOME_COMMIT = "tim.home commit" {
         kind: "INTERNAL",
-        description: "one group commit; linked to and from each message in the batch",
+        description: "one attempt at a group commit; child of the append span of each sampled message. The first in a batch has the `INSERT` span, and links to and from the others",
         attributes: [MESSAGING_BATCH_MESSAGE_COUNT, PARTITION_EPOCH, DATABASE_NAME, ERROR_TYPE],
     }
 
@@ -75,7 +81,7 @@ spans! {
     INSERT_MESSAGE = "INSERT tim_message" {
         kind: "CLIENT",
         description: "database transaction of a group commit; child of the commit span",
-        attributes: [DB_SYSTEM_NAME, DB_OPERATION_BATCH_SIZE, DB_QUERY_SUMMARY, ERROR_TYPE],
+        attributes: [DB_SYSTEM_NAME, DB_OPERATION_NAME, DB_OPERATION_BATCH_SIZE, DB_QUERY_SUMMARY, ERROR_TYPE],
     }
 
     PRESENCE_LOOKUP = "tim.presence lookup" {
@@ -100,6 +106,12 @@ spans! {
         kind: "INTERNAL",
         description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover` or `clean`",
         attributes: [REPARTITION_ID, SLOT_FROM, SLOT_TO, DATABASE_SOURCE, DATABASE_TARGET],
+    }
+
+    MIGRATION = "tim.migration" {
+        kind: "INTERNAL",
+        description: "running or awaiting one online schema migration; root span",
+        attributes: [DATABASE_NAME, MIGRATION_NAME],
     }
 
     BACKUP_CREATE = "tim.backup" {
@@ -154,6 +166,11 @@ spans! {
         kind: "SERVER",
         description: "storing a message from another data centre; child of the ship span and parent of an append span",
         attributes: [BORDER_PEER],
+    }
+
+    BORDER_JOIN = "tim.border join" {
+        kind: "INTERNAL",
+        description: "one attempt to copy another data centre's data; root span",
     }
 
     DIRECTORY_FIND = "tim.directory find" {
