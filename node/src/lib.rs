@@ -30,6 +30,7 @@ mod rebalance;
 mod reload;
 mod repartition;
 mod rewind;
+mod saturation;
 mod start;
 mod status;
 mod storage_key;

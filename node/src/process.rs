@@ -27,6 +27,7 @@ pub(crate) fn run(config: NodeConfig, source: ConfigSource) -> anyhow::Result<()
         .context("start the runtime")?;
     let outcome = runtime.block_on(async {
         let telemetry = tim_telemetry::start(&telemetry_settings(&config)).context("set up telemetry")?;
+        tokio::spawn(crate::saturation::probe_scheduler());
         let environment = Environment {
             clock: None,
             transport: None,

@@ -48,6 +48,8 @@ pub struct Metrics {
     pub fence_refused: Counter,
     pub commit_duration: Histogram,
     pub commit_batch_size: Histogram,
+    pub import_records: Counter,
+    pub import_duration: Histogram,
     pub lookup_duration: Histogram,
     pub repair_duration: Histogram,
     /// Recently acknowledged messages, with the latency from frame to acknowledgement.
@@ -100,6 +102,8 @@ impl Default for Metrics {
             fence_refused: counter(&names::PARTITION_FENCE_REFUSED),
             commit_duration: histogram(&names::STORAGE_COMMIT_DURATION),
             commit_batch_size: histogram(&names::STORAGE_COMMIT_BATCH_SIZE),
+            import_records: counter(&names::IMPORT_RECORDS),
+            import_duration: histogram(&names::IMPORT_BATCH_DURATION),
             lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
             repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
             recent: Recent::new(Instant::now()),

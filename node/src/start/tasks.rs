@@ -114,6 +114,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     serve_peers(node, server, supervisor);
     run_border_tasks(node, running.border, supervisor);
     gauges::register(node);
+    crate::saturation::register(node);
 }
 
 fn serve_peers(node: &Arc<Layers>, server: PeerServer, supervisor: &mut Supervisor) {

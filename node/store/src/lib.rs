@@ -102,5 +102,6 @@ pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation,
 #[cfg(feature = "planted-bugs")]
 pub use sql::planted::PlantedBug;
 pub use sql::queue::{Permit, Priority, Scoped};
+pub use sql::usage::{ConnectionObserver, ConnectionUse, PoolSize};
 pub use store::{Database, Store, StoreConfig};
 pub use token::TokenRow;

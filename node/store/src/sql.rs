@@ -36,3 +36,4 @@ pub mod store;
 pub(crate) mod timeline;
 pub(crate) mod topology;
 pub(crate) mod transaction;
+pub(crate) mod usage;

@@ -13,7 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration as causes;
 use tim_import_format::{BatchResult, LINE_BYTES_MAX, Late, Lookup, LookupResult, Mode, Options};
+use tim_node_runtime::metrics::Metrics;
+use tim_node_service::Error;
 use tim_node_service::attachments::UploadBody;
+use tim_telemetry::{attribute, names};
+use tokio::time::Instant;
 use utoipa::ToSchema;
 
 /// The longest record before a file's content.
@@ -78,17 +82,33 @@ pub(super) async fn records(
     let lines = whole(body).await?;
     let work = async move {
         let _permit = permit;
-        service
-            .importer
-            .import(&lines, mode, options)
-            .await
-            .map_err(Problem::from)
+        let begun = Instant::now();
+        let result = service.importer.import(&lines, mode, options).await;
+        measure(&service.runtime.metrics, mode, begun.elapsed(), &result);
+        result.map_err(Problem::from)
     };
     let result = match mode {
         Mode::Apply => caller.change("import_records", Concerned::default(), work),
         Mode::Validate | Mode::Compare => caller.read("check_import", work),
     };
     Ok(Json(result.await?))
+}
+
+fn measure(metrics: &Metrics, mode: Mode, took: Duration, result: &Result<BatchResult, Error>) {
+    let mode = attribute(&names::IMPORT_MODE, mode.as_str());
+    let mut labels = vec![mode.clone()];
+    match result {
+        Ok(batch) => {
+            for equal in batch.outcomes.chunk_by(|one, next| one == next) {
+                let outcome = attribute(&names::IMPORT_OUTCOME, format!("{:?}", equal[0]).to_lowercase());
+                metrics
+                    .import_records
+                    .add(equal.len() as u64, &[mode.clone(), outcome]);
+            }
+        }
+        Err(error) => labels.push(attribute(&names::ERROR_TYPE, error.name())),
+    }
+    metrics.import_duration.record(took.as_secs_f64(), &labels);
 }
 
 async fn whole(body: Body) -> Result<Bytes, Problem> {

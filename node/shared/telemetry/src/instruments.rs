@@ -132,3 +132,16 @@ pub fn observe_u64_counter(
         .with_callback(reading(read))
         .build();
 }
+
+/// Like [`observe_u64_counter`], for floating-point values.
+pub fn observe_f64_counter(
+    metric: &Metric,
+    read: impl Fn() -> Vec<(f64, Vec<KeyValue>)> + Send + Sync + 'static,
+) {
+    meter()
+        .f64_observable_counter(metric.name)
+        .with_unit(metric.unit)
+        .with_description(metric.description)
+        .with_callback(reading(read))
+        .build();
+}

@@ -27,8 +27,8 @@ mod start;
 
 pub use context::TraceContext;
 pub use instruments::{
-    Counter, Gauge, Histogram, UpDownCounter, attribute, counter, gauge, histogram, observe_f64, observe_i64,
-    observe_u64, observe_u64_counter, up_down_counter,
+    Counter, Gauge, Histogram, UpDownCounter, attribute, counter, gauge, histogram, observe_f64,
+    observe_f64_counter, observe_i64, observe_u64, observe_u64_counter, up_down_counter,
 };
 pub use opentelemetry::KeyValue;
 pub use reference::reference_markdown;

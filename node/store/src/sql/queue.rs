@@ -7,10 +7,12 @@ use tim_core::id::AccountId;
 use tim_core::schedule::{self, Counts, Scheduler, Ticket};
 use tokio::sync::oneshot;
 use tokio::task::futures::TaskLocalFuture;
+use tokio::time::Instant;
 
 use crate::connection::{Connections, within};
 use crate::error::{DriverError, Fault, StoreError};
 use crate::fence::Access;
+use crate::sql::usage::Stopwatch;
 use crate::store::Database;
 
 /// Longest wait for a connection, unless the timeout for connecting is longer.
@@ -77,6 +79,16 @@ struct Queue(Arc<Mutex<Scheduler<Waiter>>>);
 pub struct Permit {
     queue: Queue,
     ticket: Ticket,
+    stopwatch: Option<Box<Stopwatch>>,
+}
+
+impl Permit {
+    /// Notes when the request got its first connection.
+    pub(crate) fn acquired(&mut self, at: Instant) {
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.acquired.get_or_insert(at);
+        }
+    }
 }
 
 impl Drop for Permit {
@@ -110,12 +122,14 @@ impl Queue {
         priority: Priority,
         units: usize,
         limit: Duration,
+        stopwatch: Option<Box<Stopwatch>>,
     ) -> Option<Result<Permit, StoreError>> {
         let (start, mut started) = oneshot::channel();
         let permit = Permit {
             ticket: self
                 .change(|scheduler| scheduler.request(priority.class(), current().1, units, Some(start))),
             queue: self.clone(),
+            stopwatch,
         };
         let result = match started.try_recv().ok() {
             Some(result) => result,
@@ -170,8 +184,17 @@ impl Database {
             Priority::Interactive if writes => Priority::Cursor,
             priority => priority,
         };
+        let stopwatch = self.inner.shared.observer.get().map(|observer| {
+            Box::new(Stopwatch {
+                observer: Arc::clone(observer),
+                database: self.name().clone(),
+                is_write: writes,
+                requested: Instant::now(),
+                acquired: None,
+            })
+        });
         let permit = queue
-            .wait(priority, 1, WAIT_MAX.max(self.inner.limits.connect))
+            .wait(priority, 1, WAIT_MAX.max(self.inner.limits.connect), stopwatch)
             .await;
         permit.unwrap_or_else(|| match priority {
             // Only this counts against the database's health.
@@ -189,7 +212,12 @@ impl Database {
     /// [`StoreError::Overloaded`] after 60 s.
     #[tim_macros::boxed]
     pub async fn rows_permit(&self, priority: Priority, rows: usize) -> Result<Permit, StoreError> {
-        let permit = self.inner.queues.rows.wait(priority, rows, ROWS_WAIT_MAX).await;
+        let permit = self
+            .inner
+            .queues
+            .rows
+            .wait(priority, rows, ROWS_WAIT_MAX, None)
+            .await;
         permit.unwrap_or_else(|| Err(self.overloaded()))
     }
 
@@ -219,8 +247,39 @@ mod tests {
     use super::*;
     use crate::connection::Limits;
     use crate::keys::StorageKeys;
+    use crate::sql::usage::{ConnectionObserver, ConnectionUse};
     use crate::store::{Store, StoreConfig};
     use tim_core::id::DatabaseName;
+
+    impl ConnectionObserver for Mutex<Vec<(u64, Option<u64>)>> {
+        fn observe(&self, _: &DatabaseName, used: ConnectionUse) {
+            let held = used.held.map(|held| held.as_secs());
+            self.lock().unwrap().push((used.waited.as_secs(), held));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_for_a_connection_is_measured_apart_from_its_use() {
+        let store = Store::new(StoreConfig {
+            cluster: "chat".to_owned(),
+            keys: StorageKeys::single([7; 32].into()).unwrap(),
+        });
+        let seen = Arc::new(Mutex::new(Vec::<(u64, Option<u64>)>::new()));
+        store.observe_connections(seen.clone());
+        let name = DatabaseName::new("d0").unwrap();
+        let database = &store
+            .add(name, "postgres://tim@unused.invalid/tim", Limits::default())
+            .unwrap();
+        database.limit_connections(1);
+        let hold = |seconds: u64| async move {
+            if let Ok(mut permit) = database.connection_permit(Access::Write).await {
+                permit.acquired(Instant::now());
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+            }
+        };
+        futures::future::join3(hold(3), hold(20), hold(1)).await;
+        assert_eq!(*seen.lock().unwrap(), [(0, Some(3)), (10, None), (3, Some(20))]);
+    }
 
     /// A permit opens no connection, so the server need not respond.
     #[tokio::test(start_paused = true)]
@@ -241,7 +300,7 @@ mod tests {
             for _ in 0..share {
                 permits.push(query().await.unwrap());
             }
-            let started = tokio::time::Instant::now();
+            let started = Instant::now();
             assert!(matches!(query().await, Err(StoreError::Overloaded { .. })));
             assert_eq!(started.elapsed().as_secs(), 10);
             assert_eq!(database.connection_permit(Access::Write).await.is_ok(), limit > 1);

@@ -26,6 +26,7 @@ use crate::sql::queue::Queues;
 use crate::sql::state_cache::StateCache;
 use crate::sql::timeline::{Seen, Timelines};
 use crate::sql::topology::Topology;
+use crate::sql::usage::{ConnectionObserver, PoolSize};
 use crate::statement::placeholders;
 use crate::transaction::{Summary, count};
 
@@ -63,6 +64,7 @@ pub(crate) struct Shared {
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
     pub(crate) merge_edit: OnceLock<MergeEdit>,
+    pub(crate) observer: OnceLock<Arc<dyn ConnectionObserver>>,
 }
 
 /// Takes the bodies of a message and of its edit, and returns the message's new body.
@@ -172,6 +174,7 @@ impl Store {
             topology: RwLock::default(),
             federation: OnceLock::new(),
             merge_edit: OnceLock::new(),
+            observer: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),
@@ -183,6 +186,11 @@ impl Store {
     #[must_use]
     pub fn features(&self) -> &FeatureGate {
         &self.shared.features
+    }
+
+    /// Reports all later requests for a connection. Only the first call has an effect.
+    pub fn observe_connections(&self, observer: Arc<dyn ConnectionObserver>) {
+        let _ = self.shared.observer.set(observer);
     }
 
     /// Returns how often a read has skipped an entry that a newer version wrote.
@@ -372,6 +380,14 @@ impl Database {
     #[must_use]
     pub fn statements_sent(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
+    }
+
+    #[must_use]
+    pub fn pool_size(&self) -> PoolSize {
+        match &self.inner.connections {
+            Connections::Sqlite(pools) => pools.size(),
+            Connections::Server(pool) => pool.size(),
+        }
     }
 
     /// Lowers the maximum size of a server's pool below [`Limits::connections`], or restores it.

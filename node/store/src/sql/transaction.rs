@@ -462,7 +462,11 @@ impl Database {
         }
     }
 
-    fn transaction(&self, inner: Inner, permit: Permit, mark: Mark, access: Access) -> Transaction {
+    fn transaction(&self, mut inner: Inner, mut permit: Permit, mark: Mark, access: Access) -> Transaction {
+        permit.acquired(match &mut inner {
+            Inner::Server(lease) => lease.get_mut().acquired,
+            Inner::Sqlite(_) => tokio::time::Instant::now(),
+        });
         Transaction {
             inner,
             permit,

@@ -126,6 +126,18 @@ attributes! {
         description: "`commit`, `cursor`, `interactive`, `login`, `repair`",
     }
 
+    CONNECTION_STATE = "db.client.connection.state" {
+        description: "`used`, `idle`",
+    }
+
+    IMPORT_MODE = "tim.import.mode" {
+        description: "`apply`, `validate`, `compare`",
+    }
+
+    IMPORT_OUTCOME = "tim.import.outcome" {
+        description: "outcome of a line: `created`, `unchanged`, `refused`, …",
+    }
+
     LOGIN_OUTCOME = "tim.login.outcome" {
         description: "`accepted`, `resumed` (with a used token), `refused`, `busy`, `failed`",
     }

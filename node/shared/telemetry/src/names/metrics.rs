@@ -663,7 +663,7 @@ metrics! {
 
     STORAGE_COMMIT_DURATION: Histogram = "tim.storage.commit.duration" {
         unit: "s",
-        description: "database latency of a group commit",
+        description: "latency of a group commit, including the wait for a connection",
         attributes: [DATABASE_NAME],
     }
 
@@ -688,6 +688,36 @@ metrics! {
         unit: "{transaction}",
         description: "transactions and reads that have got their turn at a database",
         attributes: [DATABASE_NAME, DATABASE_PRIORITY],
+    }
+
+    DATABASE_CONNECTION_COUNT: Gauge = "tim.database.connection.count" {
+        unit: "{connection}",
+        description: "connections in this node's pool",
+        attributes: [DATABASE_NAME, CONNECTION_STATE],
+    }
+
+    DATABASE_CONNECTION_LIMIT: Gauge = "tim.database.connection.limit" {
+        unit: "{connection}",
+        description: "maximum size of this node's pool",
+        attributes: [DATABASE_NAME],
+    }
+
+    DATABASE_WAIT_DURATION: Histogram = "tim.database.wait.duration" {
+        unit: "s",
+        description: "wait for a connection, including waits that failed",
+        attributes: [DATABASE_NAME],
+    }
+
+    DATABASE_READ_DURATION: Histogram = "tim.database.read.duration" {
+        unit: "s",
+        description: "latency of a read once it has a connection",
+        attributes: [DATABASE_NAME],
+    }
+
+    DATABASE_WRITE_DURATION: Histogram = "tim.database.write.duration" {
+        unit: "s",
+        description: "latency of a write transaction once it has a connection",
+        attributes: [DATABASE_NAME],
     }
 
     INPUT_PROBLEMS: Gauge = "tim.input.problems" {
@@ -745,6 +775,18 @@ metrics! {
     DRAIN_SESSION_REMAINING: Gauge = "tim.drain.session.remaining" {
         unit: "{session}",
         description: "sessions still open on a draining node",
+    }
+
+    IMPORT_RECORDS: Counter = "tim.import.records" {
+        unit: "{record}",
+        description: "lines in the completed batches of bulk imports",
+        attributes: [IMPORT_MODE, IMPORT_OUTCOME],
+    }
+
+    IMPORT_BATCH_DURATION: Histogram = "tim.import.batch.duration" {
+        unit: "s",
+        description: "latency of a bulk import's batch",
+        attributes: [IMPORT_MODE, ERROR_TYPE],
     }
 
     BACKUP_ATTEMPTS: Counter = "tim.backup.attempts" {
@@ -840,6 +882,16 @@ metrics! {
     OPERATOR_LEADER: Gauge = "tim.operator.leader" {
         unit: "1",
         description: "1 if this operator replica is the leader",
+    }
+
+    SCHEDULER_DELAY: Histogram = "tim.scheduler.delay" {
+        unit: "s",
+        description: "wait of a runnable task for CPU time, sampled five times per second; about 1 ms on an idle node",
+    }
+
+    PROCESS_CPU_TIME: Counter = "process.cpu.time" {
+        unit: "s",
+        description: "user and system CPU time of the node; only on Linux",
     }
 
     PROCESS_MEMORY_USAGE: Gauge = "process.memory.usage" {

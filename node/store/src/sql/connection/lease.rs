@@ -20,6 +20,7 @@ pub(crate) struct Lease {
     pool: Pool,
     /// Absent once it has been discarded.
     connection: Option<Connection>,
+    pub(crate) acquired: Instant,
     stage: Stage,
     /// When the pending request was sent.
     pending: Option<Instant>,
@@ -53,6 +54,7 @@ impl Lease {
         Self {
             pool,
             connection: Some(connection),
+            acquired: Instant::now(),
             stage: Stage::Idle,
             pending: None,
             remains: Remains::default(),

@@ -18,6 +18,7 @@ use super::lease::Remains;
 use super::{Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
 use crate::dsn::Server;
 use crate::error::{DriverError, Fault};
+use crate::sql::usage::PoolSize;
 
 /// An idle connection is closed after this long, before a firewall or NAT gateway drops it silently.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -170,6 +171,15 @@ impl Pool {
 
     pub(super) fn size_max(&self) -> u32 {
         self.state().limit
+    }
+
+    pub(crate) fn size(&self) -> PoolSize {
+        let state = self.state();
+        PoolSize {
+            used: (state.leased + state.abandoned.count()).into(),
+            idle: state.idle.len() as u64,
+            limit: state.limit.into(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

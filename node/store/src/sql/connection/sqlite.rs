@@ -10,6 +10,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, S
 
 use super::{LIFETIME_MAX, STATEMENT_CACHE};
 use crate::fence::Access;
+use crate::sql::usage::PoolSize;
 
 /// Reading connections per file, besides the one writer. Each is a thread.
 pub(super) const MAX_SQLITE_READERS: u32 = 4;
@@ -60,6 +61,19 @@ impl SqlitePools {
             Access::Read => readers.clone(),
             Access::Write => writer.clone(),
         }
+    }
+
+    pub(crate) fn size(&self) -> PoolSize {
+        let mut size = PoolSize::default();
+        for connection in [self.of(Access::Read), self.of(Access::Write)] {
+            let pool = connection.get_sqlite_connection_pool();
+            let open = u64::from(pool.size());
+            let idle = open.min(pool.num_idle() as u64);
+            size.used += open - idle;
+            size.idle += idle;
+            size.limit += u64::from(pool.options().get_max_connections());
+        }
+        size
     }
 
     pub(super) fn retire(&self) {
