@@ -20,6 +20,7 @@ readonly DISK_GB_MIN=12 BUILDS_GB_MAX=45 TMPFS_GB_MIN=8
 PATH=${TIM_TEST_BIN:-$CACHE/bin}:$PATH
 logs=$(mktemp -d) memory=
 trap 'rm -rf "$logs" ${memory:+"$memory"}' EXIT
+export TIM_TEST_TELEMETRY=$logs/.telemetry
 passed=0 failed=0 skipped=() step_times=() tier_times=()
 
 # Counts what a step's output reports in the form of cargo's test runner; a step without such lines counts as one test.
@@ -163,6 +164,7 @@ processes_tier() {
     [ -z "${TIM_TEST_FULL:-}" ] || profile=full
     export TIM_TEST_PROGRAMS=$BINARIES TIM_TEST_PYTHON=/usr/bin/python3
     step "scenarios with processes, the CLI and the browser" nextest --profile "$profile"
+    if runs default; then step "telemetry matches its reference" e2e/check-telemetry "$TIM_TEST_TELEMETRY"; fi
     step "TypeScript SDK" npm test --silent --prefix node/clients/typescript
     [ -z "${TIM_TEST_FULL:-}" ] || step "TypeScript SDK in Expo" e2e/expo/check
 }
@@ -184,7 +186,7 @@ kubernetes_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off

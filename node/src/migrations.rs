@@ -47,6 +47,8 @@ async fn migrate(store: Store, name: DatabaseName) {
         Event::Updated(updated) => rows.add(updated, &labels),
         Event::Retrying => {}
     };
+    // The series starts at 0, so that the first batch shows as an increase.
+    observe(Event::Updated(0));
     observe(Event::Pending(STEPS.len()));
     loop {
         // The handle is fetched for each attempt, because the DSN can change.

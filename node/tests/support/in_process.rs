@@ -57,9 +57,14 @@ impl InProcess {
                 let runtime = runtime.enable_all().start_paused(true).build()?;
                 runtime.block_on(async {
                     virtual_time::follow();
-                    let node = Node::start(config, environment).await?;
+                    let mut node = Node::start(config, environment).await?;
                     drop(starting);
-                    obey(node, received).await
+                    let outcome = obey(&mut node, received).await;
+                    if std::env::var_os("TIM_TEST_TELEMETRY").is_some() {
+                        // Gauges are emitted only when they are collected.
+                        telemetry.prometheus_text();
+                    }
+                    outcome
                 })
             };
             run()
@@ -92,7 +97,7 @@ impl InProcess {
     }
 }
 
-async fn obey(mut node: Node, mut orders: mpsc::UnboundedReceiver<Order>) -> anyhow::Result<()> {
+async fn obey(node: &mut Node, mut orders: mpsc::UnboundedReceiver<Order>) -> anyhow::Result<()> {
     loop {
         let order = tokio::select! {
             outcome = node.ended() => return outcome,

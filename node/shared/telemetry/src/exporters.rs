@@ -1,6 +1,7 @@
 //! The SDK's providers. Each OTLP exporter has its own thread and a bounded queue that drops data when full.
 
 use crate::environment::Environment;
+use crate::ledger::ledger;
 use crate::otlp::{Destination, HttpSender, Signal, Transport, grpc_channel};
 use crate::{Settings, StartError};
 use opentelemetry_otlp::{
@@ -41,10 +42,13 @@ pub(crate) fn tracer(
     resource: Resource,
 ) -> Option<SdkTracerProvider> {
     let exporter = exporter!(SpanExporter, Signal::Traces, settings, environment)?;
-    let provider = SdkTracerProvider::builder()
+    let mut provider = SdkTracerProvider::builder()
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_resource(resource)
         .with_batch_exporter(exporter);
+    if let Some(ledger) = ledger() {
+        provider = provider.with_span_processor(ledger);
+    }
     Some(provider.build())
 }
 

@@ -1,5 +1,6 @@
 //! Creates instruments from the entries in [`crate::names`], the only source of names, units and buckets.
 
+use crate::ledger::ledger;
 use crate::names::{Attribute, Metric, SCHEMA_URL, SCOPE};
 use opentelemetry::metrics::{AsyncInstrument, Meter, MeterProvider};
 use opentelemetry::{InstrumentationScope, KeyValue, Value, global};
@@ -44,47 +45,59 @@ pub fn attribute(attribute: &Attribute, value: impl Into<Value>) -> KeyValue {
 
 /// Creates a counter. Call [`crate::start`] first.
 pub fn counter(metric: &Metric) -> Counter {
-    meter()
+    let built = meter()
         .u64_counter(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .build()
+        .build();
+    let Some(ledger) = ledger() else { return built };
+    Counter::new(ledger.instrument(metric, move |value: u64, labels| built.add(value, labels)))
 }
 
 /// Creates an up-down counter. Call [`crate::start`] first.
 pub fn up_down_counter(metric: &Metric) -> UpDownCounter {
-    meter()
+    let built = meter()
         .i64_up_down_counter(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .build()
+        .build();
+    let Some(ledger) = ledger() else { return built };
+    UpDownCounter::new(ledger.instrument(metric, move |value: i64, labels| built.add(value, labels)))
 }
 
 /// Creates a synchronous gauge. Call [`crate::start`] first.
 pub fn gauge(metric: &Metric) -> Gauge {
-    meter()
+    let built = meter()
         .f64_gauge(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .build()
+        .build();
+    let Some(ledger) = ledger() else { return built };
+    Gauge::new(ledger.instrument(metric, move |value: f64, labels| built.record(value, labels)))
 }
 
 /// Creates a histogram with the buckets for its unit. Call [`crate::start`] first.
 pub fn histogram(metric: &Metric) -> Histogram {
-    meter()
+    let built = meter()
         .f64_histogram(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
         .with_boundaries(metric.boundaries().to_vec())
-        .build()
+        .build();
+    let Some(ledger) = ledger() else { return built };
+    Histogram::new(ledger.instrument(metric, move |value: f64, labels| built.record(value, labels)))
 }
 
 /// Adapts `read` to the callback of an observable instrument.
 fn reading<T>(
+    name: &'static str,
     read: impl Fn() -> Vec<(T, Vec<KeyValue>)> + Send + Sync + 'static,
 ) -> impl Fn(&dyn AsyncInstrument<T>) + Send + Sync + 'static {
     move |observer| {
         for (value, attributes) in read() {
+            if let Some(ledger) = ledger() {
+                ledger.note("metric", name, &attributes);
+            }
             observer.observe(value, &attributes);
         }
     }
@@ -96,7 +109,7 @@ pub fn observe_u64(metric: &Metric, read: impl Fn() -> Vec<(u64, Vec<KeyValue>)>
         .u64_observable_gauge(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .with_callback(reading(read))
+        .with_callback(reading(metric.name, read))
         .build();
 }
 
@@ -106,7 +119,7 @@ pub fn observe_i64(metric: &Metric, read: impl Fn() -> Vec<(i64, Vec<KeyValue>)>
         .i64_observable_gauge(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .with_callback(reading(read))
+        .with_callback(reading(metric.name, read))
         .build();
 }
 
@@ -116,7 +129,7 @@ pub fn observe_f64(metric: &Metric, read: impl Fn() -> Vec<(f64, Vec<KeyValue>)>
         .f64_observable_gauge(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .with_callback(reading(read))
+        .with_callback(reading(metric.name, read))
         .build();
 }
 
@@ -129,7 +142,7 @@ pub fn observe_u64_counter(
         .u64_observable_counter(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .with_callback(reading(read))
+        .with_callback(reading(metric.name, read))
         .build();
 }
 
@@ -142,6 +155,6 @@ pub fn observe_f64_counter(
         .f64_observable_counter(metric.name)
         .with_unit(metric.unit)
         .with_description(metric.description)
-        .with_callback(reading(read))
+        .with_callback(reading(metric.name, read))
         .build();
 }

@@ -16,6 +16,7 @@ mod context;
 mod environment;
 mod exporters;
 mod instruments;
+mod ledger;
 mod logs;
 pub mod names;
 mod otlp;

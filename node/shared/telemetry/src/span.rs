@@ -1,7 +1,7 @@
 //! Spans for the message path. They cost nothing if the trace is not sampled.
 
-use crate::TraceContext;
 use crate::names::SpanName;
+use crate::{TraceContext, ledger};
 use opentelemetry::global::{self, BoxedSpan, BoxedTracer};
 use opentelemetry::trace::{Span as _, SpanKind, Status, Tracer as _};
 use opentelemetry::{Context, InstrumentationScope, KeyValue};
@@ -63,10 +63,11 @@ impl Span {
 
     /// Starts a trace, with the probability of the sampling ratio.
     pub fn root(name: &SpanName, kind: Kind) -> Self {
-        let Some(threshold) = THRESHOLD.get().copied().filter(|threshold| *threshold > 0) else {
-            return Self::none();
+        let is_sampled = match THRESHOLD.get() {
+            Some(&threshold) => threshold > 0 && u64::from(rand::rng().random::<u32>()) < threshold,
+            None => ledger::lacks(name),
         };
-        if u64::from(rand::rng().random::<u32>()) >= threshold {
+        if !is_sampled {
             return Self::none();
         }
         Self::begin(name, kind, &Context::new(), None)
@@ -74,7 +75,7 @@ impl Span {
 
     /// Starts a trace regardless of the sampling ratio, if traces are exported. Use it for rare work.
     pub fn root_always(name: &SpanName, kind: Kind) -> Self {
-        if THRESHOLD.get().is_none() {
+        if THRESHOLD.get().is_none() && !ledger::lacks(name) {
             return Self::none();
         }
         Self::begin(name, kind, &Context::new(), None)

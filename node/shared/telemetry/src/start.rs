@@ -2,7 +2,7 @@
 
 use crate::environment::Environment;
 use crate::logs::BoxedLayer;
-use crate::{Settings, exporters, instruments, logs, resource, span};
+use crate::{Settings, exporters, instruments, ledger, logs, resource, span};
 use opentelemetry::global;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_appender_tracing::layer::OpenTelemetryTracingBridge;
@@ -11,6 +11,7 @@ use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use std::fs::File;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration};
 use tracing::subscriber::DefaultGuard;
@@ -64,7 +65,9 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     if let (Some(tracer), Some(ratio)) = (&tracer, ratio) {
         global::set_tracer_provider(tracer.clone());
         span::sample(ratio);
+        ledger::EXPORTS_TRACES.store(true, Ordering::Relaxed);
     }
+    let tracer = tracer.or_else(ledger::tracer);
     let filter = logs::filter(&settings.log_filter, &environment);
     tracing_subscriber::registry()
         .with(layers(settings, filter, tracer.as_ref(), logger.as_ref()))
@@ -83,7 +86,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
 }
 
 /// Gives the current thread metrics and a log file of its own, for one of several nodes in a process. The thread logs to the
-/// file until the guard is dropped. Traces are not recorded.
+/// file until the guard is dropped. Traces are not exported.
 ///
 /// # Errors
 /// [`StartError::Exporter`].
@@ -94,6 +97,7 @@ pub fn start_on_thread(settings: &Settings, log: File) -> Result<(Telemetry, Def
     let meter = exporters::meter(settings, &environment, resource, &registry)?;
     instruments::use_on_thread(&meter);
     let subscriber = tracing_subscriber::registry()
+        .with(ledger::tracer().as_ref().map(span_layer))
         .with(logs::filter(&settings.log_filter, &environment))
         .with(logs::layer(settings.log_json, Some(log)));
     let telemetry = Telemetry {
@@ -113,22 +117,24 @@ fn layers(
 ) -> Vec<BoxedLayer<Registry>> {
     let mut layers: Vec<BoxedLayer<Registry>> =
         vec![logs::layer(settings.log_json, None).with_filter(filter).boxed()];
-    if let Some(tracer) = tracer {
-        // Source location and thread are not needed, and would add cost to every span.
-        let layer = tracing_opentelemetry::layer()
-            .with_location(false)
-            .with_threads(false)
-            .with_target(false)
-            .with_tracked_inactivity(false)
-            .with_tracer(tracer.tracer(crate::names::SCOPE))
-            .with_filter(EnvFilter::new(EXPORT_FILTER));
-        layers.push(layer.boxed());
-    }
+    layers.extend(tracer.map(span_layer));
     if let Some(logger) = logger {
         let layer = OpenTelemetryTracingBridge::new(logger).with_filter(EnvFilter::new(EXPORT_FILTER));
         layers.push(layer.boxed());
     }
     layers
+}
+
+fn span_layer(tracer: &SdkTracerProvider) -> BoxedLayer<Registry> {
+    // Source location and thread are not needed, and would add cost to every span.
+    tracing_opentelemetry::layer()
+        .with_location(false)
+        .with_threads(false)
+        .with_target(false)
+        .with_tracked_inactivity(false)
+        .with_tracer(tracer.tracer(crate::names::SCOPE))
+        .with_filter(EnvFilter::new(EXPORT_FILTER))
+        .boxed()
 }
 
 impl Telemetry {
