@@ -66,7 +66,7 @@ add_package_records() {       # add_package_records ROOT
 # Lookups of host names and users load their libraries by name at run time, so `ldd` does not show them.
 add_name_service() {          # add_name_service ROOT
   local library
-  for library in $(ldconfig -p | grep -o '/[^ ]*/libnss_\(dns\|files\)\.so\.2'); do
+  for library in $(PATH=$PATH:/sbin ldconfig -p | grep -o '/[^ ]*/libnss_\(dns\|files\)\.so\.2'); do
     # Only those beside the C library of this processor, not the ones of another.
     [ -e "$1$(dirname "$library")/libc.so.6" ] || continue
     [ -e "$1$library" ] || install -D -m 0755 "$(readlink -f "$library")" "$1$library"

@@ -128,6 +128,9 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
         .map_err(|error| Failure::unexpected(&error))?;
     let outcome = runtime.block_on(async {
         if let Verb::Up(up) = &verb {
+            if up.kubernetes {
+                return Box::pin(verbs::demo::up(terminal, global, up)).await;
+            }
             return Box::pin(verbs::up::run(terminal, global, up)).await;
         }
         tokio::select! {
@@ -142,6 +145,7 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
 
 async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> Outcome {
     match verb {
+        Verb::Down(down) if down.kubernetes => Box::pin(verbs::demo::down(terminal, global, &down)).await,
         Verb::Down(down) => verbs::down::run(terminal, global, &down).await,
         Verb::Logs(logs) if target::means_kubernetes(global, plugin) => {
             let target = target::KubernetesTarget::connect(global, logs.follow).await?;

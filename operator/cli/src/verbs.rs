@@ -7,6 +7,7 @@ pub mod bots;
 pub mod bulk_import;
 pub mod completion;
 pub mod database;
+pub mod demo;
 pub mod down;
 pub mod explain;
 pub mod help;

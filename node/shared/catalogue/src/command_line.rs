@@ -87,7 +87,7 @@ causes! {
     BUILD_FAILED = "TIM-L109" {
         name: "build_failed",
         reason: "BuildFailed",
-        what: "cargo could not build tim-node.",
+        what: "cargo could not build the binaries.",
         why: "The compiler output shows the cause.",
         meaning: "Nothing was started.",
         remedy: "fix the compiler errors",
@@ -391,6 +391,36 @@ causes! {
         why: "No pod is running, the user may not forward ports, or a proxy before the API server refuses WebSockets.",
         meaning: "The command has sent nothing to the nodes.",
         remedy: "check kubectl tim status, and that you may list pods, and get and create pods/portforward",
+        severity: Stays,
+    }
+
+    CONTEXT_NOT_LOCAL = "TIM-L180" {
+        name: "context_not_local",
+        reason: "ContextNotLocal",
+        what: "The Kubernetes context is not a local kind, minikube or k3d cluster.",
+        why: "tim up --kubernetes installs unoptimised images and a publicly known database password.",
+        meaning: "Nothing was contacted.",
+        remedy: "run kind create cluster, select another --context, or pass --load-with COMMAND to use this one",
+        severity: Stays,
+    }
+
+    TOOL_FAILED = "TIM-L181" {
+        name: "tool_failed",
+        reason: "ToolFailed",
+        what: "A step on Kubernetes failed.",
+        why: "kubectl, helm or an image tool is missing, or has printed an error.",
+        meaning: "The earlier steps stay in effect.",
+        remedy: "fix the error above, and rerun the command",
+        severity: Stays,
+    }
+
+    OTHER_INSTALLATION = "TIM-L182" {
+        name: "other_installation",
+        reason: "OtherInstallation",
+        what: "The namespace or the CRDs belong to another installation.",
+        why: "tim up --kubernetes and tim down --kubernetes change only their own objects.",
+        meaning: "Nothing was changed.",
+        remedy: "select another --namespace or --context",
         severity: Stays,
     }
 }

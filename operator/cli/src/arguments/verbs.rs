@@ -42,6 +42,7 @@ Examples
   tim up my.yaml --port 6000           use my.yaml, with client port 6000 on the first node
   tim up examples/datacenters.yaml     start those of the manifest's clusters that are stopped
   tim up --detach                      run in the background; stop with tim down
+  tim up --kubernetes                  run the operator and the example on kind, minikube or k3d
   tim up --fresh                       start with empty databases
   tim up my.yaml --dry-run             validate the manifest and show what would change")]
     Up(UpArguments),
@@ -50,6 +51,7 @@ Examples
 Examples
   tim down                             stop the cluster in the current directory
   tim down --all                       stop all clusters in the current directory
+  tim down --kubernetes                remove what tim up --kubernetes installed, with its data
   tim down chat --dir ~/work           stop the cluster named chat in ~/work")]
     Down(DownArguments),
     /// Show cluster health, nodes and partitions
@@ -287,6 +289,9 @@ Examples
     Help(HelpArguments),
 }
 
+/// The arguments of `tim up` that do not apply to Kubernetes.
+const ONLY_LOCAL: [&str; 4] = ["files", "cluster", "fresh", "public"];
+
 /// `tim up`.
 #[derive(Debug, Clone, Args)]
 pub struct UpArguments {
@@ -317,6 +322,15 @@ pub struct UpArguments {
     /// Validate the manifests and show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
+    /// Build images, and install the operator and examples/chat.yaml on a local Kubernetes cluster
+    #[arg(long, conflicts_with_all = ONLY_LOCAL)]
+    pub kubernetes: bool,
+    /// Also install an OpenTelemetry Collector, Prometheus, Jaeger and Grafana
+    #[arg(long, requires = "kubernetes", conflicts_with_all = ONLY_LOCAL)]
+    pub observability: bool,
+    /// Accept any Kubernetes context, and load each image by running COMMAND ARCHIVE
+    #[arg(long, value_name = "COMMAND", requires = "kubernetes", conflicts_with_all = ONLY_LOCAL)]
+    pub load_with: Option<String>,
     /// Run as the background process of --detach
     #[arg(long, hide = true)]
     pub background: bool,
@@ -337,6 +351,12 @@ pub struct DownArguments {
     /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
+    /// Remove what tim up --kubernetes installed, including its data
+    #[arg(long, conflicts_with_all = ["cluster", "cluster_option", "all"])]
+    pub kubernetes: bool,
+    /// Delete data without prompting for confirmation
+    #[arg(long, requires = "kubernetes")]
+    pub yes: bool,
 }
 
 impl DownArguments {

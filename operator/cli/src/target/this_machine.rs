@@ -41,6 +41,8 @@ fn kubectl(global: &Global) -> String {
 fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
     let or_placeholder = |cluster: &Option<String>| cluster.clone().unwrap_or_else(|| "CLUSTER".to_owned());
     match verb {
+        Verb::Up(up) if up.kubernetes => None,
+        Verb::Down(down) if down.kubernetes => None,
         Verb::Up(up) => Some(("tim up", format!("{kubectl} apply{}", files(&up.files)))),
         Verb::Down(down) => {
             let cluster = down.cluster_name().unwrap_or("CLUSTER");

@@ -8,6 +8,7 @@ mod cluster;
 mod cluster_key;
 mod common;
 mod data_centers;
+mod demo;
 mod federation;
 mod frame;
 mod kubernetes;

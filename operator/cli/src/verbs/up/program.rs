@@ -1,4 +1,4 @@
-//! Finds the node binary beside the CLI. Under `cargo run`, builds it first.
+//! Finds binaries beside the CLI. Under `cargo run`, builds them first.
 
 use crate::failure::{Failure, Outcome};
 use crate::invocation::runs_through_cargo;
@@ -14,29 +14,39 @@ const NAME: &str = "tim-node";
 /// # Errors
 /// The binary is missing, or the build fails.
 pub(in crate::verbs) fn find(terminal: &Terminal, built_already: bool) -> Outcome<PathBuf> {
+    Ok(directory_with(terminal, &[NAME], built_already)?.join(NAME))
+}
+
+/// Like [`find`] for several binaries. Returns their directory.
+pub(in crate::verbs) fn directory_with(
+    terminal: &Terminal,
+    names: &[&str],
+    built_already: bool,
+) -> Outcome<PathBuf> {
     // On macOS, the path is that of the symbolic link by which the CLI was started.
     let own = std::env::current_exe().and_then(std::fs::canonicalize);
     let own = own.map_err(|error| Failure::unexpected(&error))?;
     let folder = own.parent().unwrap_or_else(|| Path::new("."));
     if runs_through_cargo() && !built_already {
-        build(terminal, folder)?;
+        build(terminal, folder, names)?;
     }
-    let program = folder.join(NAME);
-    if program.is_file() {
-        return Ok(program);
-    }
+    let mut programs = names.iter().map(|name| folder.join(name));
+    let Some(program) = programs.find(|program| !program.is_file()) else {
+        return Ok(folder.to_owned());
+    };
     let observed = format!("{} does not exist", program.display());
     Err(Failure::new(&command_line::NODE_PROGRAM_MISSING, observed))
 }
 
 /// Builds with cargo, which shows its own progress.
-fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
+fn build(terminal: &Terminal, folder: &Path, names: &[&str]) -> Outcome<()> {
     let profile = profile_of(folder);
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let manifest = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
     let mut command = Command::new(cargo);
     command
-        .args(["build", "--profile", &profile, "--package", NAME, "--bin", NAME])
+        .args(["build", "--profile", &profile])
+        .args(names.iter().flat_map(|&name| ["--package", name, "--bin", name]))
         .current_dir(manifest);
     // `cargo run` set these for this package. The build script of `ring` watches them, so every run would rebuild it.
     for (name, _) in std::env::vars_os() {
@@ -60,7 +70,7 @@ fn build(terminal: &Terminal, folder: &Path) -> Outcome<()> {
     terminal.message("");
     Err(Failure::new(
         &command_line::BUILD_FAILED,
-        format!("cargo build --profile {profile} -p {NAME} failed"),
+        format!("cargo build --profile {profile} -p {} failed", names.join(" -p ")),
     ))
 }
 
