@@ -45,7 +45,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tiers: [default style, processes, servers bindings, kubernetes]
+        tiers: [default processes, style servers bindings, kubernetes]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

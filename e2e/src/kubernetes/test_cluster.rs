@@ -86,6 +86,9 @@ impl TestCluster {
             None => arguments.extend(["charts/tim-operator", "--set", &images]),
         }
         arguments.extend(["--namespace", namespace, "--set", &endpoint]);
+        // Some gauges exist only for a part of one scenario.
+        let often = r#"extraEnv=[{"name": "OTEL_METRIC_EXPORT_INTERVAL", "value": "2000"}]"#;
+        arguments.extend(["--set-json", often]);
         helm(&arguments).await?;
         let deployment = format!("deployment/{OPERATOR}");
         kubectl(&["--namespace", namespace, "rollout", "status", &deployment]).await?;

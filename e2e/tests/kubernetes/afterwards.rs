@@ -12,7 +12,7 @@ use tim_e2e::kubernetes::signals::read;
 use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::wait::until_all;
 use tim_e2e::kubernetes::{TestCluster, repository_root};
-use tim_telemetry::names::{ATTRIBUTES, METRICS, SPANS};
+use tim_telemetry::names::{ATTRIBUTES, METRICS, RECONCILE, SPANS};
 
 /// Maximum number of metric series per node.
 const SERIES_PER_NODE_MAX: usize = 2_000;
@@ -144,6 +144,45 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
             series.len()
         );
     }
+    Ok(())
+}
+
+/// `e2e/check-telemetry` covers the names that need no Kubernetes.
+#[tokio::test]
+async fn documented_telemetry_of_the_operator_and_of_pods_is_emitted() -> anyhow::Result<()> {
+    let signals = read(&TestCluster::find().await?.collected().await?)?;
+    let mut emitted = signals.metrics;
+    for span in signals.spans {
+        emitted
+            .entry(span.name)
+            .or_default()
+            .extend(span.attributes.into_keys());
+    }
+    let metrics = METRICS.iter().map(|metric| (metric.name, metric.attributes));
+    let of_operator = metrics.filter(|(name, _)| name.starts_with("tim.operator."));
+    let mut missing = Vec::new();
+    for (name, attributes) in of_operator.chain([(RECONCILE.name, RECONCILE.attributes)]) {
+        let Some(seen) = emitted.get(name) else {
+            missing.push(name.to_owned());
+            continue;
+        };
+        let absent = attributes
+            .iter()
+            .filter(|attribute| !seen.contains(attribute.name));
+        missing.extend(absent.map(|attribute| format!("{name}: {}", attribute.name)));
+    }
+    for attribute in ATTRIBUTES {
+        if attribute.description.ends_with("(resource attribute)")
+            && !signals.resource_attributes.contains(attribute.name)
+        {
+            missing.push(attribute.name.to_owned());
+        }
+    }
+    if std::env::var_os("TIM_TEST_FULL").is_none() {
+        // Only the full scenarios make backups and fail reconciliations.
+        missing.retain(|name| !name.contains(".backup.") && !name.ends_with("error.type"));
+    }
+    anyhow::ensure!(missing.is_empty(), "never emitted: {missing:?}");
     Ok(())
 }
 

@@ -311,6 +311,20 @@ async fn files_are_imported_and_tenants_and_deletions_are_respected() {
         outcomes,
         ["created", "created", "created", "refused", "refused", "refused"]
     );
+    let metrics = it.cluster.metrics(0).await;
+    let refused = r#"tim_import_records_total{tim_import_mode="apply",tim_import_outcome="refused"} 3"#;
+    assert!(metrics.contains(refused), "{metrics}");
+    let too_many = vec![b'\n'; 10_001];
+    it.cluster
+        .admin_send(0, &it.admin, ("POST", "/import"), &too_many)
+        .await;
+    it.cluster
+        .until_text(
+            0,
+            "/metrics",
+            "tim_import_batch_duration_seconds_count{error_type=",
+        )
+        .await;
 
     let upload = send(&it, 0, "/import/files?size=5", &format!("{message}\nfirst")).await;
     assert_eq!(upload["outcomes"], json!(["created"]), "{upload}");
