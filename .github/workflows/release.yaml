@@ -61,10 +61,7 @@ jobs:
   bindings:
     strategy:
       matrix:
-        include:
-          - { runner: ubuntu-24.04, packages: python jvm android }
-          - { runner: ubuntu-24.04-arm, packages: python }
-          - { runner: macos-15, packages: python swift }
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
@@ -73,8 +70,12 @@ jobs:
           persist-credentials: false
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
+      - name: Build the packages for an old glibc, and check their symbol versions
+        if: runner.os == 'Linux'
+        run: e2e/release/compile "$RUNNER_TEMP/packages" bindings
       - name: Build the packages
-        run: node/clients/bindings/build "$RUNNER_TEMP/packages" ${{ matrix.packages }}
+        if: runner.os == 'macOS'
+        run: node/clients/bindings/build "$RUNNER_TEMP/packages" python jvm-library swift
       - name: Install the wheel, and open a store
         run: |
           python3 -m venv "$RUNNER_TEMP/python"
@@ -86,8 +87,34 @@ jobs:
           path: ${{ runner.temp }}/packages
           if-no-files-found: error
 
+  kotlin:
+    needs: bindings
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: bindings-*
+          path: packages
+          merge-multiple: true
+      - name: Install the toolchain in rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Add the AAR, and one JAR with the libraries of all platforms
+        run: |
+          TIM_RELEASE_LIBRARIES=packages/jvm node/clients/bindings/build packages jvm android
+          test "$(jar --list --file packages/*.jar | grep -c /libtimcluster)" = 3
+          rm -r packages/jvm
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: packages
+          if-no-files-found: error
+
   publish:
-    needs: [test, build, bindings]
+    needs: [test, build, kotlin]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -104,9 +131,8 @@ jobs:
           pattern: build-*
       - uses: actions/download-artifact@v4
         with:
-          pattern: bindings-*
+          name: packages
           path: packages
-          merge-multiple: true
       - name: Install Cosign
         run: |
           e2e/install-tools cosign
