@@ -12,7 +12,10 @@ const PERIOD_MIN_US: u64 = 100_000;
 const PERIOD_MAX_US: u64 = SECOND_US;
 const SAMPLES_MIN: u64 = 8;
 /// Smaller latencies are not told apart.
-const BASELINE_MIN_US: u64 = 100;
+const SAMPLE_MIN_US: u64 = 100;
+/// A lower baseline counts as this. A message then spends most of its time outside the commit, so the same factor on
+/// the commit alone would throttle a flood that others hardly notice.
+const BASELINE_MIN_US: u64 = 2_500;
 
 /// A grant expires after this many times the allowed latency, within the bounds. Its requests then wait for something other
 /// than capacity, such as a failed database.
@@ -65,7 +68,7 @@ impl Limit {
     }
 
     fn allowed_us(&self) -> Option<u64> {
-        Some(self.baseline_us? * self.slowdown_percent / 100)
+        Some(self.baseline_us?.max(BASELINE_MIN_US) * self.slowdown_percent / 100)
     }
 
     pub(super) fn lease_us(&self) -> u64 {
@@ -92,7 +95,7 @@ impl Limit {
             .allowed_us()
             .map_or(PERIOD_MAX_US, |allowed_us| 2 * allowed_us);
         self.period.samples += 1;
-        self.period.sum_us += latency_us.clamp(BASELINE_MIN_US, cap_us);
+        self.period.sum_us += latency_us.clamp(SAMPLE_MIN_US, cap_us);
     }
 
     pub(super) fn is_due(&self, now_us: u64) -> bool {

@@ -174,6 +174,17 @@ fn flood_keeps_half_its_rate_and_at_most_triples_the_latency_of_another_tenant()
 }
 
 #[test]
+fn flood_is_not_throttled_below_a_latency_that_others_hardly_notice() {
+    let mut limit = Limit::new(200);
+    for (second, in_flight, latency_us) in [(1, 1, 500), (2, WINDOW_IDLE, 4_000)] {
+        limit.observe(in_flight);
+        limit.sample(second * SECOND_US, latency_us);
+        limit.adjust(second * SECOND_US, false);
+    }
+    assert_eq!(limit.window(), WINDOW_IDLE);
+}
+
+#[test]
 fn tenant_is_limited_only_while_another_is_active() {
     let (mut model, mut unlimited) = (Model::new(0), Model::new(0));
     unlimited.fairness = None;
