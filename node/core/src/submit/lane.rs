@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::backoff::Backoff;
 use crate::conversation::{Entry, EntryKind, KnownEntry, Operation, RoomOperation, Submission};
 use crate::id::{NodeName, Seq, Tenure};
 use crate::submit::{Answer, Config, Effect, LaneId, LaneStamp, Outcome};
@@ -42,6 +43,8 @@ pub(super) struct Lane {
     pub(super) attempt: u64,
     /// Openings since the last response with an outcome.
     pub(super) fruitless: u32,
+    /// Stalls since then.
+    stalls: u32,
     pub(super) last_used: Moment,
     pub(super) session_closed: bool,
 }
@@ -57,6 +60,7 @@ impl Lane {
             first_index: 0,
             attempt: 0,
             fruitless: 0,
+            stalls: 0,
             last_used: now,
             session_closed: false,
         }
@@ -131,14 +135,16 @@ impl Lane {
         self.sent = self.pending.len();
     }
 
-    /// Handles a busy response to `index`, by resending from there after a delay.
+    /// Handles a busy response to `index`, by resending from there after a backoff.
     pub(super) fn stall(&mut self, now: Moment, index: u32, config: &Config) {
         let place = index.wrapping_sub(self.first_index) as usize;
         if let Stage::Open { stalled_until, .. } = &mut self.stage
             && place < self.sent
         {
             self.sent = place;
-            *stalled_until = Some(now.plus_ms(config.retry_min_ms));
+            let backoff = Backoff::from_millis(config.retry_min_ms, config.retry_max_ms);
+            *stalled_until = Some(now.plus_ms(backoff.delay_ms(self.stalls)));
+            self.stalls = self.stalls.saturating_add(1);
         }
     }
 
@@ -166,7 +172,7 @@ impl Lane {
         let submission = self.pending.pop_front()?;
         self.sent -= 1;
         self.first_index = self.first_index.wrapping_add(1);
-        self.fruitless = 0;
+        (self.fruitless, self.stalls) = (0, 0);
         if let Stage::Open { answer_by, .. } = &mut self.stage {
             *answer_by = now.plus_ms(config.answer_timeout_ms);
         }

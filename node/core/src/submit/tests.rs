@@ -186,6 +186,27 @@ fn submission_to_a_busy_home_is_resent_after_a_delay() {
 }
 
 #[test]
+fn resends_to_a_busy_home_back_off_until_a_message_is_stored() {
+    let mut rig = Rig::new(Config::default());
+    let (_, attempt) = opening(&rig.submit(1));
+    rig.submit(2);
+    rig.opened("n0", attempt);
+    let delay_ms = |rig: &mut Rig, index| {
+        rig.answer(attempt, index, Answer::Busy);
+        let delay_ms = rig.submitter.deadline().unwrap().0 - rig.now;
+        rig.now += delay_ms;
+        rig.event(Event::Timer);
+        delay_ms
+    };
+    assert_eq!(
+        [0; 7].map(|index| delay_ms(&mut rig, index)),
+        [50, 100, 200, 400, 800, 1_000, 1_000]
+    );
+    rig.stored(attempt, 0, 1);
+    assert_eq!(delay_ms(&mut rig, 1), 50);
+}
+
+#[test]
 fn lane_reopens_after_a_timeout() {
     let mut rig = Rig::new(Config::default());
     let (_, first) = opening(&rig.submit(1));
