@@ -1,5 +1,6 @@
 //! The caches that the databases' [journals](tim_core::journal) keep current.
 
+use crate::capacity::cache_bytes;
 use crate::expiring::ExpiringCache;
 use parking_lot::RwLock;
 use std::hash::Hash;
@@ -41,9 +42,11 @@ pub(crate) struct RowCache<K, V>(ExpiringCache<K, (Stamp, u32, V)>);
 
 impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> RowCache<K, V> {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self(ExpiringCache::weighted(bytes_max, CACHED_FOR, |(_, bytes, _)| {
-            *bytes
-        }))
+        Self(ExpiringCache::weighted(
+            cache_bytes(bytes_max),
+            CACHED_FOR,
+            |(_, bytes, _)| *bytes,
+        ))
     }
 
     pub(crate) fn get(&self, changes: Changes<'_>, key: &K, id: &[u8]) -> Option<V> {

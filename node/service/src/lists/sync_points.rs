@@ -6,6 +6,7 @@ use tim_core::inbox::Key;
 use tim_core::journal::{Kind, Stamp, member_key};
 use tim_core::placement;
 use tim_core::time::Moment;
+use tim_node_runtime::capacity::cache_bytes;
 use tim_node_runtime::change_feed::{CACHED_FOR, Changes};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::{clock, random};
@@ -79,9 +80,11 @@ pub(super) struct SyncPoints(ExpiringCache<Owner, Arc<[(u64, SyncPoint)]>>);
 
 impl Default for SyncPoints {
     fn default() -> Self {
-        Self(ExpiringCache::weighted(CACHE_BYTES_MAX, CACHED_FOR, |points| {
-            u32::try_from(memory_bytes(points)).unwrap_or(u32::MAX)
-        }))
+        Self(ExpiringCache::weighted(
+            cache_bytes(CACHE_BYTES_MAX),
+            CACHED_FOR,
+            |points| u32::try_from(memory_bytes(points)).unwrap_or(u32::MAX),
+        ))
     }
 }
 

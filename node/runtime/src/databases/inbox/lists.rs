@@ -1,5 +1,6 @@
 //! Reads and caches accounts' lists of conversations. A login's search shares its list with the session's first sync.
 
+use crate::capacity::cache_bytes;
 use crate::change_feed::Changes;
 use crate::databases::Databases;
 use moka::policy::EvictionPolicy;
@@ -43,7 +44,7 @@ impl Default for ListCache {
             u32::try_from(ENTRY_BYTES + list.memory_bytes()).unwrap_or(u32::MAX)
         };
         let lists = Cache::builder()
-            .max_capacity(CACHE_BYTES_MAX)
+            .max_capacity(cache_bytes(CACHE_BYTES_MAX))
             .weigher(weight)
             // The default policy would reject a long list in favour of many short ones.
             .eviction_policy(EvictionPolicy::lru())
