@@ -60,6 +60,7 @@ pub enum Feature {
     /// A node can hold a fraction of a database's homes.
     WeightedHomes,
     /// Every rewind has a record, so it ends only the repartitions of the databases that it involves.
+    /// The ID of a lost account is reserved without a tombstone.
     RewindRecords,
 }
 

@@ -233,6 +233,7 @@ impl Lists {
             let contact = match (&listed.what, summary.relationship) {
                 (Listed::Direct(peer), Relationship::Direct(relations)) => {
                     Some(match Contact::of(relations, account, peer) {
+                        _ if self.runtime.databases.is_lost(peer) => Contact::Unrelated,
                         Contact::Unrelated
                             if friends.as_ref().is_some_and(|friends| friends.contains(peer)) =>
                         {

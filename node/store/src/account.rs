@@ -56,7 +56,7 @@ pub struct Account {
 }
 
 /// A value that rises whenever an account's access is revoked. A session or login token records the stamp under which it was
-/// granted and is revoked once the account has a higher one. Stamps are only compared with each other, never with a clock.
+/// granted and is revoked once the account has a higher one. No clock takes part in that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityStamp(i64);
 
@@ -64,6 +64,12 @@ impl SecurityStamp {
     /// Includes the creation time, so that an external ID that is deleted and returns does not revive its old tokens.
     fn of(created_ns: i64, revoked_ms: i64) -> Self {
         Self(revoked_ms.max(created_ns / 1_000_000))
+    }
+
+    /// Returns whether it seems to date from after a Unix time in seconds. Clocks differ, so this must not grant access.
+    #[must_use]
+    pub fn is_after(self, seconds: u64) -> bool {
+        self.0 / 1_000 > seconds.cast_signed()
     }
 }
 
@@ -104,7 +110,7 @@ impl AccountRow {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Created {
     New,
-    /// The ID belongs to an existing or deleted account. Nothing was changed.
+    /// The ID belongs to an existing, deleted or lost account. Nothing was changed.
     Exists,
 }
 
@@ -180,6 +186,10 @@ impl Database {
                 .await?;
             if transaction.rewind_epoch() > 0 && account.password_hash != ADDRESS_CREDENTIAL {
                 transaction.check_repaired().await?;
+                // An account without a password comes from an issuer, which gives an ID to the same person again.
+                if !account.password_hash.is_empty() && transaction.is_reserved(&account.id).await? {
+                    return Ok(Created::Exists);
+                }
             }
             let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
             if made == 1 {

@@ -21,6 +21,7 @@
 
 mod entries;
 mod freed_id;
+mod lost;
 mod marker;
 mod removal;
 mod room;
@@ -179,12 +180,16 @@ impl Transaction {
         let rows = self
             .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, values)
             .await?;
-        if let Some(row) = rows.first() {
-            let mut begun = self.database.deletion(row, 0)?;
-            let version = row.try_get_by_index::<i64>(3).map_err(error)?;
+        let task_version = rows.first().map_or(Ok(0), |row| row.try_get_by_index::<i64>(3));
+        let task_version = task_version.map_err(error)? + 1;
+        let task = rows
+            .first()
+            .map(|row| self.database.deletion(row, 0))
+            .transpose()?;
+        if let Some(mut begun) = task.filter(|task| !task.is_reservation()) {
             if wanted.sent > begun.sent {
                 begun.sent = wanted.sent;
-                self.write_deletion(slot, &key, &begun, version + 1).await?;
+                self.write_deletion(slot, &key, &begun, task_version).await?;
                 if self.database.account_writer().is_some() {
                     let version = account.map_or(1, |(version, _)| version + 1);
                     self.write_tombstone(&begun, version, informed).await?;
@@ -199,7 +204,7 @@ impl Transaction {
             Some((version, _)) => version + 1,
         };
         self.write_tombstone(wanted, version, informed).await?;
-        self.write_deletion(slot, &key, wanted, 1).await?;
+        self.write_deletion(slot, &key, wanted, task_version).await?;
         Ok(Some(wanted.clone()))
     }
 
@@ -290,7 +295,7 @@ impl Transaction {
         let mut values = Vec::new();
         let served = self.and_served(&mut values).await?;
         let text = format!(
-            "SELECT slot, account, begun_ms, sealed FROM tim_account_deletion WHERE 1 = 1{served} \
+            "SELECT slot, account, begun_ms, sealed FROM tim_account_deletion WHERE begun_ms >= 0{served} \
              ORDER BY slot, account LIMIT {MAX_LISTED_DELETIONS}"
         );
         let rows = self

@@ -32,6 +32,7 @@ mod import;
 mod inbox;
 mod invitation_codes;
 mod live;
+mod lost_accounts;
 mod mailboxes;
 mod manager;
 mod map;
@@ -141,6 +142,7 @@ pub struct Databases {
     /// Limits concurrent member lists of large rooms.
     long_lists: Semaphore,
     lists: inbox::ListCache,
+    lost: ArcSwap<lost_accounts::Lost>,
     memberships: memberships::Caches,
     tenants: tenants::Tenants,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
@@ -219,6 +221,7 @@ impl Databases {
             stats: StatsCache::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
+            lost: ArcSwap::default(),
             memberships: memberships::Caches::default(),
             tenants: tenants::Tenants::new(false),
             queues: parking_lot::RwLock::default(),

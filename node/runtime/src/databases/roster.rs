@@ -34,11 +34,11 @@ impl Acquaintance {
 
 impl Databases {
     /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is a
-    /// superset of the contacts: the relations in the conversations are authoritative. Suspended ones are omitted.
+    /// superset of the contacts: the relations in the conversations are authoritative. Suspended and lost ones are omitted.
     #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
         let mut listed = self.listed(account).await?;
-        listed.retain(|listed| matches!(listed.what, Listed::Direct(_)));
+        listed.retain(|listed| matches!(&listed.what, Listed::Direct(peer) if !self.is_lost(peer)));
         let listed = self.active_in_list(account, listed).await?;
         let (peers, conversations): (Vec<AccountId>, Vec<ConversationId>) = listed
             .into_iter()

@@ -25,6 +25,9 @@ impl AccessControl {
             return Err(Refusal::OwnAccount.into());
         }
         self.check_pair(sender, to)?;
+        if self.runtime.databases.is_lost(to) {
+            return Err(Refusal::NotFriends.into());
+        }
         // Other clusters accept content only from friends, whatever this cluster's policy is.
         if self.accounts.is_address(sender) {
             return Ok(false);

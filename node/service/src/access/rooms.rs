@@ -85,11 +85,11 @@ impl AccessControl {
         }
         let count = self.room_of_member(room, viewer).await?.members;
         let _turn = self.runtime.databases.member_list_permit(count).await;
-        Ok(self
-            .runtime
-            .databases
-            .room_accounts(room, &[Standing::MEMBER])
-            .await?)
+        let databases = &self.runtime.databases;
+        let mut members = databases.room_accounts(room, &[Standing::MEMBER]).await?;
+        // Not in `room_accounts`: the founder of an encrypted room would sign a member list without them.
+        members.retain(|member| !databases.is_lost(member));
+        Ok(members)
     }
 
     /// Returns the accounts banned from a room. A viewer who does not manage the room sees none.

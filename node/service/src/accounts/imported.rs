@@ -110,6 +110,15 @@ impl Accounts {
             domain: name.domain().map(str::to_owned),
         };
         let created = self.create_account(&made).await?;
+        if created == Created::Exists
+            && self.runtime.databases.account_row(&made.id).await? == tim_store::AccountRow::Missing
+        {
+            let detail = "the ID is reserved for a lost account until the rewind is acknowledged".to_owned();
+            return Err(Error::Unavailable(
+                &tim_catalogue::storage::REWIND_UNCONFIRMED,
+                detail,
+            ));
+        }
         if created == Created::Exists && self.is_taken(name).await? {
             return Err(super::parameters(
                 "name: another name has the same account ID; choose a different one",

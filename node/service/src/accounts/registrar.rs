@@ -105,8 +105,8 @@ impl Accounts {
         };
         let created = self.runtime.databases.create_account(&account).await?;
         let record = self.runtime.databases.account_record(&account.id).await?;
-        let record =
-            record.ok_or_else(|| Report::new(&causes::REGISTRAR_UNAVAILABLE, "the commit was lost"))?;
+        let observed = "the commit was lost, or the name is reserved until a rewind is confirmed";
+        let record = record.ok_or_else(|| Report::new(&causes::REGISTRAR_UNAVAILABLE, observed))?;
         // The time and the salted hash identify the request.
         let is_retry = |found: &LiveAccount| {
             found.stamps.created_ns() == account.created_ns && found.password_hash == account.password_hash

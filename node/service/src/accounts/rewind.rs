@@ -1,10 +1,12 @@
 //! Repairs accounts after a rewind, which can take an account's database further back than those of its conversations.
 //!
 //! One node scans the conversations that changed since then. The first pass adds each to the lists of its accounts. If one of them no
-//! longer exists, a second pass deletes it, which detaches everything in its list. Accounts cannot be created until both have ended.
-//! Every step is idempotent, so another node starts from the beginning.
+//! longer exists, a second pass reserves its ID. Accounts cannot be created until both have ended. Every step is idempotent, so
+//! another node starts from the beginning. The scan only adds rows: lost accounts are deleted once the rewind is confirmed.
 
-use super::{Accounts, deletion};
+mod lost;
+
+use super::Accounts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,9 +43,13 @@ struct Scan {
     recorded: Instant,
 }
 
-/// Runs the repairs that this node owns, until the process ends.
+/// Runs the repairs that this node owns, and follows their lost accounts, until the process ends.
 #[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
+    tokio::join!(Box::pin(run_scans(&accounts)), Box::pin(lost::follow(&accounts)));
+}
+
+async fn run_scans(accounts: &Accounts) {
     let runtime = &accounts.runtime;
     let mut rewinds = runtime.databases.store().rewinds();
     loop {
@@ -57,7 +63,7 @@ pub async fn run(accounts: Arc<Accounts>) {
         while let Some(repair) = owned(runtime).filter(|now| now.epoch == repair.epoch) {
             // A database that has joined the epoch meanwhile can have an earlier start.
             scan.take_if(|scan: &mut Scan| scan.repair.since_ms > repair.since_ms);
-            match Box::pin(scan.get_or_insert_with(|| Scan::new(repair)).advance(&accounts)).await {
+            match Box::pin(scan.get_or_insert_with(|| Scan::new(repair)).advance(accounts)).await {
                 Ok(()) => {}
                 Err(report) => {
                     tracing::debug!(%report, "the repair after a rewind waits");
@@ -129,7 +135,7 @@ impl Scan {
             self.unidentified += page.unidentified;
         } else {
             for account in &lost {
-                deletion::begin_lost(accounts, account).await?;
+                databases.reserve_lost(account).await?;
             }
         }
         self.position = page.next;

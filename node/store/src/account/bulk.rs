@@ -32,6 +32,13 @@ impl Database {
                 .narrow(accounts.iter().map(|(account, _)| account.id.as_bytes()));
             if transaction.rewind_epoch() > 0 {
                 transaction.check_repaired().await?;
+                for (account, _) in accounts {
+                    // An import would go on to attach its rows to the lost account.
+                    if transaction.is_reserved(&account.id).await? {
+                        transaction.check_absence_trusted()?;
+                        return Err(StoreError::RepairPending);
+                    }
+                }
             }
             let mut new = Vec::new();
             for (row, admitted) in rows.iter().zip(&admitted) {

@@ -271,7 +271,7 @@ pub(crate) static ACCOUNT_BLOCK: Table = Table {
     unique: &[],
 };
 
-/// The encrypted task of each pending account deletion.
+/// The encrypted task of each pending account deletion. With a negative `begun_ms`, it only reserves the ID of a lost account.
 pub(crate) static ACCOUNT_DELETION: Table = Table {
     name: "tim_account_deletion",
     code: 21,

@@ -59,20 +59,6 @@ pub async fn begin(
     Ok(Some(Begun { deletion, untold }))
 }
 
-/// Begins to remove what an account that a rewind has lost has left in other databases. Its messages stay.
-pub(super) async fn begin_lost(accounts: &Accounts, account: &AccountId) -> Result<(), Report> {
-    let wanted = Deletion {
-        account: account.clone(),
-        begun_ms: clock::wall_ms(),
-        sent: SentMessages::Kept,
-        foreign: false,
-        is_lost: true,
-    };
-    accounts.runtime.databases.begin_deletion(&wanted, true).await?;
-    blocks::notify_deleted(accounts, account).await;
-    Ok(())
-}
-
 /// Writes the task without notifying the nodes.
 pub(super) async fn record(
     accounts: &Accounts,

@@ -1,0 +1,142 @@
+//! The accounts that an unconfirmed rewind has lost, and the IDs that were given out meanwhile.
+
+use super::Databases;
+use super::forward::forward;
+use crate::clock;
+use std::collections::HashSet;
+use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, DatabaseName};
+use tim_store::{Account, RareRows};
+
+/// The most lost accounts of one database that are listed and hidden. All are reserved and counted.
+const LISTED_MAX: usize = 100_000;
+/// How long a witness is kept: 90 days.
+const WITNESS_LIFETIME_MS: i64 = 90 * 86_400_000;
+/// The keys that are tried to find one in another database.
+const WITNESS_KEYS: u16 = 1_024;
+
+/// A node's copy of the reservations.
+#[derive(Debug, Default)]
+pub(super) struct Lost {
+    /// It is void under any other rewind epoch.
+    epoch: u64,
+    count: u64,
+    accounts: HashSet<AccountId>,
+}
+
+forward! {
+    pub fn reserve_lost(account: &AccountId) -> () => write(account.as_bytes());
+    pub fn delete_lost(account: &AccountId, now_ms: i64) -> bool => write(account.as_bytes());
+    pub fn reserved_accounts(name: &DatabaseName, rewind_epoch: u64, limit: usize) -> Vec<AccountId> => read_database;
+    fn count_lost(name: &DatabaseName) -> u64 => read_database;
+    fn lost_accounts(name: &DatabaseName, limit: usize) -> Vec<AccountId> => read_database;
+}
+
+impl Databases {
+    /// Returns whether an account is hidden because an unconfirmed rewind has lost it. Needs no read.
+    pub fn is_lost(&self, account: &AccountId) -> bool {
+        let lost = self.lost.load();
+        lost.accounts.contains(account) && lost.epoch == self.rewind_epoch() && !self.trusts_absence()
+    }
+
+    /// Returns the number of lost accounts, or `None` until they have been counted after the latest rewind's repair.
+    pub fn lost_count(&self) -> Option<u64> {
+        let lost = self.lost.load();
+        (lost.epoch == self.rewind_epoch()).then_some(lost.count)
+    }
+
+    /// Reads the lost accounts, sorted by ID.
+    #[crate::boxed]
+    pub async fn list_lost(&self) -> Result<Vec<AccountId>, Report> {
+        let (map, mut all) = (self.map(), Vec::new());
+        for name in map.databases() {
+            all.extend(self.lost_accounts(name, LISTED_MAX).await?);
+        }
+        all.sort_unstable();
+        Ok(all)
+    }
+
+    /// Updates the node's copy, once the repair of `epoch` is complete. From then on the reservations only become fewer.
+    #[crate::boxed]
+    pub async fn refresh_lost(&self, epoch: u64) -> Result<(), Report> {
+        let (map, known, mut count) = (self.map(), self.lost_count(), 0);
+        for name in map.databases() {
+            if known != Some(0) || self.may_have(name, RareRows::Deletions) {
+                count += self.count_lost(name).await?;
+            }
+        }
+        if known != Some(count) {
+            let accounts = match count == 0 || self.trusts_absence() {
+                true => HashSet::new(),
+                false => self.list_lost().await?.into_iter().collect(),
+            };
+            self.lost.store(Arc::new(Lost {
+                epoch,
+                count,
+                accounts,
+            }));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the database that holds an ID has an unconfirmed rewind, so that its rows may be outdated.
+    pub fn is_in_doubt(&self, id: &[u8]) -> bool {
+        if self.trusts_absence() {
+            return false;
+        }
+        let (name, ledger) = (self.place(id).0, self.store.rewind_summary().ledger);
+        ledger.unconfirmed().any(|record| record.database == name)
+    }
+
+    /// Records an account's creation time in another database than its own. The row is a token that no client can present.
+    #[crate::boxed]
+    pub async fn put_witness(&self, account: &Account) -> Result<(), Report> {
+        let Some(key) = &self.witness_key(&account.id) else {
+            return Ok(());
+        };
+        let (created, expires_ms) = (
+            &account.created_ns.to_be_bytes(),
+            clock::wall_ms() + WITNESS_LIFETIME_MS,
+        );
+        self.at(key, true, move |database, epoch| async move {
+            database.put_token(epoch, key, created, expires_ms).await
+        })
+        .await
+    }
+
+    /// Returns the creation time that [`Self::put_witness`] has recorded, in Unix nanoseconds.
+    #[crate::boxed]
+    pub async fn witness(&self, account: &AccountId) -> Result<Option<i64>, Report> {
+        let Some(key) = &self.witness_key(account) else {
+            return Ok(None);
+        };
+        let found = self.at(key, false, move |database, epoch| async move {
+            database.find_token(epoch, key, clock::wall_ms()).await
+        });
+        Ok(found
+            .await?
+            .and_then(|bytes| bytes.try_into().ok())
+            .map(i64::from_be_bytes))
+    }
+
+    /// Makes [`Self::witness`] find nothing.
+    #[crate::boxed]
+    pub async fn dismiss_witness(&self, account: &AccountId) -> Result<(), Report> {
+        let Some(key) = &self.witness_key(account) else {
+            return Ok(());
+        };
+        let taken = self.at(key, true, move |database, epoch| async move {
+            database.take_token(epoch, key, clock::wall_ms()).await
+        });
+        taken.await.map(drop)
+    }
+
+    /// The key is stable, because a database with an unconfirmed rewind is not repartitioned.
+    fn witness_key(&self, account: &AccountId) -> Option<Vec<u8>> {
+        let own = self.place(account.as_bytes()).0;
+        let key = |number: u16| [&b"witness\0"[..], &number.to_be_bytes()[..], account.as_bytes()].concat();
+        self.map().databases().into_iter().nth(1)?;
+        (0..WITNESS_KEYS).map(key).find(|key| self.place(key).0 != own)
+    }
+}
