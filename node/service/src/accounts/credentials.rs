@@ -254,7 +254,7 @@ impl Accounts {
             .device_access(account)
             .await?
             .ok_or(Error::NoSuchAccount)?;
-        if granted.is_some_and(|granted| granted < access.stamp) {
+        if granted.is_some_and(|granted| granted != access.stamp) {
             return Err(Error::WrongToken);
         }
         let (token, now_ms) = (

@@ -36,6 +36,8 @@ struct Entry {
     is_changing_password: bool,
     /// Whether its stamp has been compared since the login. A revocation can overtake a login.
     is_checked: bool,
+    /// Whether its stamp is newer than an unconfirmed rewind. In the newer database, the ID may have another owner.
+    is_provisional: bool,
     token: TokenUse,
     proof: Proof,
     /// The class of the device whose ID the login gave.
@@ -94,6 +96,7 @@ impl Grants {
             stamp,
             is_changing_password: false,
             is_checked: false,
+            is_provisional: false,
             token: TokenUse::None,
             proof,
             named,
@@ -114,6 +117,18 @@ impl Grants {
             }
         }
         due
+    }
+
+    pub(super) fn mark_provisional(&self, grant: &Grant) {
+        if let Some(entry) = self.entries.lock().get_mut(&grant.session) {
+            entry.is_provisional = true;
+        }
+    }
+
+    pub(super) fn provisional(&self) -> Vec<SessionId> {
+        let entries = self.entries.lock();
+        let marked = entries.iter().filter(|(_, entry)| entry.is_provisional);
+        marked.map(|(session, _)| *session).collect()
     }
 
     /// Makes sessions due again after a failed check.

@@ -4,7 +4,7 @@ use super::credentials::BOT_PREFIX;
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
 use super::token_sessions::Presented;
-use super::{Requester, Verified, devices, revocation};
+use super::{Requester, Verified, contested, devices, revocation};
 use crate::accounts::Accounts;
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
@@ -191,6 +191,7 @@ async fn by_password(
 
 /// Fails if the account is blocked, or is an address without a valid owner.
 async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
+    contested::check_login(&accounts.runtime, account).await?;
     let mut blocked = accounts.runtime.databases.blocked_until(account).await?;
     if blocked.is_some() && accounts.replicates() {
         // Another data centre may have lifted the block. If it does not respond, the block stands.
@@ -243,6 +244,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         proof,
         device.is_explicit().then_some(class),
     );
+    revocation::mark_if_provisional(accounts, &account, &grant, stamp);
     if let Some(token) = &token {
         Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;
     }

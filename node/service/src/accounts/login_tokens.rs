@@ -152,7 +152,7 @@ impl Accounts {
             // Not claimed yet, so the client can retry after a wrong name, a rate limit or a database outage.
             token: Some(Presented {
                 token,
-                is_revoked: state.stamp.is_some_and(|stamp| stamp < current),
+                is_revoked: state.stamp.is_some_and(|stamp| stamp != current),
                 previous: state.holder,
             }),
         }))

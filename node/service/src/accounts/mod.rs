@@ -6,6 +6,7 @@ pub mod blocks;
 pub(crate) mod bots;
 pub(crate) mod bulk;
 mod callback;
+pub mod contested;
 pub mod credentials;
 pub mod deletion;
 mod devices;

@@ -1,6 +1,6 @@
 //! The registrar: the one data centre that creates accounts, so that a name is given out once.
 
-use super::{Accounts, replication};
+use super::{Accounts, contested, replication};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use std::error::Error as _;
@@ -44,7 +44,7 @@ impl Accounts {
             Some(data_centers) if !is_registrar(data_centers) => {
                 Box::pin(self.create_at_registrar(data_centers, account)).await
             }
-            _ => Ok(self.runtime.databases.create_account(account).await?),
+            _ => Ok(contested::create_witnessed(&self.runtime, account).await?),
         }
     }
 
@@ -103,7 +103,7 @@ impl Accounts {
             name: new.name,
             domain: new.domain.clone(),
         };
-        let created = self.runtime.databases.create_account(&account).await?;
+        let created = contested::create_witnessed(&self.runtime, &account).await?;
         let record = self.runtime.databases.account_record(&account.id).await?;
         let observed = "the commit was lost, or the name is reserved until a rewind is confirmed";
         let record = record.ok_or_else(|| Report::new(&causes::REGISTRAR_UNAVAILABLE, observed))?;

@@ -4,6 +4,7 @@
 //! are checked against the stamp when they are presented. For nodes that missed the notification, a session is checked
 //! after its login and after the journal has marked its account.
 
+use super::grants::Grant;
 use super::online::{self, LoggedOut};
 use crate::accounts::Accounts;
 use crate::error::Error;
@@ -56,6 +57,19 @@ pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedO
     Ok(ended)
 }
 
+/// Makes the next rewind close a session without a query, which a delivery to the ID's first owner could overtake.
+pub(super) fn mark_if_provisional(
+    accounts: &Accounts,
+    account: &AccountId,
+    grant: &Grant,
+    stamp: SecurityStamp,
+) {
+    let databases = &accounts.runtime.databases;
+    if databases.is_in_doubt(account.as_bytes()) && stamp.is_after(databases.rewind_epoch()) {
+        accounts.grants.mark_provisional(grant);
+    }
+}
+
 /// Closes sessions whose revocation this node missed, or whose account or device a rewind has lost, until the process ends.
 #[crate::boxed]
 pub async fn follow(accounts: Arc<Accounts>) {
@@ -70,6 +84,12 @@ pub async fn follow(accounts: Arc<Accounts>) {
             CHECK_INTERVAL_MS
         });
         if let Ok(Ok(())) = tokio::time::timeout(Duration::from_millis(wait_ms), rewinds.changed()).await {
+            for session in accounts.grants.provisional() {
+                let _ = accounts
+                    .runtime
+                    .sessions
+                    .post(session, Input::Close(CloseReason::TryLater));
+            }
             accounts.forget_all();
             is_rewound = true;
         }
@@ -118,14 +138,20 @@ async fn close_lost_devices(accounts: &Accounts, sessions: &[(SessionId, Account
 
 async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
     let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();
+    // Before the query, so that only a rewind can make the stored stamp the lower one.
+    let granted = Vec::from_iter(
+        sessions
+            .iter()
+            .map(|(session, _)| accounts.grants.stamp(*session)),
+    );
     let stamps = accounts.runtime.databases.security_stamps(&ids).await?;
-    for ((session, account), stamp) in sessions.iter().zip(stamps) {
+    for (((session, account), stamp), granted) in sessions.iter().zip(stamps).zip(granted) {
         if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp))
             || (accounts.is_address(account) && !accounts.has_valid_owner(account).await?)
         {
             // It may have closed in the meantime.
             let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
-        } else if stamp.is_none()
+        } else if stamp < granted
             && accounts.runtime.databases.rewind_epoch() > 0
             && !accounts.users.are_external()
         {

@@ -6,7 +6,7 @@
 
 mod lost;
 
-use super::Accounts;
+use super::{Accounts, contested};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -130,6 +130,7 @@ impl Scan {
         let page = databases.changed_conversations(&self.position, since_ns).await?;
         let lost = lost_among(accounts, &page.found).await?;
         if self.pass == Pass::Lists {
+            contested::block_among(accounts, self.position.slot(), &page.found).await?;
             list(&accounts.runtime, page.found).await?;
             self.has_lost_accounts |= !lost.is_empty();
             self.unidentified += page.unidentified;
