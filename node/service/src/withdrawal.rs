@@ -9,7 +9,7 @@ use crate::principal::Principal;
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tim_catalogue::{Report, node};
+use tim_catalogue::{Report, node, storage};
 use tim_core::conversation::{Invitation, Rank, Refusal, Room, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
@@ -53,11 +53,26 @@ async fn is_valid(runtime: &Runtime, room: &Room, invitation: &Invitation) -> Re
     };
     let (databases, invitee) = (&runtime.databases, std::slice::from_ref(&invitation.invitee));
     let row = databases.room_member(&room.id, inviter).await?;
-    let has_ended = row.is_some_and(|row| row.standing.is_banned())
-        || databases.is_deleted(inviter).await?
+    if row.is_some_and(|row| row.standing.is_banned()) {
+        return Ok(false);
+    }
+    let is_in_doubt = if databases.is_deleted(inviter).await?
         || (!invitation.by_administrator && databases.blocked_until(inviter).await?.is_some())
-        || !databases.blockers_of(inviter, invitee).await?.is_empty();
-    Ok(!has_ended)
+    {
+        databases.is_in_doubt(inviter.as_bytes())
+    } else if databases.blockers_of(inviter, invitee).await?.is_empty() {
+        return Ok(true);
+    } else {
+        databases.is_in_doubt(&placement::direct_conversation(inviter, &invitation.invitee).0)
+    };
+    // An old copy can hold a block that was lifted long ago.
+    match is_in_doubt && !databases.is_in_doubt(&placement::room_conversation(&room.id).0) {
+        true => Err(Report::new(
+            &storage::REWIND_UNCONFIRMED,
+            "the invitation cannot be checked; decline it, or try again later",
+        )),
+        false => Ok(false),
+    }
 }
 
 /// Withdraws the invitations that `invitee` has from `inviter`.

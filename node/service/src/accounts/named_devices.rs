@@ -128,7 +128,9 @@ impl LoginDevice {
         let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await?;
         let assigned = assigned.ok_or(Error::WrongPassword)??;
         devices::log_out_classes(runtime, account, &assigned.evicted).await;
-        if assigned.is_reused && runtime.session_cursors.of(assigned.class) == assigned.class {
+        // In a newer database, the class may belong to a device that still needs its cursors.
+        let is_free = assigned.is_reused && !runtime.databases.is_in_doubt(account.as_bytes());
+        if is_free && runtime.session_cursors.of(assigned.class) == assigned.class {
             let reset = Box::pin(runtime.databases.reset_cursors(account, assigned.class));
             if !matches!(tokio::time::timeout(RESET_TIMEOUT, reset).await, Ok(Ok(()))) {
                 tracing::debug!("a new device may receive old messages, because its cursors were not reset");
