@@ -275,11 +275,18 @@ fn formats(node: &Arc<Layers>) {
 }
 
 fn rewind(node: &Arc<Layers>) {
-    let epoch = |node: &Layers| Rewind::of(&node.databases).map_or(0, |rewind| rewind.epoch);
+    let epoch = |node: &Layers| Rewind::of(&node.runtime).map_or(0, |rewind| rewind.epoch);
     observe_u64(&names::REWIND_EPOCH, one(node, epoch));
     fractional(node, &names::REWIND_REPAIR_PROGRESS, |node| {
-        Rewind::of(&node.databases).map_or(1.0, |rewind| rewind.repair_progress)
+        Rewind::of(&node.runtime).map_or(1.0, |rewind| rewind.repair_progress)
     });
+    let open = |node: &Layers| {
+        let now_seconds = tim_environment::clock::unix_time().as_secs();
+        u64::from(Rewind::of(&node.runtime).is_some_and(|rewind| rewind.is_open(now_seconds)))
+    };
+    observe_u64(&names::REWIND_OPEN, one(node, open));
+    let lost = |node: &Layers| node.databases.lost_count().unwrap_or(0);
+    observe_u64(&names::REWIND_LOST_ACCOUNTS, one(node, lost));
     let missing = |node: &Layers| node.databases.missing_ranges().len() as u64;
     observe_u64(&names::PARTITION_MISSING, one(node, missing));
 }

@@ -8,12 +8,13 @@ use crate::layers::Layers;
 use crate::status::{Rewind, Status as NodeStatus};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, node as node_causes};
+use tim_catalogue::{Report, command_line, node as node_causes};
 use tim_cluster::control::{RecoverError, RemoveError};
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::clock;
 use tim_node_service::accounts::blocks;
 use tim_node_service::accounts::blocks::BlockError;
+use tim_node_service::rewinds::{self, Refused};
 use tim_proto::control::v1 as api;
 use tim_proto::control::v1::node_control_server::{NodeControl, NodeControlServer};
 use tonic::{Request, Response, Status};
@@ -30,6 +31,16 @@ fn cause(report: &Report) -> api::Cause {
         code: report.cause().code.to_owned(),
         detail: report.observed().to_owned(),
     }
+}
+
+fn rewind_reply(refusal: Option<Refused>) -> Response<api::RewindReply> {
+    let report = refusal.map(|refusal| match refusal {
+        Refused::Database(report) => report,
+        Refused::Invalid(..) => Report::new(&command_line::USAGE, refusal.to_string()),
+    });
+    Response::new(api::RewindReply {
+        cause: report.as_ref().map(cause),
+    })
 }
 
 fn node_state(word: &str) -> api::NodeState {
@@ -239,6 +250,23 @@ impl NodeControl for Control {
         Ok(Response::new(api::RecoverControlGroupReply {
             cause: report.as_ref().map(cause),
         }))
+    }
+
+    async fn acknowledge_rewind(
+        &self,
+        request: Request<api::AcknowledgeRewindRequest>,
+    ) -> Result<Response<api::RewindReply>, Status> {
+        let outcome = rewinds::acknowledge(&self.0.runtime, request.into_inner().epoch).await;
+        Ok(rewind_reply(outcome.err()))
+    }
+
+    async fn announce_switchover(
+        &self,
+        request: Request<api::AnnounceSwitchoverRequest>,
+    ) -> Result<Response<api::RewindReply>, Status> {
+        let request = request.into_inner();
+        let outcome = rewinds::announce_switchover(&self.0.runtime, &request.database, request.seconds).await;
+        Ok(rewind_reply(outcome.err()))
     }
 
     async fn start_backup(

@@ -331,7 +331,7 @@ impl Status {
             partitions: partitions(node),
             control: control_status(node),
             databases: databases(node),
-            rewind: Rewind::of(&node.databases),
+            rewind: Rewind::of(&node.runtime),
             certificates: certificates(node),
             security: security::Security::of(&node.config),
             drain: drain_status(node),

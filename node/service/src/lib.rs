@@ -35,6 +35,7 @@ mod principal;
 pub mod profiles;
 pub mod push;
 pub mod retention;
+pub mod rewinds;
 mod search;
 mod send;
 mod send_hook;

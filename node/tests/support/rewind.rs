@@ -2,11 +2,12 @@
 //!
 //! A [`Snapshot`] blocks the thread while it works, so no virtual time passes.
 
-use super::{TestCluster, Wait, sqlite, virtual_time};
+use super::{TestCluster, Wait, eventually, operator, sqlite, virtual_time};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
+use tim_proto::control::v1::AcknowledgeRewindRequest;
 use tokio::time::sleep;
 
 const COPY: &str = "copy.db";
@@ -86,29 +87,57 @@ impl TestCluster {
     }
 }
 
-/// Waits until all running nodes have replaced the rewind epoch `previous`, which is 0 at first, the repair is complete, and no
-/// SQLite database has an account to delete. Returns the new epoch.
-///
-/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a [`Wait`].
-pub async fn await_repaired(cluster: &TestCluster, previous: u64) -> u64 {
-    let data = cluster.directory.path().join("data");
+fn running(cluster: &TestCluster) -> Vec<usize> {
+    let all = 0..cluster.nodes.len();
+    all.filter(|index| cluster.nodes[*index].running.is_some())
+        .collect()
+}
+
+/// Waits until all running nodes have replaced the rewind epoch `previous`, which is 0 at first, the repair is complete, and the
+/// lost accounts are hidden. Returns the new epoch.
+pub async fn await_scanned(cluster: &TestCluster, previous: u64) -> u64 {
     let mut wait = Wait::start();
-    let deletions = || sqlite::sum(&data, "SELECT COUNT(*) FROM tim_account_deletion");
     loop {
         let mut rewinds = Vec::new();
-        for index in (0..cluster.nodes.len()).filter(|index| cluster.nodes[*index].running.is_some()) {
+        for index in running(cluster) {
             rewinds.push(Box::pin(cluster.status(index)).await["rewind"].clone());
         }
         let epoch = rewinds[0]["epoch"].as_u64().unwrap_or(previous);
-        let is_repaired = |rewind: &Value| rewind["epoch"] == epoch && rewind["repaired"] == true;
-        if epoch != previous && rewinds.iter().all(is_repaired) && deletions() == 0 {
+        let is_repaired = |rewind: &Value| {
+            rewind["epoch"] == epoch && rewind["repaired"] == true && rewind["lostAccounts"].is_u64()
+        };
+        if epoch != previous && rewinds.iter().all(is_repaired) {
             return epoch;
         }
         assert!(
             wait.continues(),
-            "timed out: the repair of a rewind after epoch {previous}. The nodes report {rewinds:?}, and {} deletions are pending",
-            deletions()
+            "timed out: the repair of a rewind after epoch {previous}. The nodes report {rewinds:?}"
         );
         sleep(Duration::from_millis(200)).await;
     }
+}
+
+/// Acknowledges the latest rewind, and waits until all running nodes know that.
+pub async fn acknowledge(cluster: &TestCluster, epoch: u64) {
+    let mut control = Box::pin(operator::connect(cluster, running(cluster)[0])).await;
+    let reply = control
+        .acknowledge_rewind(AcknowledgeRewindRequest { epoch })
+        .await;
+    assert_eq!(reply.unwrap().into_inner().cause, None);
+    for index in running(cluster) {
+        let is_known = |status: &Value| status["rewind"]["state"] != "unconfirmed";
+        Box::pin(cluster.until_status(index, "the acknowledgement", is_known)).await;
+    }
+}
+
+/// [`await_scanned`] and [`acknowledge`]. It then waits until no SQLite database has an account to delete.
+///
+/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a [`Wait`].
+pub async fn await_repaired(cluster: &TestCluster, previous: u64) -> u64 {
+    let epoch = await_scanned(cluster, previous).await;
+    acknowledge(cluster, epoch).await;
+    let data = cluster.directory.path().join("data");
+    let is_done = async || sqlite::sum(&data, "SELECT COUNT(*) FROM tim_account_deletion") == 0;
+    eventually("the lost accounts are deleted", is_done).await;
+    epoch
 }

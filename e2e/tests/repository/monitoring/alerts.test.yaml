@@ -264,7 +264,28 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimDatabaseUnreachable", namespace="n", timcluster="chat", tim_database_name="d0"}', value: 1}
 
-- name: a rewind is reported for a day
+- name: a rewind is reported until it is acknowledged
+  interval: 1m
+  input_series:
+  - series: 'tim_rewind_epoch_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x1450
+  - series: 'tim_rewind_open{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 1x1450
+  - series: 'tim_rewind_epoch_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 1x5
+  - series: 'tim_rewind_open{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
+    values: 1 0x4
+  promql_expr_test:
+  - expr: *node
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseRewound", namespace="n", timcluster="chat"}', value: 1}
+  - expr: *node
+    eval_time: 24h2m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseRewound", namespace="n", timcluster="chat"}', value: 1}
+
+- name: a rewind on nodes of 0.4.0 is reported for a day
   interval: 1m
   input_series:
   - series: 'tim_rewind_epoch_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'

@@ -4,7 +4,7 @@ use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
     devices, federation, history, import, invitation_codes, invitations, messages, moderation, pins, push,
-    rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
+    rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -131,4 +131,7 @@ routes! {
     cluster::overview:                  Read,    NoTenants, NoBots;
     cluster::rebalance_progress:        Read,    NoTenants, NoBots;
     cluster::rebalance:                 Operate, NoTenants, NoBots;
+    rewinds::accounts:                  Read,    NoTenants, NoBots;
+    rewinds::acknowledge:               Admin,   NoTenants, NoBots;
+    rewinds::switchover:                Operate, NoTenants, NoBots;
 }

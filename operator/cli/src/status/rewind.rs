@@ -115,6 +115,7 @@ mod tests {
                 epoch,
                 intact_until_unix_ms: Some(rewound_at().as_millisecond() - 3_600_000),
             }],
+            ..RewindStatus::default()
         });
         StatusDocument::of(&observed, rewound_at())
     }

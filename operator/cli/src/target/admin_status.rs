@@ -73,6 +73,11 @@ struct Rewind {
     repaired: bool,
     repair_progress: f64,
     databases: Vec<RewoundDatabase>,
+    state: String,
+    acknowledged: bool,
+    diverged: bool,
+    confirms_at_unix_seconds: Option<u64>,
+    lost_accounts: Option<u64>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -329,6 +334,11 @@ impl Rewind {
             epoch: self.epoch,
             repaired: self.repaired,
             repair_progress: self.repair_progress,
+            state: self.state,
+            acknowledged: self.acknowledged,
+            diverged: self.diverged,
+            confirms_at_unix_seconds: self.confirms_at_unix_seconds,
+            n_lost_accounts: self.lost_accounts,
             databases: databases.collect(),
         }
     }

@@ -742,6 +742,16 @@ metrics! {
         description: "progress of the repair after a rewind, from 0 to 1; 1 if none is pending",
     }
 
+    REWIND_OPEN: Gauge = "tim.rewind.open" {
+        unit: "{rewind}",
+        description: "1 while a rewind is unconfirmed, and for a day after `tim restore` unless it is acknowledged",
+    }
+
+    REWIND_LOST_ACCOUNTS: Gauge = "tim.rewind.account.lost" {
+        unit: "{account}",
+        description: "hidden accounts of the cluster, which are deleted once the rewind is confirmed",
+    }
+
     PARTITION_MISSING: Gauge = "tim.partition.missing" {
         unit: "{range}",
         description: "ranges of which no database holds all slots (TIM-S171)",
