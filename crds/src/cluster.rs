@@ -210,6 +210,12 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<Rebalance>,
 
+    /// The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the nodes delete the lost
+    /// accounts for good, and the condition and the alert end. Any other value has no effect. Needs nodes of 0.5.0 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub acknowledged_rewind: Option<i64>,
+
     /// The pace of rolling updates. By default, each node follows as soon as the previous one is ready.
     #[serde(default, skip_serializing_if = "Rollout::is_empty")]
     pub rollout: Rollout,

@@ -78,6 +78,9 @@ pub(crate) async fn action(
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
         Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,
         Action::DeleteRepartition { name } => repartitions::delete(context, cluster, name).await,
+        Action::AcknowledgeRewind { epoch, via } => {
+            nodes::acknowledge_rewind(context, seen, *epoch, via).await
+        }
         Action::RemoveVoter { voter, via } => nodes::remove_voter(context, seen, voter, via).await,
     }
 }

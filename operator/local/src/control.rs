@@ -153,6 +153,28 @@ impl Controls {
         Ok(call.await?.cause)
     }
 
+    /// Confirms the rewinds up to the latest one, which has this epoch.
+    ///
+    /// # Errors
+    /// The node did not respond in time, or refused.
+    pub async fn acknowledge_rewind(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        epoch: u64,
+    ) -> Result<(), ControlError> {
+        let request = control::AcknowledgeRewindRequest { epoch };
+        let call = self.call(node, address, CALL_MAX, |mut client| async move {
+            client.acknowledge_rewind(request).await
+        });
+        call.await?.cause.map_or(Ok(()), |cause| {
+            Err(ControlError {
+                node: node.to_owned(),
+                reason: format!("{} {}", cause.code, cause.detail),
+            })
+        })
+    }
+
     /// Requests one run of session rebalancing. Returns the cause if it did not start.
     ///
     /// # Errors

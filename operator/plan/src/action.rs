@@ -95,6 +95,13 @@ pub enum Action {
         /// Name of the serving node that receives the request.
         via: String,
     },
+    /// Confirm the rewinds up to an epoch.
+    AcknowledgeRewind {
+        /// The value of `spec.acknowledgedRewind`.
+        epoch: u64,
+        /// Name of the node that receives the request.
+        via: String,
+    },
     /// Create the next step towards the layout. Fails if an object of that name exists.
     CreateRepartition(Box<TimRepartition>),
     /// Set `spec.cancel` on a step that the layout no longer needs.

@@ -130,6 +130,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     }
     secrets(observed, &mut actions);
     storage_key::plan(observed, &mut actions);
+    actions.extend(data_intact::acknowledgement(observed));
     certificates::plan(observed, intent, &mut actions);
     objects(observed, intent, &mut actions);
     metadata(observed, &mut actions);

@@ -5,7 +5,10 @@ use tim_proto::control::v1::{RewindStatus, RewoundDatabase};
 
 /// Returns the report of the node that knows most. The others catch up within seconds, unless they cannot reach a database.
 pub fn latest<'a>(reports: impl IntoIterator<Item = &'a RewindStatus>) -> Option<&'a RewindStatus> {
-    let known = |one: &&RewindStatus| (one.epoch, one.repaired, one.databases.len(), percent(one));
+    let known = |one: &&RewindStatus| {
+        let progress = (one.epoch, one.repaired, one.acknowledged, !one.state.is_empty());
+        (progress, one.n_lost_accounts, one.databases.len(), percent(one))
+    };
     reports.into_iter().max_by_key(known)
 }
 
@@ -27,6 +30,7 @@ pub fn events(rewind: &RewindStatus) -> String {
     let groups = rewind.databases.chunk_by(same).map(|group| {
         let names: Vec<&str> = group.iter().map(|database| database.name.as_str()).collect();
         let event = match group[0].cause.as_str() {
+            "return" => return format!("{} returned", names.join(", ")),
             "restore" => "restored",
             "lostCommits" => "lost commits",
             "failover" => "failed over",
@@ -51,6 +55,45 @@ pub fn repair(rewind: &RewindStatus) -> String {
     } else {
         format!("repair at {} %", percent(rewind) / 10 * 10)
     }
+}
+
+/// Returns whether the nodes keep what the rewind has left behind, in case the newer database returns.
+pub fn is_unconfirmed(rewind: &RewindStatus) -> bool {
+    rewind.state == "unconfirmed"
+}
+
+/// Returns whether the rewind is acknowledged or undone. Nodes before 0.5.0 report neither.
+pub fn is_closed(rewind: &RewindStatus) -> bool {
+    !is_unconfirmed(rewind) && (rewind.acknowledged || rewind.state == "undone")
+}
+
+/// Returns the end of the grace period.
+pub fn confirms_at(rewind: &RewindStatus) -> Option<Timestamp> {
+    Timestamp::from_second(rewind.confirms_at_unix_seconds?.cast_signed()).ok()
+}
+
+/// Returns the state of the repair, and what a confirmation would give up.
+pub fn outcome(rewind: &RewindStatus) -> String {
+    let mut parts = vec![repair(rewind)];
+    if is_unconfirmed(rewind) {
+        parts.extend(
+            rewind
+                .diverged
+                .then(|| "its copy has diverged (keep the copy)".to_owned()),
+        );
+        parts.extend(
+            rewind
+                .n_lost_accounts
+                .map(|count| format!("lost accounts: {count}")),
+        );
+        let until = confirms_at(rewind).map(|time| format!(" until {time}"));
+        parts.push(format!("unconfirmed{}", until.unwrap_or_default()));
+    } else if rewind.state == "undone" {
+        parts.push("nothing is lost".to_owned());
+    } else if rewind.acknowledged {
+        parts.push("confirmed".to_owned());
+    }
+    parts.join(", ")
 }
 
 fn percent(rewind: &RewindStatus) -> u32 {

@@ -10,7 +10,29 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Resource as _;
 use kube::runtime::events::EventType;
 use tim_plan::action::DeleteReason;
-use tim_proto::control::v1::{DrainRequest, RemoveVoterRequest, UndrainRequest};
+use tim_proto::control::v1::{AcknowledgeRewindRequest, DrainRequest, RemoveVoterRequest, UndrainRequest};
+
+pub(super) async fn acknowledge_rewind(
+    context: &Context,
+    seen: &ObservedCluster,
+    epoch: u64,
+    via: &str,
+) -> Result<(), Failure> {
+    let (trust, address) = reach(seen, via, None)?;
+    let request = AcknowledgeRewindRequest { epoch };
+    let call = context.links.call(
+        &trust,
+        address,
+        "acknowledge a rewind through",
+        |mut control| async move { control.acknowledge_rewind(request).await },
+    );
+    call.await?.cause.map_or(Ok(()), |cause| {
+        Err(Failure::Node {
+            operation: "acknowledge the rewind".to_owned(),
+            reason: cause.detail,
+        })
+    })
+}
 
 /// Starts or continues a drain. Its ID is the pod's UID.
 pub(super) async fn drain(

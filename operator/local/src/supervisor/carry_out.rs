@@ -41,11 +41,7 @@ impl Supervisor {
             Action::AddFinalizer => self.set_finalizer(true),
             Action::RemoveFinalizer => self.set_finalizer(false),
             Action::CreateSecret(SecretKind::Storage) if self.cluster.spec.data_center.is_some() => {
-                self.trust_looked = None;
-                Ok(data_centers::write_storage_key(
-                    &self.settings.directory,
-                    &self.cluster,
-                )?)
+                self.write_shared_storage_key()
             }
             Action::CreateSecret(kind) => {
                 self.change_trust(|supervisor| supervisor.trust.create(*kind, Timestamp::now()))
@@ -87,9 +83,12 @@ impl Supervisor {
                     .terminate(node, uid, self.grace(), stop_cause(*reason));
                 Ok(())
             }
+            Action::AcknowledgeRewind { epoch, via } => {
+                let address = self.running_address(via)?;
+                Ok(self.asking()?.acknowledge_rewind(via, address, *epoch).await?)
+            }
             Action::RemoveVoter { voter, via } => {
-                let address = self.runner.node(via).map(|node| node.record.peer_address());
-                let address = address.ok_or_else(|| ActionError::NotRunning(via.clone()))?;
+                let address = self.running_address(via)?;
                 Ok(self.asking()?.remove_voter(via, address, voter).await?)
             }
             Action::CreateRepartition(step) => self.create_repartition(step),
@@ -106,6 +105,19 @@ impl Supervisor {
             | Action::SetCommonMetadata(_)
             | Action::SetZone { .. } => Ok(()),
         }
+    }
+
+    fn write_shared_storage_key(&mut self) -> Result<(), ActionError> {
+        self.trust_looked = None;
+        Ok(data_centers::write_storage_key(
+            &self.settings.directory,
+            &self.cluster,
+        )?)
+    }
+
+    fn running_address(&self, name: &str) -> Result<SocketAddr, ActionError> {
+        let address = self.runner.node(name).map(|node| node.record.peer_address());
+        address.ok_or_else(|| ActionError::NotRunning(name.to_owned()))
     }
 
     fn grace(&self) -> Duration {

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use jiff::SignedDuration;
-use tim_plan::{Observed, Plan, cluster::further_rewind, condition::is_true, plan};
+use tim_plan::{Action, Observed, Plan, cluster::further_rewind, condition::is_true, plan};
 use tim_proto::control::v1::{RewindStatus, RewoundDatabase};
 
 use crate::model::{planned_condition, running};
@@ -82,6 +82,42 @@ fn data_intact_is_false_until_the_repair_is_complete_and_a_day_has_passed() {
     observed.now += SignedDuration::from_hours(1);
     let over = step(&mut observed);
     assert!(is_true(&over.status.conditions, "DataIntact") && over.problems.is_empty());
+}
+
+#[test]
+fn unconfirmed_rewind_is_reported_until_the_spec_names_its_epoch() {
+    let mut observed = cluster();
+    let latest = rewind(&mut observed);
+    (latest.repaired, latest.state, latest.n_lost_accounts) = (true, "unconfirmed".into(), Some(7));
+    let (epoch, via) = (latest.epoch, observed.nodes[0].name.clone());
+    let mut later = observed.clone();
+    later.now += SignedDuration::from_hours(48);
+    let message = planned_condition(&later, "DataIntact");
+    let end =
+        format!("lost accounts: 7, unconfirmed. To accept the loss, set spec.acknowledgedRewind to {epoch}");
+    assert!(
+        message.starts_with("False") && message.ends_with(&end),
+        "{message}"
+    );
+
+    let action = Action::AcknowledgeRewind { epoch, via };
+    for named in [epoch - 1, epoch + 1, epoch] {
+        observed.cluster.spec.acknowledged_rewind = Some(named.cast_signed());
+        let mut actions = step(&mut observed).actions.into_iter();
+        let planned = actions.find(|action| matches!(action, Action::AcknowledgeRewind { .. }));
+        assert_eq!(planned.as_ref(), (named == epoch).then_some(&action));
+    }
+    for (state, acknowledged, is_over) in [
+        ("confirmed", false, false),
+        ("confirmed", true, true),
+        ("undone", false, true),
+    ] {
+        let latest = reported(&mut observed);
+        (latest.state, latest.acknowledged) = (state.into(), acknowledged);
+        let planned = plan(&observed);
+        assert_eq!(is_true(&planned.status.conditions, "DataIntact"), is_over);
+        assert_eq!(planned.actions.contains(&action), !is_over);
+    }
 }
 
 #[test]

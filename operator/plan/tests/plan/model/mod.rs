@@ -379,7 +379,8 @@ impl Model {
                 self.nodes.iter_mut().for_each(|node| node.terminating = true);
             }
             Action::OrphanWorkload { .. } => self.workload = None,
-            Action::CreateRepartition(_)
+            Action::AcknowledgeRewind { .. }
+            | Action::CreateRepartition(_)
             | Action::CancelRepartition { .. }
             | Action::DeleteRepartition { .. } => {
                 panic!("{action:?} in Manual mode")
