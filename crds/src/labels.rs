@@ -83,6 +83,12 @@ pub const REBALANCE_REQUEST: NodeRequest = NodeRequest {
     result: ANNOTATION_REBALANCE_RESULT,
     success: REBALANCE_STARTED,
 };
+/// The request of `tim switchover`. Its value is `DATABASE/SECONDS`.
+pub const SWITCHOVER_REQUEST: NodeRequest = NodeRequest {
+    annotation: "timcluster.io/switchover",
+    result: "timcluster.io/switchover-result",
+    success: "announced",
+};
 
 /// Finalizer of TimClusters and TimRepartitions.
 pub const FINALIZER: &str = "timcluster.io/finalizer";

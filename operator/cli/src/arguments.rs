@@ -8,6 +8,7 @@ mod bulk_import;
 mod chat;
 mod network;
 mod repartition;
+mod rewind;
 mod tenants;
 mod verbs;
 
@@ -27,6 +28,7 @@ pub use repartition::{
     MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
     Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
+pub use rewind::{AcknowledgeArguments, SwitchoverArguments};
 pub use tenants::{InferArguments, TenantsAction, TenantsArguments};
 pub use verbs::{
     AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,

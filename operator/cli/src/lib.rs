@@ -178,6 +178,8 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
+        Verb::Acknowledge(it) => Box::pin(verbs::acknowledge::run(terminal, global, plugin, &it)).await,
+        Verb::Switchover(it) => Box::pin(verbs::switchover::run(terminal, global, plugin, &it)).await,
         Verb::Rebalance(once) => Box::pin(verbs::rebalance::run(terminal, global, plugin, &once)).await,
         Verb::Rotate(rotate) => Box::pin(verbs::rotate::run(terminal, global, plugin, &rotate)).await,
         Verb::Backup(backup) => Box::pin(verbs::backup::run(terminal, global, plugin, &backup)).await,

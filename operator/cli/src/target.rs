@@ -109,6 +109,16 @@ pub trait Target: Send + Sync {
     async fn patch_repartition(&self, name: &str, patch: &Value) -> Outcome<TimRepartition>;
     /// Deletes a finished TimRepartition.
     async fn delete_repartition(&self, name: &str) -> Outcome<()>;
+    /// Sets `spec.acknowledgedRewind`.
+    async fn acknowledge_rewind(&self, cluster: &str, epoch: u64) -> Outcome<()>;
+    /// Announces a switchover through a serving node. Returns the cause if it refused.
+    async fn announce_switchover(
+        &self,
+        cluster: &str,
+        database: &str,
+        seconds: u32,
+        limit: Duration,
+    ) -> Outcome<Option<Cause>>;
     /// Requests one run of session rebalancing. Returns the cause if it did not start.
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>>;
     /// Asks a serving node to recover the control group. Returns the cause if it refused or failed.

@@ -1,6 +1,7 @@
 //! The subcommands, one module each.
 
 pub mod accounts;
+pub mod acknowledge;
 pub mod backup;
 pub mod backup_kubernetes;
 pub mod bots;
@@ -23,6 +24,7 @@ pub mod rotate;
 pub mod scale;
 pub mod secret;
 pub mod status;
+pub mod switchover;
 pub mod tenants;
 pub mod up;
 pub mod url;

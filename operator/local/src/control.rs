@@ -191,6 +191,23 @@ impl Controls {
         Ok(call.await?.cause)
     }
 
+    /// Announces a switchover. Returns the cause if the node refused.
+    ///
+    /// # Errors
+    /// The node did not respond in time.
+    pub async fn announce_switchover(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        request: control::AnnounceSwitchoverRequest,
+        limit: Duration,
+    ) -> Result<Option<control::Cause>, ControlError> {
+        let call = self.call(node, address, limit, |mut client| async move {
+            client.announce_switchover(request).await
+        });
+        Ok(call.await?.cause)
+    }
+
     /// Starts a repartition, or returns its status if it has already started.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Forwards a request of `tim recover` or `tim rebalance` from the TimCluster's annotation to a node, and writes back the result.
+//! Forwards a request of `tim recover`, `rebalance` or `switchover` from the TimCluster's annotation to a node, and writes back the result.
 //!
 //! The node makes every decision. The request is removed whatever the result, so it cannot take effect in a later outage.
 
@@ -10,13 +10,37 @@ use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 use tim_catalogue::{Report, command_line, node};
 use tim_crds::TimCluster;
-use tim_crds::labels::{self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST};
+use tim_crds::labels::{self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST, SWITCHOVER_REQUEST};
 use tim_plan::observed::ReportedState;
-use tim_proto::control::v1::{RebalanceRequest, RecoverControlGroupRequest};
+use tim_proto::control::v1::{AnnounceSwitchoverRequest, RebalanceRequest, RecoverControlGroupRequest};
+
+enum Call {
+    Recover(RecoverControlGroupRequest),
+    Rebalance,
+    Switchover(AnnounceSwitchoverRequest),
+}
+
+/// Parses an annotation's value. The error is the form that it must have.
+fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
+    if kind == SWITCHOVER_REQUEST {
+        let form = "DATABASE/SECONDS, such as d0/600";
+        let (database, seconds) = value.split_once('/').ok_or(form)?;
+        let (database, seconds) = (database.to_owned(), seconds.parse().map_err(|_| form)?);
+        Ok(Call::Switchover(AnnounceSwitchoverRequest { database, seconds }))
+    } else if kind == RECOVER_REQUEST {
+        let force = value == labels::RECOVER_FORCE;
+        let call = Call::Recover(RecoverControlGroupRequest { force });
+        (force || value == "true")
+            .then_some(call)
+            .ok_or("\"true\" or \"force\"")
+    } else {
+        (value == "true").then_some(Call::Rebalance).ok_or("\"true\"")
+    }
+}
 
 /// Handles the cluster's requests, if it has any.
 pub(super) async fn forward(context: &Context, cluster: &TimCluster) -> Result<(), Failure> {
-    for kind in [RECOVER_REQUEST, REBALANCE_REQUEST] {
+    for kind in [RECOVER_REQUEST, REBALANCE_REQUEST, SWITCHOVER_REQUEST] {
         if cluster.annotations().contains_key(kind.annotation) {
             Box::pin(forward_one(context, cluster, kind)).await?;
         }
@@ -35,18 +59,15 @@ async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest)
     let Some(value) = current.annotations().get(kind.annotation) else {
         return Ok(());
     };
-    let force = kind == RECOVER_REQUEST && value == labels::RECOVER_FORCE;
-    let result = if force || value == "true" {
-        let nodes = nodes(context, cluster).await?;
-        request(context, nodes.as_ref(), kind, force).await
-    } else {
-        let or_force = if kind == RECOVER_REQUEST {
-            " or \"force\""
-        } else {
-            ""
-        };
-        let detail = format!("{} must be \"true\"{or_force}", kind.annotation);
-        Report::new(&command_line::USAGE, detail).condition_message()
+    let result = match parse(kind, value) {
+        Ok(call) => {
+            let nodes = nodes(context, cluster).await?;
+            request(context, nodes.as_ref(), kind, call).await
+        }
+        Err(form) => {
+            let detail = format!("{} must be {form}", kind.annotation);
+            Report::new(&command_line::USAGE, detail).condition_message()
+        }
     };
     tracing::info!(cluster = name, result, "handled the request {}", kind.annotation);
     let patch = json!({"metadata": {"annotations": {kind.annotation: null, kind.result: result}}});
@@ -60,7 +81,7 @@ async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest)
 }
 
 /// Returns the value for the result annotation.
-async fn request(context: &Context, nodes: Option<&Nodes>, kind: NodeRequest, force: bool) -> String {
+async fn request(context: &Context, nodes: Option<&Nodes>, kind: NodeRequest, call: Call) -> String {
     let unreachable = |detail: String| Report::new(&node::NODE_UNREACHABLE, detail).condition_message();
     let serving = nodes.and_then(|nodes| {
         let mut answering = nodes.answering.iter().zip(&nodes.reports);
@@ -70,23 +91,34 @@ async fn request(context: &Context, nodes: Option<&Nodes>, kind: NodeRequest, fo
     let Some((trust, address)) = serving else {
         return unreachable("no node is serving".to_owned());
     };
-    let outcome = if kind == RECOVER_REQUEST {
-        let request = RecoverControlGroupRequest { force };
-        let call = context.links.call(
-            trust,
-            address,
-            "recover the control group at",
-            |mut control| async move { control.recover_control_group(request).await },
-        );
-        call.await.map(|reply| reply.cause)
-    } else {
-        let call = context.links.call(
-            trust,
-            address,
-            "start rebalancing, which needs 0.5.0, at",
-            |mut control| async move { control.rebalance(RebalanceRequest { start: true }).await },
-        );
-        call.await.map(|reply| reply.cause)
+    let outcome = match call {
+        Call::Recover(request) => {
+            let call = context.links.call(
+                trust,
+                address,
+                "recover the control group at",
+                |mut control| async move { control.recover_control_group(request).await },
+            );
+            call.await.map(|reply| reply.cause)
+        }
+        Call::Switchover(request) => {
+            let call = context.links.call(
+                trust,
+                address,
+                "announce a switchover, which needs 0.5.0, at",
+                |mut control| async move { control.announce_switchover(request).await },
+            );
+            call.await.map(|reply| reply.cause)
+        }
+        Call::Rebalance => {
+            let call = context.links.call(
+                trust,
+                address,
+                "start rebalancing, which needs 0.5.0, at",
+                |mut control| async move { control.rebalance(RebalanceRequest { start: true }).await },
+            );
+            call.await.map(|reply| reply.cause)
+        }
     };
     match outcome {
         Ok(None) => kind.success.to_owned(),

@@ -9,6 +9,7 @@ use super::network::NetworkArguments;
 use super::repartition::{
     DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
+use super::rewind::{AcknowledgeArguments, SwitchoverArguments};
 use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -117,6 +118,20 @@ Examples
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
 Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
+    /// Accept the loss after a database has gone back in time
+    #[command(before_help = "\
+Examples
+  tim acknowledge chat --dry-run         show the rewind, and count the lost accounts
+  tim acknowledge chat                   delete them, and end the alert
+  kubectl tim acknowledge chat -n chat   the same on Kubernetes
+If a DSN leads to an old copy by mistake, correct it instead: the accounts come back.")]
+    Acknowledge(AcknowledgeArguments),
+    /// Announce a database switchover that loses no commits
+    #[command(before_help = "\
+Examples
+  tim switchover chat d0                   then switch d0 to its standby within 10 minutes
+  kubectl tim switchover chat d0 -n chat   the same on Kubernetes")]
+    Switchover(SwitchoverArguments),
     /// Replace a node and its volume on Kubernetes
     #[command(before_help = "\
 Examples

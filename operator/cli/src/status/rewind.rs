@@ -22,8 +22,16 @@ pub struct RewindRow {
     pub repaired: bool,
     /// Progress of the repair, from 0 to 1.
     pub repair_progress: f64,
-    /// The databases that went back then, or within the hour before.
+    /// The databases that went back then, within the hour before, or without a confirmation.
     pub databases: Vec<RewoundRow>,
+    /// `unconfirmed`, `confirmed` or `undone`; null for nodes before 0.5.0.
+    pub state: Option<String>,
+    /// Whether a database has returned, and the copy that stood in for it has writes of its own.
+    pub diverged: bool,
+    /// The hidden accounts that a confirmation deletes; null until they are counted.
+    pub lost_accounts: Option<u64>,
+    /// End of the grace period (RFC 3339); null if none runs.
+    pub confirms_at: Option<String>,
     /// Human-readable summary.
     pub message: String,
 }
@@ -34,7 +42,7 @@ pub struct RewindRow {
 pub struct RewoundRow {
     /// Database name.
     pub name: String,
-    /// `restore`, `lostCommits`, or `failover` if it may have lost commits.
+    /// `restore`, `lostCommits`, `failover` if it may have lost commits, or `return` if the newer database is back.
     pub cause: String,
     /// The epoch that its rewind began.
     pub epoch: u64,
@@ -44,7 +52,7 @@ pub struct RewoundRow {
 
 impl Observation {
     /// Returns the latest rewind that any node reports.
-    pub(super) fn rewind(&self) -> Option<&RewindStatus> {
+    pub(crate) fn rewind(&self) -> Option<&RewindStatus> {
         let replies = self.nodes.iter().filter_map(|node| node.reply.as_ref());
         rewind::latest(replies.filter_map(|reply| reply.rewind.as_ref()))
     }
@@ -76,17 +84,30 @@ pub(super) fn row(observation: &Observation) -> Option<RewindRow> {
         repaired: latest.repaired,
         repair_progress: latest.repair_progress,
         databases: databases.collect(),
-        message: format!("at {time}, {events}; {}", rewind::repair(latest)),
+        state: (!latest.state.is_empty()).then(|| latest.state.clone()),
+        diverged: latest.diverged,
+        lost_accounts: latest.n_lost_accounts,
+        confirms_at: rewind::confirms_at(latest).map(|time| time.to_string()),
+        message: format!("at {time}, {events}; {}", rewind::outcome(latest)),
     })
 }
 
 /// Returns the `Rewind:` line, wrapped.
 pub(super) fn lines(row: &RewindRow, verbose: bool, now: Timestamp) -> Vec<String> {
     let age = now.as_second().saturating_sub_unsigned(row.epoch);
-    if row.repaired && !verbose && age >= SHOWN_FOR.as_secs() {
+    let is_unconfirmed = row.state.as_deref() == Some("unconfirmed");
+    if row.repaired && !is_unconfirmed && !verbose && age >= SHOWN_FOR.as_secs() {
         return Vec::new();
     }
-    wrap(&format!("Rewind: {} [{}].", row.message, REWOUND.code), WIDTH_MAX)
+    let advice = match (is_unconfirmed, row.diverged) {
+        (false, _) => "",
+        (true, false) => " If a DSN is wrong, correct it. To accept the loss, run tim acknowledge.",
+        (true, true) => " To go on without what only the copy has, run tim acknowledge.",
+    };
+    wrap(
+        &format!("Rewind: {} [{}].{advice}", row.message, REWOUND.code),
+        WIDTH_MAX,
+    )
 }
 
 #[cfg(test)]
@@ -147,6 +168,30 @@ mod tests {
                 states(&StatusDocument::of(&observed, rewound_at())),
                 (verdict, Some("TIM-S171"), vec![first, "missing"])
             );
+        }
+    }
+
+    #[test]
+    fn lost_accounts_and_divergence_degrade_the_verdict_while_unconfirmed() {
+        for (state, lost, diverged, verdict, text) in [
+            ("unconfirmed", 0, false, Verdict::Healthy, "tim acknowledge"),
+            ("unconfirmed", 7, false, Verdict::Degraded, "lost accounts: 7"),
+            ("unconfirmed", 0, true, Verdict::Degraded, "keep the copy"),
+            ("undone", 0, false, Verdict::Healthy, "nothing is lost"),
+        ] {
+            let mut observed = healthy();
+            observed.nodes[0].reply.as_mut().unwrap().rewind = Some(RewindStatus {
+                epoch: 1,
+                repaired: true,
+                state: state.into(),
+                n_lost_accounts: Some(lost),
+                diverged,
+                ..RewindStatus::default()
+            });
+            let status = StatusDocument::of(&observed, rewound_at());
+            let shown = lines(status.rewind.as_ref().unwrap(), state == "undone", rewound_at()).join(" ");
+            let shown = Vec::from_iter(shown.split_whitespace()).join(" ");
+            assert!(status.verdict == verdict && shown.contains(text), "{shown}");
         }
     }
 

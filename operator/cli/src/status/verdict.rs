@@ -478,9 +478,14 @@ fn missing_range(observed: &Observation) -> Option<Assessment> {
 }
 
 fn pending_repair(observed: &Observation) -> Option<Assessment> {
-    let latest = observed.rewind().filter(|latest| !latest.repaired)?;
-    let reason = format!("{}; {}", rewind::events(latest), rewind::repair(latest));
-    Some(Assessment::new(Verdict::Degraded, reason, storage::REWOUND.meaning).because(&storage::REWOUND))
+    let latest = observed.rewind()?;
+    let has_loss = rewind::is_unconfirmed(latest) && (latest.diverged || latest.n_lost_accounts != Some(0));
+    let cause = match latest.repaired {
+        false => &storage::REWOUND,
+        true => has_loss.then_some(&storage::REWIND_UNCONFIRMED)?,
+    };
+    let reason = format!("{}; {}", rewind::events(latest), rewind::outcome(latest));
+    Some(Assessment::new(Verdict::Degraded, reason, cause.meaning).because(cause))
 }
 
 fn troubled_nodes(observed: &Observation) -> Option<Assessment> {

@@ -537,6 +537,32 @@ impl Target for KubernetesTarget {
         found.map_err(|error| self.failure("read the TimRepartition", &error))
     }
 
+    async fn acknowledge_rewind(&self, cluster: &str, epoch: u64) -> Outcome<()> {
+        let patch = Patch::Merge(serde_json::json!({"spec": {"acknowledgedRewind": epoch}}));
+        let parameters = PatchParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            // An older CRD would drop the field silently.
+            field_validation: Some(ValidationDirective::Strict),
+            ..PatchParams::default()
+        };
+        let patched = self.clusters_api().patch(cluster, &parameters, &patch).await;
+        patched
+            .map(drop)
+            .map_err(|error| self.failure("acknowledge the rewind", &error))
+    }
+
+    async fn announce_switchover(
+        &self,
+        cluster: &str,
+        database: &str,
+        seconds: u32,
+        limit: Duration,
+    ) -> Outcome<Option<Cause>> {
+        let value = format!("{database}/{seconds}");
+        self.request(cluster, labels::SWITCHOVER_REQUEST, &value, limit)
+            .await
+    }
+
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
         self.request(cluster, labels::REBALANCE_REQUEST, "true", limit)
             .await

@@ -27,7 +27,7 @@ use tim_plan::control_api;
 use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::RepartitionSummary;
 use tim_plan::repartition::Start;
-use tim_proto::control::v1::{Cause, NodeState};
+use tim_proto::control::v1::{AnnounceSwitchoverRequest, Cause, NodeState};
 
 /// The clusters of one directory.
 #[derive(Debug, Clone)]
@@ -348,6 +348,30 @@ impl Target for LocalTarget {
                 format!("TimRepartition {name} does not exist"),
             )
         })
+    }
+
+    async fn acknowledge_rewind(&self, cluster: &str, epoch: u64) -> Outcome<()> {
+        let edited = self.store().edit::<TimCluster, ObjectError>(cluster, |object| {
+            object.spec.acknowledged_rewind = Some(epoch.cast_signed());
+            Ok(())
+        });
+        edited.map(drop).map_err(|error| objects_failure(&error))
+    }
+
+    async fn announce_switchover(
+        &self,
+        cluster: &str,
+        database: &str,
+        seconds: u32,
+        limit: Duration,
+    ) -> Outcome<Option<Cause>> {
+        let (controls, name, address) = self.serving_node(cluster).await?;
+        let request = AnnounceSwitchoverRequest {
+            database: database.to_owned(),
+            seconds,
+        };
+        let reply = controls.announce_switchover(&name, address, request, limit).await;
+        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
     }
 
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {

@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 57] = [
+const CALLS: [&[&str]; 59] = [
     &[],
     &["--help"],
     &["--version"],
@@ -70,6 +70,8 @@ const CALLS: [&[&str]; 57] = [
     &["scale", "chat", "--replicas", "2", "--dry-run"],
     &["rebalance", "chat", "--dry-run"],
     &["recover", "chat", "--dry-run"],
+    &["acknowledge", "chat", "--dry-run"],
+    &["switchover", "chat", "d0"],
     &["rotate", "--help"],
     &["split", "chat", "--at", "100"],
     &["chat", "--as", "alice", "bob"],
