@@ -125,6 +125,7 @@ mod operation {
     mod gauges;
     mod idle_sessions;
     mod inputs;
+    mod lost_accounts;
     mod lost_commits;
     mod network_partition;
     mod presence_store;

@@ -172,6 +172,7 @@ pub(super) async fn run(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> any
         status.contains("Rewind: ") && status.contains("d1 restored"),
         "{status}"
     );
+    acknowledge(sandbox).await?;
 
     // A new device has no session in memory, so it reads only what the server has the grants for.
     let tablet = Box::pin(Device::open(&server, "bob", &bob_key, "tablet")).await?;
@@ -237,5 +238,18 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
         "kubectl wait timcluster/chat --for=condition=Ready --timeout=1h",
     )
     .await?;
+    Ok(())
+}
+
+/// Ends the report of the restore. The announcement of a switchover takes the operator's other way to a node.
+async fn acknowledge(sandbox: &Sandbox) -> anyhow::Result<()> {
+    follow(sandbox, "kubectl tim acknowledge chat --yes").await?;
+    follow(
+        sandbox,
+        "kubectl wait timcluster/chat --for=condition=DataIntact --timeout=2m",
+    )
+    .await?;
+    let announced = sandbox.tim(&["switchover", "chat", "d1"]).await?;
+    ensure!(announced.success, "{announced:?}");
     Ok(())
 }

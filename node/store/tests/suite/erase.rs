@@ -33,7 +33,7 @@ on_every_engine!(
     older_database_gets_the_deletion_tables,
 );
 
-fn made(id: &AccountId) -> Account {
+pub(crate) fn made(id: &AccountId) -> Account {
     Account {
         id: id.clone(),
         password_hash: "$argon2id$v=19$abc".to_owned(),

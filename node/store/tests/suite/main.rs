@@ -38,6 +38,7 @@ mod import;
 mod inbox;
 mod journal;
 mod level;
+mod lost_accounts;
 mod mailbox;
 mod marks;
 mod member_state;

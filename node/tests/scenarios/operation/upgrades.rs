@@ -4,6 +4,7 @@
 
 mod released_apps;
 mod released_peers;
+mod released_repair;
 mod traffic;
 
 use crate::support::database::{Kind, Server};

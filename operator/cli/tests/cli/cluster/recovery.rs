@@ -1,4 +1,4 @@
-//! `tim status` and `tim recover` after two of three nodes have lost their Raft state.
+//! `tim status` and `tim recover` after two of three nodes have lost their Raft state, and `tim acknowledge` after a restore.
 
 use super::{pids, place};
 use crate::common::{Place, kill};
@@ -86,4 +86,40 @@ fn lost_quorum_is_reported_and_recovered_by_one_command() {
     let (code, text) = run(&place, &split);
     assert_eq!(code, Some(0), "{text}");
     assert_eq!(place.exit_code(&["down"]), 0);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn rewind_is_acknowledged_through_the_resource() {
+    let place = place();
+    assert_eq!(
+        place.exit_code(&["up", "chat.yaml", "--detach"]),
+        0,
+        "{}",
+        place.logs()
+    );
+    let expect = |arguments: &[&str], exit: i32, part: &str| {
+        let (code, text) = run(&place, arguments);
+        assert!(code == Some(exit) && text.contains(part), "{code:?}: {text}");
+    };
+    expect(&["switchover", "chat", "d0"], 0, "within 600 s");
+    expect(&["switchover", "chat", "d0", "--cancel"], 0, "no switchover");
+    expect(&["switchover", "chat", "d9"], 1, "no database has this name");
+    expect(&["acknowledge", "chat"], 0, "no rewind");
+
+    let database = rusqlite::Connection::open(place.folder.path().join(".tim/chat/data/d0.db")).unwrap();
+    database
+        .execute("UPDATE tim_timeline SET server = 'restored'", [])
+        .unwrap();
+    let before = place.await_status("a repaired rewind", |status| {
+        status["rewind"]["lostAccounts"] == 0
+    });
+    expect(&["acknowledge", "chat"], 5, "confirmation");
+    expect(&["acknowledge", "chat", "--yes", "--epoch", "1"], 5, "not 1");
+    expect(&["acknowledge", "chat", "--dry-run"], 0, "unconfirmed until");
+    expect(&["acknowledge", "chat", "--yes"], 0, "acknowledged");
+    let after = place.await_status("a confirmed rewind", |status| {
+        status["rewind"]["state"] == "confirmed"
+    });
+    assert_eq!(pids(&after), pids(&before), "no node restarts");
 }
