@@ -77,7 +77,7 @@ impl Failure {
                         }
                         _ => &kubernetes::REFUSED,
                     };
-                    // The message begins by naming the object again, and a condition has only 200 characters.
+                    // The message begins by naming the object again.
                     let mut reasons = [" is forbidden: ", " is invalid: "].into_iter();
                     let reason = reasons.find_map(|separator| answer.message.split_once(separator));
                     let reason = reason.map_or(answer.message.as_str(), |(_, reason)| reason);

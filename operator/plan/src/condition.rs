@@ -4,9 +4,6 @@ use jiff::Timestamp;
 use tim_catalogue::Report;
 use tim_crds::{Condition, Time};
 
-/// Maximum length of a condition's message.
-const MESSAGE_CHARACTERS_MAX: usize = 200;
-
 /// A condition without its generation and transition time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConditionUpdate {
@@ -38,21 +35,11 @@ impl ConditionUpdate {
     }
 
     fn new(type_: &'static str, status: &'static str, reason: &str, message: impl Into<String>) -> Self {
-        let message: String = message.into();
-        let cut = if message.chars().count() > MESSAGE_CHARACTERS_MAX {
-            message
-                .chars()
-                .take(MESSAGE_CHARACTERS_MAX - 1)
-                .chain(['…'])
-                .collect()
-        } else {
-            message
-        };
         Self {
             type_,
             status,
             reason: reason.to_owned(),
-            message: cut,
+            message: Report::shorten(message.into()),
         }
     }
 }
@@ -129,13 +116,9 @@ mod tests {
     }
 
     #[test]
-    fn long_messages_are_truncated() {
-        assert_eq!(
-            ConditionUpdate::yes("T", "R", "x".repeat(300))
-                .message
-                .chars()
-                .count(),
-            200
-        );
+    fn long_messages_keep_their_start_and_their_end() {
+        let message = ConditionUpdate::yes("T", "R", format!("start {} cause", "é".repeat(500))).message;
+        assert_eq!(message.chars().count(), 400);
+        assert!(message.starts_with("start ") && message.ends_with(" cause"));
     }
 }

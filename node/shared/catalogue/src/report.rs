@@ -45,16 +45,20 @@ impl Report {
         self.remedy.as_deref().unwrap_or(self.cause.remedy)
     }
 
-    /// Returns the code and details, truncated to 200 characters for a condition message.
+    /// Returns the code and details, [shortened](Self::shorten) for a condition message.
     pub fn condition_message(&self) -> String {
-        const CONDITION_MESSAGE_CHARACTERS: usize = 200;
-        let full = format!("{} {}", self.cause.code, self.observed);
-        if full.chars().count() <= CONDITION_MESSAGE_CHARACTERS {
-            return full;
+        Self::shorten(format!("{} {}", self.cause.code, self.observed))
+    }
+
+    /// Limits a message to 400 characters. It drops the middle, because a chain of errors ends with its cause.
+    pub fn shorten(message: String) -> String {
+        const HALF: usize = 200;
+        let length = message.chars().count();
+        if length <= 2 * HALF {
+            return message;
         }
-        let mut cut: String = full.chars().take(CONDITION_MESSAGE_CHARACTERS - 1).collect();
-        cut.push('…');
-        cut
+        let start = message.chars().take(HALF - 1).chain(['…']);
+        start.chain(message.chars().skip(length - HALF)).collect()
     }
 }
 
