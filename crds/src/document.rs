@@ -19,7 +19,7 @@ use serde_json::Value;
 use tim_catalogue::configuration;
 
 pub use node::Origin;
-pub use problem::{Problem, Problems};
+pub use problem::{Problem, Problems, did_you_mean};
 pub use secret::Secret;
 
 use crate::{API_VERSION, GROUP, TimCluster, TimRepartition, yaml};
@@ -153,7 +153,7 @@ fn document(file: &str, root: &Node) -> Result<Read, Problems> {
             let message = format!(
                 "kind {kind:?} is not one of {}{}",
                 known.join(", "),
-                problem::did_you_mean("", kind, known.into_iter())
+                did_you_mean("", kind, known.into_iter())
             );
             return Err(origin
                 .problem(&configuration::INVALID_VALUE, "kind", message)

@@ -69,7 +69,7 @@ impl From<Problem> for Problems {
 }
 
 /// Returns `; did you mean PATH?` for the known name closest to `wanted`, or an empty string.
-pub(super) fn did_you_mean<'a>(path: &str, wanted: &str, known: impl Iterator<Item = &'a str>) -> String {
+pub fn did_you_mean<'a>(path: &str, wanted: &str, known: impl Iterator<Item = &'a str>) -> String {
     known
         .map(|name| {
             (

@@ -1,5 +1,7 @@
 //! Renders `node.toml` from the driver's settings and the spec, with the user's overrides on top.
 
+mod errors;
+
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 
 use serde_json::Value as Json;
@@ -233,8 +235,8 @@ pub fn check_secrets(
             .map_err(|error| report(&configuration::UNREADABLE_FILE, &error, "not valid TOML"))?;
         if let Err(error) = toml::from_str::<NodeConfig>(text) {
             let reason = first_line(error.message());
-            if reason.starts_with("unknown field") {
-                return Err(report(&configuration::UNKNOWN_FIELD, &error, reason));
+            if let Some(key) = errors::unknown_key(&error) {
+                return Err(report(&configuration::UNKNOWN_FIELD, &error, &key));
             }
             if !reason.starts_with("missing field") {
                 return Err(report(&configuration::INVALID_VALUE, &error, "invalid value"));
@@ -263,12 +265,15 @@ pub fn check_secrets(
 /// Parses the text as the node will, so that a mistake is reported before any node restarts.
 fn read(text: &str) -> Result<NodeConfig, Report> {
     toml::from_str(text).map_err(|error| {
-        let reason = first_line(error.message());
-        if reason.starts_with("unknown field") {
-            let observed = format!("spec.config.inline: {reason}");
-            return Report::new(&configuration::UNKNOWN_FIELD, observed);
+        let (path, reason) = (errors::path(&error), first_line(error.message()));
+        match errors::unknown_key(&error) {
+            Some(key) => Report::new(
+                &configuration::UNKNOWN_FIELD,
+                format!("spec.config.inline: {key}"),
+            ),
+            None if path.is_empty() => invalid(reason),
+            None => invalid(&format!("{path}: {reason}")),
         }
-        invalid(reason)
     })
 }
 
@@ -690,7 +695,13 @@ mod tests {
             (
                 json!({"storage": {"connection_max": 4}}),
                 "TIM-C101",
-                "connection_max",
+                "`connection_max`; did you mean storage.connections_max?",
+            ),
+            (json!({"sesions": {}}), "TIM-C101", "did you mean sessions?"),
+            (
+                json!({"sessions": {"per_account_max": -1}}),
+                "TIM-C102",
+                "sessions.per_account_max: invalid value",
             ),
             (
                 json!({"storage": {"connections_max": "four"}}),

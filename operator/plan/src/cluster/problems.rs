@@ -1,6 +1,7 @@
 //! Detects problems that block or degrade a cluster, and reports them with catalogue codes.
 
 use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 
 use super::{facts, volumes};
@@ -10,6 +11,7 @@ use crate::{
     intent::Intent,
     names, node_config,
     observed::{Dsn, ListenerCertificate, Node, NodePhase, Observed},
+    quantity,
 };
 
 /// DSN schemes that nodes support.
@@ -140,6 +142,20 @@ fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
             "spec.image is missing and the operator has no default image",
         );
         problems.push(Problem::blocking(Area::Spec, report));
+    }
+    // `512m` is a valid quantity of half a byte.
+    if let Some(IntOrString::String(limit)) = observed.cluster.spec.pod.resources.limits.get("memory")
+        && quantity::less("0", limit)
+        && quantity::less(limit, "1Ki")
+        && !observed.shared_disk
+    {
+        let detail = format!(
+            "spec.pod.resources.limits.memory: {limit} is less than 1Ki; the suffix for mebibytes is Mi, and m means thousandths of a byte"
+        );
+        problems.push(Problem::blocking(
+            Area::Spec,
+            Report::new(&configuration::INVALID_VALUE, detail),
+        ));
     }
     for (reference, content) in &observed.config_secrets {
         if content.is_none() {
