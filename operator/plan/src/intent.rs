@@ -152,6 +152,9 @@ fn restarting_settings(
     if !spec.calls.is_empty() {
         settings["calls"] = json!(spec.calls);
     }
+    if let Some(rebalance) = &spec.rebalance {
+        settings["rebalance"] = json!(rebalance);
+    }
     if !spec.image_pull_secrets.is_empty() {
         settings["imagePullSecrets"] = json!(spec.image_pull_secrets);
     }
@@ -213,6 +216,18 @@ pub fn selector(cluster: &TimCluster) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rebalancing_changes_the_revision() {
+        let revision = |spec| {
+            let cluster = TimCluster::new("chat", serde_json::from_value(spec).unwrap());
+            Intent::new(&cluster, "tim:1", &BTreeMap::new()).revision
+        };
+        assert_ne!(
+            revision(json!({})),
+            revision(json!({"rebalance": {"enabled": true}}))
+        );
+    }
 
     #[test]
     fn listener_without_certificate_keeps_its_revision() {
