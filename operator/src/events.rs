@@ -1,4 +1,4 @@
-//! Emits one Event per change of a condition, deduplicated for an hour.
+//! Publishes Events. Only identical ones are merged into a series.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
@@ -9,15 +9,26 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tim_crds::Condition;
 
-/// How long an identical Event for the same object is suppressed.
-const REPEAT_AFTER: Duration = Duration::from_secs(3_600);
-/// Capacity of the deduplication cache. The oldest entries are evicted first.
-const REMEMBERED_MAX: usize = 10_000;
+/// How long a series is kept after its latest Event. The recorder continues none that is older.
+const SERIES_AGE_MAX: Duration = Duration::from_secs(6 * 60);
+/// Maximum number of series. The oldest are evicted first.
+const SERIES_MAX: usize = 10_000;
 
-/// Publishes deduplicated Events.
+/// Publishes Events.
 pub(crate) struct Events {
+    client: Client,
+    reporter: Reporter,
+    /// By the object's UID, and the reason and note.
+    series: Mutex<HashMap<(String, String), Series>>,
+}
+
+/// The occurrences of one Event.
+struct Series {
+    /// Not shared, because a recorder merges Events whose notes differ.
     recorder: Recorder,
-    said: Mutex<HashMap<(String, String), Instant>>,
+    /// The object's resource version at the latest occurrence.
+    version: Option<String>,
+    latest: Instant,
 }
 
 impl Events {
@@ -27,8 +38,9 @@ impl Events {
             instance: Some(instance.to_owned()),
         };
         Self {
-            recorder: Recorder::new(client, reporter),
-            said: Mutex::default(),
+            client,
+            reporter,
+            series: Mutex::default(),
         }
     }
 
@@ -39,33 +51,24 @@ impl Events {
         before: &[Condition],
         after: &[Condition],
     ) {
-        for condition in after {
-            let old = before.iter().find(|old| old.type_ == condition.type_);
-            let wrong = names_a_cause(&condition.message);
-            // A new condition gets an Event only if it reports a problem.
-            let changed = old.map_or(wrong, |old| {
-                old.status != condition.status || old.reason != condition.reason
-            });
-            if !changed || condition.message.is_empty() {
-                continue;
-            }
-            let kind = if wrong {
+        self.publish(object, tim_plan::events::of_conditions(before, after))
+            .await;
+    }
+
+    /// Publishes the planner's Events.
+    pub(crate) async fn publish(&self, object: &ObjectReference, events: Vec<tim_plan::events::Event>) {
+        for event in events {
+            let type_ = if event.is_warning {
                 EventType::Warning
             } else {
                 EventType::Normal
             };
-            self.say(
-                object,
-                kind,
-                &condition.reason,
-                &condition.type_,
-                &condition.message,
-            )
-            .await;
+            self.say(object, type_, &event.reason, &event.action, &event.note)
+                .await;
         }
     }
 
-    /// Publishes an Event unless it was published within the hour. A failure is only logged.
+    /// Publishes an Event once per version of the object, which may be reconciled again. A failure is only logged.
     pub(crate) async fn say(
         &self,
         object: &ObjectReference,
@@ -75,9 +78,9 @@ impl Events {
         note: &str,
     ) {
         let key = (object.uid.clone().unwrap_or_default(), format!("{reason} {note}"));
-        if !self.is_new(key) {
+        let Some(recorder) = self.recorder(key, object.resource_version.clone()) else {
             return;
-        }
+        };
         log(object, note);
         let event = Event {
             type_,
@@ -86,7 +89,7 @@ impl Events {
             action: action.to_owned(),
             secondary: None,
         };
-        match self.recorder.publish(&event, object).await {
+        match recorder.publish(&event, object).await {
             Ok(()) => {}
             Err(kube::Error::Api(answer)) if is_terminating(&answer) => {}
             Err(kube::Error::Api(answer)) => {
@@ -100,19 +103,33 @@ impl Events {
         }
     }
 
-    fn is_new(&self, key: (String, String)) -> bool {
-        let now = Instant::now();
-        let mut said = self.said.lock();
-        said.retain(|_, when| now.duration_since(*when) < REPEAT_AFTER);
-        if said.len() >= REMEMBERED_MAX
-            && let Some(oldest) = said
+    /// Returns the recorder of a series, or `None` if it already has an occurrence at this version.
+    fn recorder(&self, key: (String, String), version: Option<String>) -> Option<Recorder> {
+        let latest = Instant::now();
+        let mut all = self.series.lock();
+        all.retain(|_, series| latest.duration_since(series.latest) < SERIES_AGE_MAX);
+        if all.len() >= SERIES_MAX
+            && let Some(oldest) = all
                 .iter()
-                .min_by_key(|(_, when)| **when)
+                .min_by_key(|(_, series)| series.latest)
                 .map(|(key, _)| key.clone())
         {
-            said.remove(&oldest);
+            all.remove(&oldest);
         }
-        said.insert(key, now).is_none()
+        let recorder = match all.get(&key) {
+            Some(series) if series.version == version => return None,
+            Some(series) => series.recorder.clone(),
+            None => Recorder::new(self.client.clone(), self.reporter.clone()),
+        };
+        all.insert(
+            key,
+            Series {
+                recorder: recorder.clone(),
+                version,
+                latest,
+            },
+        );
+        Some(recorder)
     }
 }
 
@@ -122,11 +139,6 @@ fn is_terminating(answer: &Status) -> bool {
     causes
         .into_iter()
         .any(|cause| cause.reason == "NamespaceTerminating")
-}
-
-/// Returns whether a message begins with an error code.
-fn names_a_cause(message: &str) -> bool {
-    code_of(message).is_some()
 }
 
 fn code_of(message: &str) -> Option<&str> {

@@ -21,6 +21,7 @@ pub mod condition;
 pub mod control_api;
 pub mod data_centers;
 pub mod databases;
+pub mod events;
 pub mod federation;
 pub mod intent;
 pub mod layout;

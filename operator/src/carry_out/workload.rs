@@ -6,8 +6,9 @@ use crate::failure::Failure;
 use crate::observe::ObservedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
+use kube::runtime::events::EventType;
+use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
@@ -57,6 +58,7 @@ pub(super) async fn apply(
         api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
             .await
             .map_err(Failure::api(format!("scale StatefulSet {name}")))?;
+        announce_scaling(context, seen, replicas).await;
         return Ok(());
     }
     let desired = seen.desired.workload(replicas);
@@ -69,7 +71,26 @@ pub(super) async fn apply(
     let written = api.patch(&name, &parameters, &Patch::Apply(&wanted)).await;
     let written = written.map_err(Failure::api(format!("write StatefulSet {name}")))?;
     remember(context, &written, &desired);
+    announce_scaling(context, seen, replicas).await;
     Ok(())
+}
+
+async fn announce_scaling(context: &Context, seen: &ObservedCluster, replicas: u32) {
+    let before = seen.observed.workload.as_ref().map(|workload| workload.replicas);
+    let Some(before) = before.filter(|before| *before != replicas) else {
+        return;
+    };
+    let reason = if before < replicas {
+        "ScalingOut"
+    } else {
+        "ScalingIn"
+    };
+    let object = seen.observed.cluster.object_ref(&());
+    let note = format!("scaling from {before} to {replicas} nodes");
+    context
+        .events
+        .say(&object, EventType::Normal, reason, "Scale", &note)
+        .await;
 }
 
 /// Deletes the StatefulSet of that uid.

@@ -58,9 +58,8 @@ pub(crate) async fn write_cluster(
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
     let (events, object) = (&context.events, cluster.object_ref(&()));
-    events
-        .conditions_changed(&object, conditions, &status.conditions)
-        .await;
+    let changes = tim_plan::events::of_cluster(before.unwrap_or(&TimClusterStatus::default()), status);
+    events.publish(&object, changes).await;
     if let Some(rewind) = tim_plan::cluster::further_rewind(conditions, &status.conditions) {
         events
             .say(

@@ -4,6 +4,7 @@ mod argo_cd;
 mod backups;
 mod data_centers;
 mod databases;
+mod events;
 mod failures;
 mod federation;
 mod layouts;

@@ -105,26 +105,28 @@ fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
             ),
         ));
     }
-    let starting = observed.nodes.iter().any(|node| !facts::is_healthy(node));
+    starting(picture)
+}
+
+/// Returns the phase while nodes start for a planned reason. One that restarts by itself leaves the cluster degraded.
+fn starting(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
+    let (observed, intent) = (picture.observed, picture.intent);
+    let before = observed.cluster.status.as_ref();
     let stalled = picture.problems.iter().any(|problem| problem.stalls);
     let missing = !stalled && !facts::missing_ordinals(observed, intent).is_empty();
-    let began = observed
-        .cluster
-        .status
-        .as_ref()
-        .is_some_and(|status| status.current_revision.is_some());
-    let growing = missing || starting && began && picture.healthy > 0 && picture.problems.is_empty();
-    growing.then(|| {
-        let phase = if began {
-            ClusterPhase::ScalingOut
-        } else {
-            ClusterPhase::Pending
-        };
-        (
-            phase,
-            format!("{} of {} nodes ready", picture.healthy, intent.replicas),
-        )
-    })
+    let continues = missing || !picture.settled && picture.problems.is_empty();
+    let phase = if before.is_none_or(|status| status.current_revision.is_none()) {
+        missing.then_some(ClusterPhase::Pending)
+    } else if missing && facts::kept_ordinals(observed) < intent.replicas {
+        Some(ClusterPhase::ScalingOut)
+    } else {
+        let phase = before.and_then(|status| status.phase);
+        phase.filter(|phase| continues && matches!(phase, ClusterPhase::ScalingOut | ClusterPhase::Updating))
+    };
+    Some((
+        phase?,
+        format!("{} of {} nodes ready", picture.healthy, intent.replicas),
+    ))
 }
 
 fn scaling_in(picture: &StatusInputs<'_>) -> Option<String> {

@@ -1,0 +1,134 @@
+//! The Events that a change of a status causes.
+
+use tim_crds::{Condition, TimClusterStatus, cluster::ClusterPhase};
+
+use crate::condition::is_true;
+
+/// Conditions of a cluster whose every change is announced. The others are announced for a problem and its end.
+const ANNOUNCED: [&str; 2] = ["Paused", "Restored"];
+/// Conditions of a cluster that repeat the problem of another one, or whose recovery `Ready` announces.
+const SUMMARIES: [&str; 8] = [
+    "Ready",
+    "Available",
+    "Degraded",
+    "Stalled",
+    "Reconciled",
+    "Reconciling",
+    "Progressing",
+    "LayoutDiffers",
+];
+
+/// A Kubernetes Event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Event {
+    pub is_warning: bool,
+    pub reason: String,
+    /// The type of its condition, or what the operator did.
+    pub action: String,
+    pub note: String,
+}
+
+impl Event {
+    fn of(condition: &Condition) -> Self {
+        Self {
+            is_warning: is_problem(condition),
+            ..Self::normal(&condition.reason, &condition.type_, condition.message.clone())
+        }
+    }
+
+    fn normal(reason: &str, action: &str, note: String) -> Self {
+        Self {
+            is_warning: false,
+            reason: reason.to_owned(),
+            action: action.to_owned(),
+            note,
+        }
+    }
+}
+
+/// Returns an Event for each condition that has changed.
+pub fn of_conditions(before: &[Condition], after: &[Condition]) -> Vec<Event> {
+    changes(before, after).map(|(_, new)| Event::of(new)).collect()
+}
+
+/// Returns the Events of a cluster: problems and their end, outages, updates and cutovers.
+pub fn of_cluster(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
+    let mut events = milestones(before, after);
+    for (old, new) in changes(&before.conditions, &after.conditions) {
+        let type_ = new.type_.as_str();
+        let is_outage = new.reason == "NoNodeServes"
+            && old.is_some_and(|old| old.status != "False")
+            && after.phase != Some(ClusterPhase::Deleting);
+        let has_begun = matches!(type_, "Ready" | "Available" | "Repartitioning") && new.status == "True";
+        let has_recovered =
+            old.is_some_and(is_problem) && new.status != "Unknown" && !SUMMARIES.contains(&type_);
+        if is_problem(new) || is_outage || has_begun || has_recovered || ANNOUNCED.contains(&type_) {
+            events.push(Event {
+                is_warning: is_problem(new) || is_outage,
+                ..Event::of(new)
+            });
+        }
+    }
+    events
+}
+
+fn milestones(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
+    let mut events = Vec::new();
+    let revision = after.update_revision.as_deref().unwrap_or_default();
+    let is_new = before.update_revision != after.update_revision
+        || is_true(&before.conditions, "Ready")
+        || matches!(before.phase, Some(ClusterPhase::Blocked | ClusterPhase::Paused));
+    if is_new && after.phase == Some(ClusterPhase::Updating) && after.updated_replicas < after.replicas {
+        let note = format!("updating the nodes to revision {revision}");
+        events.push(Event::normal("UpdateStarted", "Update", note));
+    }
+    if before.current_revision.is_some() && before.current_revision != after.current_revision {
+        let note = format!("all nodes run revision {revision}");
+        events.push(Event::normal("UpdateCompleted", "Update", note));
+    }
+    if let (Some(old), Some(new)) = (&before.partitions, &after.partitions)
+        && (1..new.epoch).contains(&old.epoch)
+    {
+        let note = format!(
+            "the partition map has {} ranges at epoch {}",
+            new.ranges, new.epoch
+        );
+        events.push(Event::normal("PartitionMapChanged", "CutOver", note));
+    }
+    events
+}
+
+/// Returns the conditions with news, each after its previous state. Several with one problem count once.
+fn changes<'a>(
+    before: &'a [Condition],
+    after: &'a [Condition],
+) -> impl Iterator<Item = (Option<&'a Condition>, &'a Condition)> {
+    let mut known: Vec<&str> = before
+        .iter()
+        .filter(|old| is_problem(old))
+        .map(|old| old.message.as_str())
+        .collect();
+    after.iter().filter_map(move |new| {
+        let old = before.iter().find(|old| old.type_ == new.type_);
+        // Otherwise a message that changes under one reason only shows progress.
+        let is_other_problem = |old: &Condition| {
+            is_problem(new) && (old.observed_generation != new.observed_generation || new.type_ == "Stalled")
+        };
+        let has_changed = old.map_or(is_problem(new), |old| {
+            old.status != new.status || old.reason != new.reason || is_other_problem(old)
+        });
+        // A problem loses its note on the changed field when the spec is corrected.
+        let is_known = known.iter().any(|message| message.starts_with(&new.message));
+        if !has_changed || new.message.is_empty() || is_known {
+            return None;
+        }
+        if is_problem(new) {
+            known.push(&new.message);
+        }
+        Some((old, new))
+    })
+}
+
+fn is_problem(condition: &Condition) -> bool {
+    condition.message.starts_with("TIM-")
+}

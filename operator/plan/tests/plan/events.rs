@@ -1,0 +1,59 @@
+//! The phases and Events that a change causes.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use tim_plan::{events::of_cluster, observed::RESTART_SUFFIX};
+
+use crate::model::Model;
+
+/// Returns the phases and the reasons of the Events of 40 seconds. Warnings end with `!`.
+fn follow(model: &mut Model) -> [String; 2] {
+    let (mut phases, mut reasons) = (Vec::new(), Vec::new());
+    for _ in 0..40 {
+        let before = model.cluster.status.clone().unwrap();
+        let after = model.tick(usize::MAX).status;
+        phases.push(after.phase.unwrap().as_str());
+        let events = of_cluster(&before, &after).into_iter();
+        reasons.extend(events.map(|event| event.reason + if event.is_warning { "!" } else { "" }));
+    }
+    phases.dedup();
+    [phases.join(" "), reasons.join(" ")]
+}
+
+#[test]
+fn phases_and_events_report_what_happened() {
+    let mut model = Model::chat();
+    model.settle();
+    model.edit(|spec| spec.replicas = 4);
+    assert_eq!(follow(&mut model), ["ScalingOut Running", "AllNodesServe"]);
+    model.nodes[1].terminating = true;
+    assert_eq!(follow(&mut model), ["Degraded Running", "AllNodesServe"]);
+    model.edit(|spec| spec.image = Some("tim:2".into()));
+    assert_eq!(
+        follow(&mut model),
+        ["Updating Running", "UpdateStarted UpdateCompleted AllNodesServe"]
+    );
+    model
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.revision.push_str(RESTART_SUFFIX));
+    assert_eq!(
+        follow(&mut model),
+        ["Updating Running", "UpdateStarted AllNodesServe"]
+    );
+    model.nodes.clear();
+    assert_eq!(
+        follow(&mut model),
+        ["Unavailable Running", "NoNodeServes! AllNodesServe NodesServe"]
+    );
+    for _ in 0..2 {
+        model.missing_dsn = true;
+        assert_eq!(follow(&mut model), ["Blocked", "DatabaseSecretMissing!"]);
+        model.missing_dsn = false;
+        assert_eq!(follow(&mut model), ["Running", "AllNodesServe Reachable"]);
+    }
+    let before = model.cluster.status.unwrap();
+    let mut after = before.clone();
+    after.partitions.as_mut().unwrap().epoch += 1;
+    assert_eq!(of_cluster(&before, &after)[0].reason, "PartitionMapChanged");
+}
