@@ -65,7 +65,7 @@ pub(crate) async fn action(
             workload::delete(context, cluster, uid, workload::Nodes::Delete).await
         }
         Action::GrowVolume { node, size } => workload::grow_volume(context, cluster, node, size).await,
-        Action::DeleteVolume { node, uid } => workload::delete_volume(context, cluster, node, uid).await,
+        Action::DeleteVolume { node, uid } => workload::delete_volume(context, seen, node, uid).await,
         Action::Drain {
             node,
             uid,

@@ -21,7 +21,7 @@ clusters:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
-# A claim is deleted only on request, by `kubectl tim replace`.
+# A claim is deleted only by `kubectl tim replace`, or if it never had a volume.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]

@@ -145,6 +145,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     });
     disruption::plan(observed, intent, blocked || stuck, work, &mut actions);
     replacement::plan(observed, work, &mut actions);
+    volumes::replace_unbound(observed, &mut actions);
     workload::remove_lost_voters(observed, intent, work, &mut actions);
     if !written || stuck {
         workload::scale_in(observed, intent, work, &mut actions);

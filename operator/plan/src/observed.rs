@@ -238,6 +238,18 @@ pub struct Volume {
     pub capacity: Option<String>,
     /// The storage provider's error, if the last expansion failed.
     pub expansion_error: Option<String>,
+    /// Set if the claim has never had a volume, and names no volume or source of data.
+    pub unbound: Option<UnboundClaim>,
+}
+
+/// A volume claim that cannot hold any data.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct UnboundClaim {
+    pub class: Option<String>,
+    /// Whether it may come from an earlier claim template.
+    pub predates_workload: bool,
+    /// Its latest warning.
+    pub warning: Option<String>,
 }
 
 /// A pod or process.

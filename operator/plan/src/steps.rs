@@ -64,6 +64,7 @@ fn needs(observed: &Observed, action: &Action, earlier: &Action) -> bool {
                 _ => !scales_in && pods_need(observed, name, earlier),
             }
         }
+        (Action::DeleteNode { node, .. }, Action::DeleteVolume { node: of_volume, .. }) => node == of_volume,
         // A node that is replaced before its new template is written would come back unchanged.
         (Action::Drain { node, .. } | Action::DeleteNode { node, .. }, Action::ApplyWorkload { .. }) => {
             names::ordinal(name, node).is_some_and(|ordinal| ordinal < replicas)

@@ -1,6 +1,6 @@
 //! The StatefulSet and the volumes of its nodes.
 
-use super::objects::{gone, namespaced, only, remember};
+use super::objects::{gone, namespaced, remember};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::observe::ObservedCluster;
@@ -136,17 +136,25 @@ pub(super) async fn grow_volume(
     Ok(())
 }
 
-/// Deletes the volume claim of that uid.
+/// Deletes the volume claim of that uid, unless it has changed since it was observed: it may have got a volume.
 pub(super) async fn delete_volume(
     context: &Context,
-    cluster: &TimCluster,
+    seen: &ObservedCluster,
     node: &str,
     uid: &str,
 ) -> Result<(), Failure> {
     let claim = names::volume_claim(node);
     context.api_writes.add(1, &[]);
-    let deleted = namespaced::<PersistentVolumeClaim>(context, cluster)
-        .delete(&claim, &only(Some(uid.to_owned())))
+    let unchanged = DeleteParams::background().preconditions(Preconditions {
+        uid: Some(uid.to_owned()),
+        resource_version: seen
+            .snapshot
+            .claims
+            .get(node)
+            .and_then(|claim| claim.resource_version()),
+    });
+    let deleted = namespaced::<PersistentVolumeClaim>(context, &seen.observed.cluster)
+        .delete(&claim, &unchanged)
         .await;
     gone(deleted, &format!("delete {claim}"))
 }

@@ -39,7 +39,7 @@ pub(crate) struct Snapshot {
     pub(super) backups: Vec<TimBackup>,
     /// The TimClusters that `federation.bootstrap` names.
     pub(super) neighbours: Vec<TimCluster>,
-    /// The latest warning about each pending pod, and about the StatefulSet if a pod is missing, by UID.
+    /// The latest warning about each pending pod and its unbound claim, and about the StatefulSet if a pod is missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
     /// Whether the snapshot depends on Events, which are not watched.
     pub(super) has_waiting_objects: bool,
@@ -163,9 +163,13 @@ impl Snapshot {
             ordinals.any(|ordinal| !self.pods.contains_key(&names::node(&set.name_any(), ordinal)))
         });
         let pending = self.pods.values().filter(|pod| pods::is_pending(pod));
+        let pending = pending.take(EXPLAINED_PODS_MAX);
+        let claims = pending.clone().filter_map(|pod| self.claims.get(&pod.name_any()));
+        let unbound = claims.filter(|claim| claim.spec.iter().all(|spec| spec.volume_name.is_none()));
         incomplete
             .filter_map(|set| set.uid())
-            .chain(pending.take(EXPLAINED_PODS_MAX).filter_map(|pod| pod.uid()))
+            .chain(pending.filter_map(|pod| pod.uid()))
+            .chain(unbound.filter_map(|claim| claim.uid()))
             .collect()
     }
 

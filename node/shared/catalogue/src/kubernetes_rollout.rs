@@ -12,4 +12,14 @@ causes! {
         remedy: "send messages through the updated node; to accept the revision untested, set the annotation timcluster.io/promote to status.updateRevision",
         severity: Stays,
     }
+
+    VOLUME_NOT_PROVISIONED = "TIM-K156" {
+        name: "volume_not_provisioned",
+        reason: "VolumeNotProvisioned",
+        what: "A node's volume claim has no volume.",
+        why: "Its StorageClass does not exist, or the storage provider cannot create the volume.",
+        meaning: "The pod stays Pending. Once the spec changes, the operator replaces the claims that never had a volume.",
+        remedy: "correct spec.storage.storageClassName or spec.storage.size; kubectl get storageclass lists the classes",
+        severity: Retried,
+    }
 }

@@ -358,6 +358,9 @@ fn nodes(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
 }
 
 fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
+    if let Some(report) = volumes::unprovisioned(observed, &node.name) {
+        return Some(Problem::noted(Area::Nodes, report));
+    }
     if let Some(trouble) = &node.trouble {
         return Some(Problem::noted(
             Area::Nodes,

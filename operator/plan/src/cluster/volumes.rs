@@ -2,12 +2,12 @@
 //!
 //! Until then new nodes get the old size, so that a refused expansion can be withdrawn.
 
-use tim_catalogue::{Report, kubernetes};
+use tim_catalogue::{Report, kubernetes, kubernetes_rollout};
 
 use crate::{
-    action::Action,
+    action::{Action, DeleteReason},
     names,
-    observed::{Dsn, Observed, Volume, Workload},
+    observed::{Dsn, NodePhase, Observed, Volume, Workload},
     quantity,
     replace_request::ReplaceRequest,
 };
@@ -39,6 +39,54 @@ pub(super) fn grow(observed: &Observed, actions: &mut Vec<Action>) {
         node: node.clone(),
         size: wanted.clone(),
     }));
+}
+
+/// Plans the deletion of the claims that never had a volume and differ from the spec, and of their pods.
+pub(super) fn replace_unbound(observed: &Observed, actions: &mut Vec<Action>) {
+    let is_current = |workload: &Workload| {
+        workload.owned && !workload.deleting && !template_is_outdated(observed, workload)
+    };
+    if !observed.workload.as_ref().is_some_and(is_current) {
+        return;
+    }
+    let wanted = &observed.cluster.spec.storage;
+    for (name, volume) in &observed.volumes {
+        // A newer claim that differs was changed on admission, and so would its replacement be.
+        let Some(claim) = volume.unbound.as_ref().filter(|claim| claim.predates_workload) else {
+            continue;
+        };
+        let has_other_class = match wanted.storage_class_name {
+            Some(_) => claim.class != wanted.storage_class_name,
+            // The operator cannot read which class is the default.
+            None => claim.warning.is_some(),
+        };
+        if !has_other_class && quantity::equal(&volume.requested_size, &wanted.size) {
+            continue;
+        }
+        if !volume.deleting {
+            actions.push(Action::DeleteVolume {
+                node: name.clone(),
+                uid: volume.uid.clone(),
+            });
+        }
+        let mut pods = observed.nodes.iter();
+        let pod = pods.find(|node| node.name == *name && node.phase == NodePhase::Pending);
+        actions.extend(pod.map(|node| Action::DeleteNode {
+            node: name.clone(),
+            uid: node.uid.clone(),
+            reason: DeleteReason::NewVolume,
+        }));
+    }
+}
+
+/// Reports why a node's claim has no volume. The scheduler's message names neither the claim nor its class.
+pub(super) fn unprovisioned(observed: &Observed, node: &str) -> Option<Report> {
+    let warning = observed.volumes.get(node)?.unbound.as_ref()?.warning.as_ref()?;
+    let detail = format!(
+        "claim {}: {warning}; check spec.storage.storageClassName and spec.storage.size",
+        names::volume_claim(node)
+    );
+    Some(Report::new(&kubernetes_rollout::VOLUME_NOT_PROVISIONED, detail))
 }
 
 /// Returns whether the workload must be recreated, because its claim template cannot be changed in place.

@@ -1,7 +1,11 @@
 //! Volume sizes: comparison, expansion, and the state that must survive recreating the workload.
 
 use crate::model::{planned_condition, refuse, running};
-use tim_plan::{Action, Observed, observed::Volume, plan};
+use tim_plan::{
+    Action, Observed,
+    observed::{UnboundClaim, Volume},
+    plan,
+};
 
 /// Returns a running cluster whose claim template has 1Gi.
 fn sized(spec: &str, claims: &str) -> Observed {
@@ -85,4 +89,36 @@ fn the_default_image_survives_recreating_the_workload() {
         last.actions
     );
     assert_eq!(last.status.target_image.as_deref(), Some("tim:1"));
+}
+
+#[test]
+fn only_an_outdated_claim_that_never_had_a_volume_is_deleted() {
+    let unbound = |class: &str, predates_workload| {
+        Some(UnboundClaim {
+            class: Some(class.into()),
+            predates_workload,
+            warning: None,
+        })
+    };
+    for (claim, template_differs, is_deleted) in [
+        (unbound("standrad", true), false, true),
+        (unbound("standrad", true), true, false),
+        (unbound("standrad", false), false, false),
+        (unbound("standard", true), false, false),
+        (None, false, false),
+    ] {
+        let mut observed = sized("1Gi", "1Gi");
+        observed.cluster.spec.storage.storage_class_name = Some("standard".into());
+        observed
+            .workload
+            .as_mut()
+            .expect("a workload")
+            .claim_template_differs = template_differs;
+        observed.volumes.get_mut("chat-0").expect("a volume").unbound = claim.clone();
+        let actions = plan(&observed).actions;
+        let deletes = actions
+            .iter()
+            .any(|action| matches!(action, Action::DeleteVolume { .. }));
+        assert_eq!(deletes, is_deleted, "{claim:?} {template_differs}");
+    }
 }
