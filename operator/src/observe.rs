@@ -235,6 +235,7 @@ fn volume(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<Volume> 
         uid: claim.uid()?,
         unbound: unbound(claim, snapshot),
         deleting: claim.metadata.deletion_timestamp.is_some(),
+        retained: claim.owner_references().is_empty(),
         requested_size: requests.get("storage")?.0.clone(),
         capacity: status.and_then(|status| Some(status.capacity.as_ref()?.get("storage")?.0.clone())),
         expansion_error: error.map(|error| error.message.clone().unwrap_or_else(|| error.type_.clone())),

@@ -233,6 +233,8 @@ pub struct Volume {
     pub uid: String,
     /// Whether its claim is being deleted.
     pub deleting: bool,
+    /// Whether its claim has no owner, and so outlives the workload.
+    pub retained: bool,
     pub requested_size: String,
     /// The provisioned size, or `None` while the claim is unbound.
     pub capacity: Option<String>,

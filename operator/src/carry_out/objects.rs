@@ -72,7 +72,9 @@ pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectI
     let Some(api) = kinds::api(&context.client, &namespace, &id.kind) else {
         return Ok(());
     };
-    let Some(live) = live_object(context, &namespace, id).await? else {
+    let live = live_object(context, &namespace, id).await?;
+    // A user's object may have taken its place since it was observed.
+    let Some(live) = live.filter(|live| Ownership::of(&live.metadata, cluster).is_ours()) else {
         return Ok(());
     };
     context.api_writes.add(1, &[]);

@@ -41,8 +41,14 @@ pub(super) fn plan(observed: &Observed, _intent: &Intent) -> Vec<Action> {
             .databases
             .keys()
             .all(|name| name == crate::names::ONLY_DATABASE);
+    // The policy may never have reached a claim, as in a paused or stopped cluster.
+    let volume_stays = observed
+        .volumes
+        .values()
+        .any(|volume| volume.retained && !volume.deleting);
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete
         && only_volumes
+        && !volume_stays
         && !super::backup::needs_key(&observed.cluster);
     let is_provided =
         |kind: &SecretKind| *kind == SecretKind::Storage && spec.storage_key_secret_ref.is_some();

@@ -122,3 +122,23 @@ fn only_an_outdated_claim_that_never_had_a_volume_is_deleted() {
         assert_eq!(deletes, is_deleted, "{claim:?} {template_differs}");
     }
 }
+
+#[test]
+fn the_storage_key_stays_while_a_volume_does() {
+    for retained in [true, false] {
+        let mut observed = sized("1Gi", "1Gi");
+        observed.cluster.spec.storage.retain.when_deleted = tim_crds::cluster::RetainPolicy::Delete;
+        observed.cluster.spec.databases.clear();
+        observed.databases.clear();
+        observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
+        observed.workload = None;
+        observed.nodes.clear();
+        observed.volumes.get_mut("chat-0").expect("a volume").retained = retained;
+        let actions = plan(&observed).actions;
+        assert!(actions.contains(&Action::RemoveFinalizer));
+        assert_eq!(
+            actions.contains(&Action::DeleteSecret(tim_plan::SecretKind::Storage)),
+            !retained
+        );
+    }
+}
