@@ -267,21 +267,9 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
         return false;
     }
     let name = secret.name_any();
-    let spec = &cluster.spec;
-    spec.databases
-        .iter()
-        .any(|database| database.dsn_secret_ref.name == name)
-        || spec
-            .config
-            .secret_refs
-            .iter()
-            .any(|reference| reference.name == name)
-        || spec.certificate_secrets().any(|(_, reference)| reference == name)
-        || spec
-            .data_center
-            .as_ref()
-            .is_some_and(|data_center| data_center.secret_ref.name == name)
-        || tim_plan::provided_key::location(cluster).name == name
+    // References may be anywhere in the pod overlay. A false match costs one read.
+    serde_json::to_string(&cluster.spec).is_ok_and(|spec| spec.contains(&format!(":\"{name}\"")))
+        || tim_plan::names::last_working_secret(&cluster.name_any()) == name
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::federation_settings_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)

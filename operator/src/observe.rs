@@ -31,7 +31,7 @@ use tim_plan::observed::{
     Kubernetes, Node, Observed, RESTART_SUFFIX, RepartitionSummary, UnboundClaim, Volume,
 };
 use tim_plan::ownership::{Ownership, missing_prune_protection};
-use tim_plan::{control_api, intent, names, objects};
+use tim_plan::{control_api, intent, last_working, names, objects};
 
 /// An observation of a cluster, with the data needed to execute its plan.
 pub(crate) struct ObservedCluster {
@@ -48,17 +48,7 @@ pub(crate) struct ObservedCluster {
 
 /// Observes a cluster.
 pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<ObservedCluster, Failure> {
-    let (snapshot, cached) = match context.cache.get(cluster) {
-        Some(snapshot) => (snapshot, true),
-        None => {
-            let slot = context.cache.reserve(cluster);
-            let snapshot = Arc::new(Box::pin(Snapshot::read(context, cluster)).await?);
-            if let Some(packed) = packed::Packed::new(&snapshot) {
-                slot.get_or_init(|| packed);
-            }
-            (snapshot, false)
-        }
-    };
+    let (snapshot, cached) = read(context, cluster).await?;
     let set = snapshot.stateful_set.as_ref();
     let on_workload = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
     let default_image = intent::pinned_image(cluster, on_workload.map(String::as_str))
@@ -79,7 +69,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
     let databases = desired.add_databases(&usage, &snapshot.databases);
     let federation = desired.add_federation(cluster, &snapshot.load_balancers(), &snapshot.neighbours);
     desired.follow_directory(cluster, &nodes);
-    let observed = Observed {
+    let mut observed = Observed {
         now: Timestamp::now(),
         default_image,
         secrets: snapshot.secrets.observed(&certificate_names(cluster, &nodes)),
@@ -105,6 +95,10 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
         kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };
+    last_working::apply(&mut observed, &mut desired, &snapshot.mounted);
+    // That has changed what the live objects are compared with.
+    observed.present = present::objects(context, cluster, &snapshot.objects, &desired)?;
+    observed.workload = set.map(|set| present::workload(context, cluster, set, &desired, claim_differs));
     Ok(ObservedCluster {
         observed,
         desired,
@@ -112,6 +106,19 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
         cached,
         addresses,
     })
+}
+
+/// Returns the cluster's objects, and whether they come from the cache.
+async fn read(context: &Context, cluster: &TimCluster) -> Result<(Arc<Snapshot>, bool), Failure> {
+    if let Some(snapshot) = context.cache.get(cluster) {
+        return Ok((snapshot, true));
+    }
+    let slot = context.cache.reserve(cluster);
+    let snapshot = Arc::new(Box::pin(Snapshot::read(context, cluster)).await?);
+    if let Some(packed) = packed::Packed::new(&snapshot) {
+        slot.get_or_init(|| packed);
+    }
+    Ok((snapshot, false))
 }
 
 fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> Kubernetes {
@@ -135,6 +142,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     let warning = |uid: Option<String>| snapshot.warnings.get(&uid?);
     Kubernetes {
         failed: Vec::new(),
+        fallback: None,
         backups: snapshot.backups.clone(),
         orphaned_secrets: earlier
             .map(|(id, _)| id.name.clone())

@@ -69,7 +69,7 @@ impl ClusterSecrets {
                 federation_id = key.and_then(|key| federation::cluster_id(&key));
             }
             if kind.is_read_only() {
-                // Only the nodes need the content. Keep it out of the cache.
+                // No action needs the content.
                 secret.data = None;
                 secret
                     .annotations_mut()

@@ -16,6 +16,7 @@ mod replacement;
 mod rollout;
 mod status;
 mod storage_key;
+mod trial;
 mod volumes;
 mod waits;
 mod workload;
@@ -33,7 +34,9 @@ use crate::{
 };
 pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
+pub(crate) use facts::{is_failing, is_healthy};
 use problems::{Area, Problem};
+pub(crate) use trial::{is_rolled_out, needs_fallback};
 
 /// Requeue interval while a change is in progress.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);
@@ -85,7 +88,8 @@ pub fn plan(observed: &Observed) -> Plan {
         ..Work::default()
     };
     let stalling = |report| Problem::stalling(Area::Nodes, report);
-    problems.extend(work.rollout.failure.clone().map(stalling));
+    let failure = work.rollout.failure.clone();
+    problems.extend(failure.map(|report| stalling(problems::with_changes(observed, report))));
     match replacement::assess(observed, &intent, blocked) {
         Ok(replacement) => work.replacement = replacement,
         // First, because `tim replace` looks for it in the conditions.
@@ -143,7 +147,15 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     let stuck = (before..actions.len()).any(|index| {
         matches!(actions[index], Action::ApplyWorkload { .. }) && steps::is_stuck(observed, &actions, index)
     });
-    disruption::plan(observed, intent, blocked || stuck, work, &mut actions);
+    let falls_back = trial::active(observed).is_some();
+    disruption::plan(
+        observed,
+        intent,
+        blocked || stuck || falls_back,
+        work,
+        &mut actions,
+    );
+    trial::recall(observed, intent, &mut actions);
     replacement::plan(observed, work, &mut actions);
     volumes::replace_unbound(observed, &mut actions);
     workload::remove_lost_voters(observed, intent, work, &mut actions);

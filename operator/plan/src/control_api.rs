@@ -8,20 +8,25 @@ use tim_proto::control::v1::{
     StartRepartitionRequest, StatusReply, UpdateRepartitionRequest,
 };
 
-use crate::observed::{NodeReport, ReportedDrain, ReportedRange, ReportedState};
+use crate::observed::{NodeReport, ReportedDrain, ReportedInput, ReportedRange, ReportedState};
 use crate::repartition::{Kind, OperationReport, Settings, Start};
 
 /// Maximum write pause at the cutover, in milliseconds. The spec has no field for it.
 const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
 
-/// Converts a node's status. An unknown state counts as joining, which triggers no action.
-pub fn node_report(reply: StatusReply) -> NodeReport {
-    let state = match reply.state() {
+/// An unknown state counts as joining, which triggers no action.
+fn node_state(state: NodeState) -> ReportedState {
+    match state {
         NodeState::Serving => ReportedState::Serving,
         NodeState::Draining => ReportedState::Draining,
         NodeState::Left => ReportedState::Left,
         NodeState::Joining | NodeState::Unspecified => ReportedState::Joining,
-    };
+    }
+}
+
+/// Converts a node's status.
+pub fn node_report(reply: StatusReply) -> NodeReport {
+    let state = node_state(reply.state());
     let group = reply.control_group.unwrap_or_default();
     let map = reply.map.unwrap_or_default();
     NodeReport {
@@ -45,6 +50,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             done: drain.done,
         }),
         causes: reply.causes.into_iter().map(pair).collect(),
+        inputs: reply.inputs.into_iter().map(input).collect(),
         ranges: map
             .ranges
             .into_iter()
@@ -178,6 +184,14 @@ pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartit
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
+    }
+}
+
+fn input(problem: control::InputProblem) -> ReportedInput {
+    ReportedInput {
+        setting: problem.setting,
+        cause: problem.cause.map(pair).unwrap_or_default(),
+        previous_in_use: problem.previous_in_use,
     }
 }
 

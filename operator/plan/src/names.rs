@@ -80,6 +80,11 @@ pub fn databases_secret(cluster: &str) -> String {
     format!("{cluster}-node-databases")
 }
 
+/// The Secret with the pod template and the mounted Secrets that last worked.
+pub fn last_working_secret(cluster: &str) -> String {
+    format!("{cluster}-last-working")
+}
+
 /// ServiceAccount, PodDisruptionBudget and NetworkPolicy of the nodes.
 pub fn node_objects(cluster: &str) -> String {
     format!("{cluster}-node")

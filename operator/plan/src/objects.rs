@@ -25,6 +25,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::{Value, json};
 use tim_catalogue::Report;
@@ -136,7 +137,7 @@ pub fn desired(
     made.extend(policy::network_policy(&source));
     made.extend(routes::ingress(&source));
     made.extend(routes::http_route(&source));
-    let workload = stateful_set::stateful_set(&source).unwrap_or_else(|report| {
+    let template = pod::template(&source).unwrap_or_else(|report| {
         problem.get_or_insert(report);
         Value::Null
     });
@@ -145,7 +146,7 @@ pub fn desired(
             .into_iter()
             .map(|object| (id_of(&object), sealed(cluster, object)))
             .collect(),
-        workload: sealed(cluster, workload),
+        workload: sealed(cluster, stateful_set::stateful_set(&source, &template)),
         problem,
     }
 }
@@ -174,6 +175,39 @@ impl Desired {
             self.objects.insert(id_of(&secret), sealed(cluster, secret));
         }
         resolved
+    }
+
+    /// Adds a Secret that the cluster owns.
+    pub(crate) fn add_secret(&mut self, cluster: &TimCluster, name: &str, data: &SecretData) {
+        let data: Value = data
+            .iter()
+            .map(|(key, value)| (key.as_str(), STANDARD.encode(value)))
+            .collect();
+        let metadata = meta::cluster_metadata(cluster, name);
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data});
+        self.objects.insert(id_of(&secret), sealed(cluster, secret));
+    }
+
+    /// Returns the content of a desired Secret.
+    pub fn secret_data(&self, name: &str) -> Option<SecretData> {
+        let data = self.get(&ObjectId::new("Secret", name))?["data"].as_object()?;
+        data.iter()
+            .map(|(key, value)| Some((key.clone(), STANDARD.decode(value.as_str()?).ok()?)))
+            .collect()
+    }
+
+    /// Returns the pod template, or null if it cannot be built.
+    pub fn template(&self) -> &Value {
+        &self.workload["spec"]["template"]
+    }
+
+    /// Replaces the pod template, and with it the workload's hash.
+    pub(crate) fn set_template(&mut self, template: Value) {
+        if *self.template() != template {
+            let hash = hash(&(self.workload_hash(), &template));
+            self.workload["metadata"]["annotations"][labels::ANNOTATION_DESIRED] = hash.into();
+            self.workload["spec"]["template"] = template;
+        }
     }
 
     /// Points the directory's Service at the node that runs the directory.

@@ -86,6 +86,43 @@ pub struct Kubernetes {
     pub pending: BTreeMap<String, String>,
     /// The pods that are Terminating, by name.
     pub terminating: BTreeMap<String, Termination>,
+    /// Set by [`crate::last_working::apply`] once nodes have served.
+    pub fallback: Option<Fallback>,
+}
+
+/// The pod template and the Secrets that last worked.
+#[derive(Debug, Clone, Default)]
+pub struct Fallback {
+    /// The template's revision; `None` if the cluster has been stopped since, so that nothing runs that could be kept.
+    pub revision: Option<String>,
+    /// The revision of pods that are created from it. It has a suffix if they mount copies of Secrets.
+    pub pod_revision: String,
+    /// The fields of the spec that have changed since.
+    pub changed: Vec<String>,
+    /// The Secrets that the spec needs and that cannot be used.
+    pub faults: Vec<SecretFault>,
+    pub has_storage_key: bool,
+    /// Whether the desired workload has this template instead of the spec's.
+    pub active: bool,
+}
+
+/// A mounted Secret that is missing, malformed or refused.
+#[derive(Debug, Clone)]
+pub struct SecretFault {
+    pub report: Report,
+    /// Whether it holds a key that must not change.
+    pub is_storage_key: bool,
+}
+
+/// A setting whose value does not work on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ReportedInput {
+    /// A key or section of node.toml.
+    pub setting: String,
+    /// The error code and details.
+    pub cause: (String, String),
+    /// Whether the node has refused the value, and uses the previous one until it restarts.
+    pub previous_in_use: bool,
 }
 
 /// A pod that is being deleted.
@@ -165,6 +202,14 @@ pub enum Dsn {
         /// `sqlite`, `postgres`, `postgresql`, `mysql`, `mariadb`, or something unknown.
         scheme: String,
     },
+}
+
+impl Dsn {
+    /// Returns whether it exists and has a scheme that nodes support.
+    pub fn is_supported(&self) -> bool {
+        const SCHEMES: [&str; 5] = ["sqlite", "postgres", "postgresql", "mysql", "mariadb"];
+        matches!(self, Self::Found { scheme } if SCHEMES.contains(&scheme.as_str()))
+    }
 }
 
 /// The result of resolving a `certificateSecretRef`.
@@ -329,6 +374,8 @@ pub struct NodeReport {
     pub drain: Option<ReportedDrain>,
     /// Error code and details of each problem that keeps it from serving.
     pub causes: Vec<(String, String)>,
+    /// The settings that do not work. Their causes are in `causes` too.
+    pub inputs: Vec<ReportedInput>,
     /// Its copy of the partition map.
     pub ranges: Vec<ReportedRange>,
     /// Version of that map; higher is newer.

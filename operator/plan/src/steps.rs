@@ -82,7 +82,8 @@ fn pods_need(observed: &Observed, cluster: &str, action: &Action) -> bool {
             .any(|node| !observed.secrets.certificates.contains_key(node)),
         Action::ApplyObject(id) if observed.present.contains_key(id) => false,
         Action::ApplyObject(ObjectId { kind, name }) => match kind.as_str() {
-            "Secret" | "ServiceAccount" => true,
+            "Secret" => *name != names::last_working_secret(cluster),
+            "ServiceAccount" => true,
             "Service" => *name == names::nodes_service(cluster),
             // A new cluster is never exposed without the policy that its spec asks for.
             "NetworkPolicy" => observed.workload.is_none(),

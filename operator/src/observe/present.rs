@@ -35,6 +35,7 @@ pub(super) async fn read(
         ObjectId::new("Service", names::directory_service(&name)),
         ObjectId::new("Secret", names::databases_secret(&name)),
         ObjectId::new("Secret", names::federation_settings_secret(&name)),
+        ObjectId::new("Secret", names::last_working_secret(&name)),
         ObjectId::new("ConfigMap", names::legacy_config_map(&name)),
     ] {
         if let Some(object) = live_object(context, &namespace, &id).await? {

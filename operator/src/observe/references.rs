@@ -8,19 +8,15 @@ use kube::api::{Api, ListParams};
 use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimBackup, TimCluster, TimRepartition};
-use tim_plan::names;
 use tim_plan::objects::{DatabaseSecrets, SecretData};
 use tim_plan::observed::ListenerCertificate;
 use tim_plan::ownership::Ownership;
 use tim_plan::trust::listener_parts;
+use tim_plan::{last_working, names};
 use tim_trust::tls::ServerCertificate;
 
 /// Reads the Secret of each database's `dsnSecretRef`, and the nodes' copy of them.
 pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result<DatabaseSecrets, Failure> {
-    let data = |secret: Secret| -> SecretData {
-        let data = secret.data.into_iter().flatten();
-        data.map(|(key, value)| (key, value.0)).collect()
-    };
     let mut referenced = BTreeMap::new();
     for database in &cluster.spec.databases {
         if let Some(secret) = secret(context, cluster, &database.dsn_secret_ref.name).await? {
@@ -35,7 +31,38 @@ pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result
     })
 }
 
-/// Resolves each listener's `certificateSecretRef`. The private key is checked against the certificate and discarded.
+/// Reads the Secrets that pods mount, and their last working copies.
+pub(crate) async fn mounted(
+    context: &Context,
+    cluster: &TimCluster,
+) -> Result<last_working::Sources, Failure> {
+    let current = secret(context, cluster, &names::last_working_secret(&cluster.name_any())).await?;
+    let current = current.filter(|secret| Ownership::of(&secret.metadata, cluster).is_ours());
+    let current = current.map(data).unwrap_or_default();
+    let mut mounted = BTreeMap::new();
+    // No Secret has any other name, and a request for one would fail the whole observation.
+    let is_name = |name: &str| {
+        name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && name
+                .chars()
+                .all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter))
+    };
+    for name in last_working::secret_names(cluster, &current) {
+        if is_name(&name)
+            && let Some(secret) = secret(context, cluster, &name).await?
+        {
+            mounted.insert(name, data(secret));
+        }
+    }
+    Ok(last_working::Sources { current, mounted })
+}
+
+fn data(secret: Secret) -> SecretData {
+    let data = secret.data.into_iter().flatten();
+    data.map(|(key, value)| (key, value.0)).collect()
+}
+
+/// Resolves each listener's `certificateSecretRef`. The private key is checked against the certificate.
 pub(crate) async fn listener_certificates(
     context: &Context,
     cluster: &TimCluster,

@@ -27,6 +27,7 @@ const EVENTS_MAX: u32 = 100;
 pub(crate) struct Snapshot {
     pub(crate) secrets: ClusterSecrets,
     pub(super) databases: DatabaseSecrets,
+    pub(super) mounted: tim_plan::last_working::Sources,
     pub(super) config_secrets: BTreeMap<String, Option<String>>,
     pub(super) listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
     pub(super) objects: BTreeMap<ObjectId, DynamicObject>,
@@ -77,6 +78,7 @@ impl Snapshot {
         let mut snapshot = Self {
             secrets: ClusterSecrets::read(context, cluster).await?,
             databases: references::databases(context, cluster).await?,
+            mounted: references::mounted(context, cluster).await?,
             config_secrets: references::config_secrets(context, cluster).await?,
             listener_certificates: references::listener_certificates(context, cluster).await?,
             objects: present::read(context, cluster).await?,

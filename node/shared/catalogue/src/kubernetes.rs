@@ -78,8 +78,8 @@ causes! {
         reason: "StorageKeyMissing",
         what: "The storage key Secret is missing.",
         why: "The Secret was deleted. The operator never regenerates it, because a new key cannot decrypt existing data.",
-        meaning: "Running nodes keep using the loaded key. No nodes are added or replaced.",
-        remedy: "restore the Secret from a backup",
+        meaning: "Running nodes keep using the loaded key, and pods that restart need the copy in the Secret NAME-last-working. No nodes are added or replaced.",
+        remedy: "restart no pod, and recreate the Secret from that copy, a running pod or a backup; see docs/how-to/rollouts.md",
         severity: Stays,
     }
 

@@ -22,4 +22,14 @@ causes! {
         remedy: "correct spec.storage.storageClassName or spec.storage.size; kubectl get storageclass lists the classes",
         severity: Retried,
     }
+
+    SECRET_UNUSABLE = "TIM-K157" {
+        name: "secret_unusable",
+        reason: "SecretUnusable",
+        what: "A Secret that the pods mount is missing, malformed or refused by the nodes.",
+        why: "The Secret was deleted or edited, or the spec names the wrong Secret or key.",
+        meaning: "Pods that restart use the copy in the Secret NAME-last-working. Updates wait.",
+        remedy: "correct the Secret or the field that the message names",
+        severity: Stays,
+    }
 }

@@ -14,8 +14,24 @@ use crate::{
 /// Time after its grace period that a pod may take to disappear. TIM-K123 quotes it.
 const TERMINATION_SLACK: SignedDuration = SignedDuration::from_secs(30);
 
+/// An unready node younger than this counts as starting, not failing.
+const STARTING: SignedDuration = SignedDuration::from_secs(60);
+
+/// Returns whether the node is young and has not failed to start.
+pub(super) fn is_starting(observed: &Observed, node: &Node) -> bool {
+    node.trouble.is_none() && observed.now.duration_since(node.created) < STARTING
+}
+
+/// Returns whether the node does not serve, although it is neither starting nor stopping.
+pub(crate) fn is_failing(observed: &Observed, node: &Node) -> bool {
+    !is_healthy(node)
+        && !is_starting(observed, node)
+        && !is_draining(node)
+        && node.phase != NodePhase::Terminating
+}
+
 /// Returns whether the node can serve clients.
-pub(super) fn is_healthy(node: &Node) -> bool {
+pub(crate) fn is_healthy(node: &Node) -> bool {
     node.phase == NodePhase::Running
         && node.ready
         && node

@@ -6,17 +6,17 @@ use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 
 use super::{facts, volumes};
 use crate::{
-    action::SecretKind,
+    action::{Action, SecretKind},
     databases::Usage,
+    fields,
     intent::Intent,
     names, node_config,
-    observed::{Dsn, ListenerCertificate, Node, NodePhase, Observed},
+    observed::{Dsn, FailedAction, ListenerCertificate, Node, NodePhase, Observed},
     quantity,
 };
 
-/// DSN schemes that nodes support.
-const SCHEMES: [&str; 5] = ["sqlite", "postgres", "postgresql", "mysql", "mariadb"];
-
+/// Changed fields that one message names.
+const CHANGES_NAMED_MAX: usize = 3;
 /// Time allowed for creating a pod, and again for starting its containers. TIM-K112 quotes it.
 const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_secs(60);
 /// How long before the operator notices a missing pod the StatefulSet may have reported the refusal.
@@ -89,6 +89,15 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     databases(observed, intent, &mut problems);
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
+    let faults = observed
+        .kubernetes
+        .fallback
+        .iter()
+        .flat_map(|fallback| &fallback.faults);
+    problems.extend(faults.map(|fault| Problem {
+        blocks: fault.is_storage_key,
+        ..Problem::stalling(Area::Spec, fault.report.clone())
+    }));
     problems.extend(uncreated(observed, intent));
     problems.extend(
         super::backup::slow_restore(observed).map(|(report, stalls)| Problem {
@@ -101,10 +110,49 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     let failed = observed.kubernetes.failed.iter();
     let failures = failed
         .filter(|failed| failed.attempts >= ATTEMPTS_UNTIL_STALLED)
-        .filter_map(|failed| failed.report.clone())
+        .filter_map(|failed| of_action(observed, failed))
         .chain(volumes::failed_expansion(observed));
     problems.extend(failures.map(|report| Problem::stalling(Area::Objects, report)));
     problems
+}
+
+fn of_action(observed: &Observed, failed: &FailedAction) -> Option<Report> {
+    let report = failed.report.clone()?;
+    Some(match &failed.action {
+        Action::ApplyWorkload { .. } => with_changes(observed, report),
+        Action::ApplyObject(id) => with_note(report, fields::of_object(id)),
+        Action::GrowVolume { .. } => with_note(report, Some("spec.storage.size")),
+        Action::SetCommonMetadata(_) => with_note(report, Some("spec.commonMetadata")),
+        _ => report,
+    })
+}
+
+/// Adds the fields that have changed since the last working revision.
+pub(super) fn with_changes(observed: &Observed, report: Report) -> Report {
+    let changed = observed
+        .kubernetes
+        .fallback
+        .iter()
+        .flat_map(|fallback| &fallback.changed);
+    let named: Vec<&str> = changed
+        .clone()
+        .take(CHANGES_NAMED_MAX)
+        .map(String::as_str)
+        .collect();
+    let more = if changed.count() > named.len() {
+        " and more"
+    } else {
+        ""
+    };
+    let note = (!named.is_empty()).then(|| format!("changed: {}{more}", named.join(", ")));
+    with_note(report, note.as_deref())
+}
+
+fn with_note(report: Report, note: Option<&str>) -> Report {
+    match note {
+        Some(note) => Report::new(report.cause(), format!("{} ({note})", report.observed())),
+        None => report,
+    }
 }
 
 /// Reports a pod that Kubernetes refuses, or has not created in time.
@@ -129,7 +177,7 @@ fn uncreated(observed: &Observed, intent: &Intent) -> Option<Problem> {
         ),
         _ => return None,
     };
-    Some(Problem::stalling(Area::Nodes, report))
+    Some(Problem::stalling(Area::Nodes, with_changes(observed, report)))
 }
 
 fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
@@ -193,9 +241,19 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
         problems.push(Problem::blocking(Area::Databases, report));
     } else if !observed.secrets.present.contains(&storage_key) && has_been_made(observed) {
         let name = names::secret(&intent.name, storage_key);
+        let rescue = match &observed.kubernetes.fallback {
+            _ if observed.shared_disk => String::new(),
+            Some(fallback) if fallback.has_storage_key => {
+                format!(
+                    "; recreate it from the copy in Secret {}",
+                    names::last_working_secret(&intent.name)
+                )
+            }
+            _ => "; restart no pod, because running pods may hold the last copy".to_owned(),
+        };
         let report = Report::new(
             &kubernetes::STORAGE_KEY_MISSING,
-            format!("storage key Secret {name} is missing"),
+            format!("storage key Secret {name} is missing{rescue}"),
         );
         problems.push(Problem::blocking(Area::Databases, report));
     }
@@ -217,7 +275,7 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
                 &storage::SECRET_MISSING,
                 format!("{place}: the Secret has no such key"),
             ),
-            Some(Dsn::Found { scheme }) if !SCHEMES.contains(&scheme.as_str()) => Report::new(
+            Some(dsn) if !dsn.is_supported() => Report::new(
                 &storage::UNKNOWN_SCHEME,
                 format!("{place}: unknown scheme. Known: sqlite, postgres, mysql"),
             ),
@@ -346,14 +404,26 @@ fn stuck_pods(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>)
 }
 
 fn nodes(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
-    for node in observed
+    let mut wanted: Vec<&Node> = observed
         .nodes
         .iter()
         .filter(|node| facts::is_wanted(intent, node))
-    {
-        if let Some(report) = of_node(observed, node) {
-            problems.push(report);
+        .collect();
+    // The cause comes before its effects on the other nodes.
+    wanted.sort_by_key(|node| (node.trouble.is_none(), node.revision != intent.revision));
+    for node in wanted {
+        let Some(mut problem) = of_node(observed, node) else {
+            continue;
+        };
+        let mut inputs = node.report.iter().flat_map(|report| &report.inputs);
+        let input =
+            inputs.find(|input| !observed.shared_disk && input.cause.0 == problem.report.cause().code);
+        let field = input.map(|input| fields::of_setting(&input.setting).unwrap_or(input.setting.as_str()));
+        problem.report = with_note(problem.report, field);
+        if node.revision == intent.revision {
+            problem.report = with_changes(observed, problem.report);
         }
+        problems.push(problem);
     }
 }
 

@@ -59,10 +59,7 @@ pub(super) fn assess(observed: &Observed, intent: &Intent) -> Outcome {
         .filter(|node| facts::is_wanted(intent, node));
     let (updated, outdated): (Vec<&Node>, Vec<&Node>) =
         wanted.partition(|node| node.revision == intent.revision);
-    let annotations = observed.cluster.metadata.annotations.as_ref();
-    let is_promoted =
-        annotations.and_then(|all| all.get(labels::ANNOTATION_PROMOTE)) == Some(&intent.revision);
-    let canary = spec.canary.as_ref().filter(|_| !is_promoted);
+    let canary = spec.canary.as_ref().filter(|_| !is_promoted(observed, intent));
     let mut outcome = Outcome {
         untested: canary.and_then(|_| traffic::recorded(observed, &intent.revision)),
         ..Outcome::default()
@@ -105,6 +102,12 @@ pub(super) fn assess(observed: &Observed, intent: &Intent) -> Outcome {
     }
     outcome.status = Some(status);
     outcome
+}
+
+/// Returns whether an administrator has accepted the revision without proof.
+pub(super) fn is_promoted(observed: &Observed, intent: &Intent) -> bool {
+    let annotations = observed.cluster.metadata.annotations.as_ref();
+    annotations.and_then(|all| all.get(labels::ANNOTATION_PROMOTE)) == Some(&intent.revision)
 }
 
 /// Returns the effects of a canary that had not passed before this observation.

@@ -1,6 +1,6 @@
 //! Creates and updates the workload. Scale-out is immediate; scale-in removes one ordinal at a time.
 
-use super::{Work, facts, volumes, waits::Wait};
+use super::{Work, facts, trial, volumes, waits::Wait};
 use crate::{
     action::Action,
     intent::Intent,
@@ -32,10 +32,14 @@ pub(super) fn shape(
     if workload.deleting || !workload.owned {
         return true;
     }
-    if blocked {
-        return false;
-    }
     let changed = workload.hash.as_deref() != Some(observed.desired_workload.as_str()) || workload.drifted;
+    if blocked {
+        let falls_back = changed && trial::active(observed).is_some();
+        if falls_back {
+            apply(workload, workload.replicas, actions);
+        }
+        return falls_back;
+    }
     // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
     let mut replicas = if work.deferred.is_some() || work.rollout.failure.is_some() {
         workload.replicas

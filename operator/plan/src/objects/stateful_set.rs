@@ -1,13 +1,11 @@
 //! The StatefulSet. It starts pods in parallel and never replaces them itself; the planner paces updates.
 
 use serde_json::{Value, json};
-use tim_catalogue::Report;
 use tim_crds::labels;
 
 use super::{
     Source,
     meta::{metadata, selector_labels},
-    pod,
 };
 use crate::{common_metadata, names};
 
@@ -15,12 +13,12 @@ use crate::{common_metadata, names};
 const HISTORY: u32 = 2;
 
 /// Returns the StatefulSet without `replicas`, which is set when it is applied.
-pub(super) fn stateful_set(source: &Source<'_>) -> Result<Value, Report> {
+pub(super) fn stateful_set(source: &Source<'_>, template: &Value) -> Value {
     let name = &source.intent.name;
     let mut metadata = metadata(source, &names::workload(name));
     metadata["annotations"] = json!({labels::ANNOTATION_DEFAULT_IMAGE: source.default_image});
     let retain = &source.cluster.spec.storage.retain;
-    Ok(json!({
+    json!({
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
         "metadata": metadata,
@@ -34,10 +32,10 @@ pub(super) fn stateful_set(source: &Source<'_>) -> Result<Value, Report> {
                 "whenScaled": retain.when_scaled.as_str(),
             },
             "selector": {"matchLabels": selector_labels(source)},
-            "template": pod::template(source)?,
+            "template": template,
             "volumeClaimTemplates": [claim(source)],
         },
-    }))
+    })
 }
 
 /// Immutable. For a change, the plan recreates the StatefulSet and keeps its pods.

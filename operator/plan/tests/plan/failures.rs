@@ -25,15 +25,19 @@ fn change_image(observed: &mut Observed) {
 #[test]
 fn pods_wait_only_for_the_objects_that_they_need() {
     let apply = |kind, name| Action::ApplyObject(ObjectId::new(kind, name));
-    for (action, needed) in [
-        (apply("PodDisruptionBudget", "chat-node"), false),
-        (apply("Service", "chat"), false),
-        (Action::CreateSecret(SecretKind::Administrator), false),
-        (apply("Service", "chat-nodes"), true),
-        (apply("Secret", "chat-config-1"), true),
-        (apply("NetworkPolicy", "chat-node"), true),
-        (Action::CreateSecret(SecretKind::Storage), true),
-        (Action::CreateSecret(SecretKind::Authority), true),
+    for (action, needed, field) in [
+        (
+            apply("PodDisruptionBudget", "chat-node"),
+            false,
+            " (spec.disruption)",
+        ),
+        (apply("Service", "chat"), false, " (spec.listeners)"),
+        (Action::CreateSecret(SecretKind::Administrator), false, ""),
+        (apply("Service", "chat-nodes"), true, ""),
+        (apply("Secret", "chat-config-1"), true, ""),
+        (apply("NetworkPolicy", "chat-node"), true, " (spec.networkPolicy)"),
+        (Action::CreateSecret(SecretKind::Storage), true, ""),
+        (Action::CreateSecret(SecretKind::Authority), true, ""),
     ] {
         let mut observed = Model::chat().observed();
         if let Action::ApplyObject(id) = &action {
@@ -43,7 +47,7 @@ fn pods_wait_only_for_the_objects_that_they_need() {
         assert_eq!(feasible.iter().any(writes_workload), !needed, "{action:?}");
         assert_eq!(
             planned_condition(&observed, "Stalled"),
-            "True TIM-K109 denied by policy"
+            format!("True TIM-K109 denied by policy{field}")
         );
     }
 }

@@ -1,6 +1,5 @@
 //! A cluster's conditions. Flux reads Ready, Reconciling and Stalled, and `charts/argocd` also Degraded and Paused.
 
-use jiff::SignedDuration;
 use tim_catalogue::Report;
 use tim_crds::{Condition, cluster::Range};
 
@@ -14,9 +13,6 @@ use crate::{
     condition::{ConditionUpdate, merge},
     observed::{Node, RepartitionSummary, ReportedRange},
 };
-
-/// An unready node younger than this counts as starting, not failing.
-const STARTING: SignedDuration = SignedDuration::from_secs(60);
 
 pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut judgements = vec![
@@ -120,7 +116,7 @@ fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpda
         .observed
         .nodes
         .iter()
-        .any(|node| !facts::is_healthy(node) && is_starting(picture, node));
+        .any(|node| !facts::is_healthy(node) && facts::is_starting(picture.observed, node));
     let stalled = picture.problems.iter().any(|problem| problem.stalls);
     let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
     let moving =
@@ -150,15 +146,12 @@ fn degraded(picture: &StatusInputs<'_>) -> ConditionUpdate {
     }
     let failing = picture.observed.nodes.iter().find(|node| {
         facts::is_wanted(picture.intent, node)
-            && !facts::is_healthy(node)
-            && !is_starting(picture, node)
+            && facts::is_failing(picture.observed, node)
             && picture
                 .work
                 .focus
                 .as_ref()
                 .is_none_or(|focus| focus.uid != node.uid)
-            && !facts::is_draining(node)
-            && node.phase != crate::observed::NodePhase::Terminating
     });
     match failing {
         Some(node) => ConditionUpdate::because("Degraded", "True", &unhealthy(node)),
@@ -343,8 +336,4 @@ fn stalled(picture: &StatusInputs<'_>) -> ConditionUpdate {
 
 fn first_problem<'a>(picture: &StatusInputs<'a>) -> Option<&'a Problem> {
     picture.problems.first()
-}
-
-fn is_starting(picture: &StatusInputs<'_>, node: &Node) -> bool {
-    node.trouble.is_none() && picture.observed.now.duration_since(node.created) < STARTING
 }

@@ -1,0 +1,161 @@
+//! A new revision runs on one pod until it has served. Meanwhile the workload has the last working template.
+
+use tim_catalogue::kubernetes::POD_REFUSED;
+
+use super::{facts, problems, rollout};
+use crate::{
+    action::{Action, DeleteReason},
+    intent::{Intent, with_current_revisions},
+    observed::{Fallback, Node, NodePhase, Observed, RESTART_SUFFIX},
+};
+
+/// While Kubernetes refuses several pods, the two templates alternate at this interval: either may be the refused one.
+const TURN_SECONDS: i64 = 10;
+
+/// Returns whether the spec's revision has served, and has replaced all others.
+pub(crate) fn is_rolled_out(observed: &Observed) -> bool {
+    let intent = Intent::of(observed);
+    let observed = &*with_current_revisions(observed, &intent);
+    let wanted = || {
+        observed
+            .nodes
+            .iter()
+            .filter(|node| facts::is_wanted(&intent, node))
+    };
+    // The only other pod may be missing for a moment.
+    let needed = if facts::missing_ordinals(observed, &intent).is_empty() {
+        1
+    } else {
+        2
+    };
+    wanted().all(|node| node.revision == intent.revision)
+        && wanted().filter(|node| facts::is_healthy(node)).count() >= needed
+}
+
+/// Returns whether a pod that is created now must get the last working template.
+pub(crate) fn needs_fallback(observed: &Observed, fallback: &Fallback) -> bool {
+    let Some(working) = &fallback.revision else {
+        return false;
+    };
+    let intent = Intent::of(observed);
+    let observed = &*with_current_revisions(observed, &intent);
+    let problems = problems::find(observed, &intent);
+    if problems.iter().any(|problem| problem.blocks)
+        || fallback.faults.iter().any(|fault| fault.is_storage_key)
+    {
+        return true;
+    }
+    if *working == intent.revision {
+        return !fallback.faults.is_empty();
+    }
+    if rollout::is_promoted(observed, &intent) || is_rolled_out(observed) {
+        return false;
+    }
+    if problems
+        .iter()
+        .any(|problem| problem.report.cause() == &POD_REFUSED)
+        && facts::uncreated(observed, &intent).len() > 1
+    {
+        return observed.now.as_second() / TURN_SECONDS % 2 == 0;
+    }
+    let any_works = observed
+        .nodes
+        .iter()
+        .any(|node| !facts::is_failing(observed, node));
+    !fallback.faults.is_empty() && any_works || is_on_trial(observed, &intent, working)
+}
+
+/// Returns whether no further pod may get the spec's revision yet.
+fn is_on_trial(observed: &Observed, intent: &Intent, working: &str) -> bool {
+    let pace = rollout::assess(observed, intent);
+    if pace.failure.is_some() {
+        return true;
+    }
+    let present = || {
+        observed
+            .nodes
+            .iter()
+            .filter(|node| facts::is_wanted(intent, node) && node.phase != NodePhase::Terminating)
+    };
+    let updated = || present().filter(|node| node.revision == intent.revision);
+    let old = || present().filter(|node| node.revision.starts_with(working));
+    let fails = |node: &Node| facts::is_failing(observed, node);
+    if updated().next().is_none() {
+        // A pod that has just returned would count as broken, and be replaced without regard for the others.
+        return old().any(|node| !facts::is_healthy(node) && !facts::is_draining(node) && !fails(node));
+    }
+    if !updated().any(facts::is_healthy) {
+        // If no node works, the new one may need its peers to become ready.
+        return updated().any(|node| node.trouble.is_some()) || old().next().is_none() || !old().all(fails);
+    }
+    let has_passed = pace
+        .status
+        .and_then(|status| status.canary)
+        .is_some_and(|canary| canary.passed);
+    let soaks = observed.cluster.spec.rollout.canary.is_some() && !has_passed;
+    let outdated: Vec<&Node> = old().collect();
+    let loses_input = updated().any(|node| has_new_input_problem(node, &outdated));
+    (soaks || loses_input) && !old().any(fails)
+}
+
+/// Returns whether a bucket, a webhook or the like fails on an updated node, and on no outdated one.
+fn has_new_input_problem(node: &Node, outdated: &[&Node]) -> bool {
+    let others = || outdated.iter().filter_map(|node| node.report.as_ref());
+    node.report.iter().any(|report| {
+        // Another version may not detect it, and links between clusters need all nodes.
+        others().all(|other| other.version == report.version)
+            && report.inputs.iter().any(|input| {
+                !["data_center", "federation"]
+                    .iter()
+                    .any(|link| input.setting.starts_with(link))
+                    && others()
+                        .flat_map(|other| &other.inputs)
+                        .all(|other| other.setting != input.setting)
+            })
+    })
+}
+
+/// Returns the fallback if the workload is to have its template.
+pub(super) fn active(observed: &Observed) -> Option<&Fallback> {
+    observed
+        .kubernetes
+        .fallback
+        .as_ref()
+        .filter(|fallback| fallback.active)
+}
+
+/// Plans the replacement of the broken pods that were created before the fallback took effect. One pod keeps the new
+/// revision, so that its cause stays visible and the update continues if that cause goes away.
+pub(super) fn recall(observed: &Observed, intent: &Intent, actions: &mut Vec<Action>) {
+    let written = observed
+        .workload
+        .as_ref()
+        .and_then(|workload| workload.hash.as_ref());
+    let Some(fallback) = active(observed).filter(|_| written == Some(&observed.desired_workload)) else {
+        return;
+    };
+    let wanted = || {
+        observed
+            .nodes
+            .iter()
+            .filter(|node| facts::is_wanted(intent, node))
+    };
+    let is_new = |node: &Node| {
+        node.revision == intent.revision && fallback.revision.as_ref() != Some(&intent.revision)
+    };
+    let kept = wanted()
+        .filter(|node| is_new(node) && node.phase != NodePhase::Terminating)
+        .min_by_key(|node| (node.created, node.ordinal));
+    for node in wanted().filter(|node| kept.is_none_or(|kept| kept.uid != node.uid)) {
+        if node.revision.trim_end_matches(RESTART_SUFFIX) != fallback.pod_revision
+            && facts::is_broken(observed, node)
+            && (!is_new(node) || facts::is_failing(observed, node))
+        {
+            actions.push(Action::DeleteNode {
+                node: node.name.clone(),
+                uid: node.uid.clone(),
+                reason: DeleteReason::Broken,
+            });
+        }
+    }
+}
