@@ -9,6 +9,7 @@ mod failures;
 mod federation;
 mod layouts;
 mod lost_machines;
+mod mistakes;
 mod model;
 mod pacing;
 mod pages;

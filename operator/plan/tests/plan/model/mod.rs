@@ -65,7 +65,7 @@ pub(crate) struct ModelNode {
     pub(crate) cause: Option<&'static str>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Model {
     pub(crate) now: Timestamp,
     pub(crate) cluster: TimCluster,
@@ -332,7 +332,7 @@ impl Model {
             })
     }
 
-    fn carry_out(&mut self, action: &Action) {
+    pub(crate) fn carry_out(&mut self, action: &Action) {
         match action {
             Action::AddFinalizer => self.cluster.metadata.finalizers = Some(vec![labels::FINALIZER.into()]),
             Action::CreateSecret(kind) => self.create_secret(*kind),
@@ -602,7 +602,7 @@ impl Model {
     }
 
     /// Advances the StatefulSet controller and the nodes by one tick.
-    fn live(&mut self) {
+    pub(crate) fn live(&mut self) {
         self.now += SignedDuration::from_secs(1);
         self.nodes.retain(|node| !node.terminating || node.lost);
         self.provision();
@@ -661,7 +661,7 @@ impl Model {
     }
 }
 
-fn serves(node: &ModelNode) -> bool {
+pub(crate) fn serves(node: &ModelNode) -> bool {
     node.starting == 0
         && !node.draining
         && !node.terminating
