@@ -9,6 +9,7 @@ mod databases;
 mod deletion;
 mod federation;
 mod life;
+mod mistakes;
 mod network;
 mod platform;
 mod quiet;
