@@ -1,4 +1,4 @@
-//! An administrator imports in any order and restarts with a setting missing, beside chat, calls, a bot, retention and deletion.
+//! An administrator imports in any order and restarts with a setting missing or wrong, beside chat, calls, a bot, retention and deletion.
 //! Every history runs on a new node.
 
 mod checker;
@@ -13,7 +13,7 @@ use crate::model::shrink::shrink;
 use generator::Step;
 use std::collections::BTreeSet;
 
-const SEEDS: &[u64] = &[110, 28];
+const SEEDS: &[u64] = &[110, 28, 12];
 
 /// Reports every violation, and shrinks the first.
 async fn check_seeds(seeds: Vec<u64>) {
@@ -47,8 +47,7 @@ async fn full_hundred_histories_with_imports() {
 #[test]
 fn default_seeds_cover_every_event() {
     let words = |text: &str| BTreeSet::from_iter(text.split(|c: char| !c.is_alphabetic()).map(str::to_owned));
-    let wanted =
-        "Say Call Import Repeat Collide Relate Blocks Erase Join DeleteFounder Scan Tenants Database";
+    let wanted = "Say Call Import Repeat Collide Relate Blocks Erase Join DeleteFounder Scan Tenants Database Dump Empty Sibling";
     let cases = |seed| words(&format!("{:?}", generator::history(seed)));
     require(SEEDS, 0..200, cases, words(wanted));
 }

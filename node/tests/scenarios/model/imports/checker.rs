@@ -76,19 +76,7 @@ impl Checker {
             Event::Erase(chat) if self.model.may_write(MEMBER, chat) => {
                 Box::pin(self.erase(entry(marker, chat, (MEMBER, 0)))).await;
             }
-            Event::Join if self.model.joined.is_none() => {
-                let room = format!("/rooms/{}", self.driver.room);
-                let (settings, member) = (
-                    format!("{room}/settings"),
-                    format!("{room}/members/{}", id(LATECOMER)),
-                );
-                self.driver
-                    .done("PATCH", &settings, json!({"historyHidden": true}))
-                    .await;
-                self.driver.done("PUT", &member, Value::Null).await;
-                self.model.joined = Some(marker);
-                self.model.in_use.insert(ROOM);
-            }
+            Event::Join if self.model.joined.is_none() => Box::pin(self.join(marker)).await,
             Event::DeleteFounder(keeps) if !self.model.is_founder_deleted => {
                 Box::pin(self.delete_founder(keeps)).await?
             }
@@ -101,9 +89,27 @@ impl Checker {
                     "an outsider reads the room"
                 );
             }
+            Event::Mispoint(wrong) => {
+                let has_written = Box::pin(self.driver.restart_on(wrong)).await;
+                check!(!has_written, "an empty database stays empty", "it has tables");
+            }
             Event::Erase(_) | Event::Join | Event::DeleteFounder(_) => {}
         }
         Ok(())
+    }
+
+    async fn join(&mut self, marker: Marker) {
+        let room = format!("/rooms/{}", self.driver.room);
+        let (settings, member) = (
+            format!("{room}/settings"),
+            format!("{room}/members/{}", id(LATECOMER)),
+        );
+        self.driver
+            .done("PATCH", &settings, json!({"historyHidden": true}))
+            .await;
+        self.driver.done("PUT", &member, Value::Null).await;
+        self.model.joined = Some(marker);
+        self.model.in_use.insert(ROOM);
     }
 
     async fn say(&mut self, entry: Entry) -> Checked {

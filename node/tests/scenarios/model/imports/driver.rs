@@ -1,6 +1,6 @@
 //! The real node of a history with imports.
 
-use super::generator::{Setting, Stance};
+use super::generator::{Setting, Stance, Wrong};
 use super::model::{BOT, ENTRIES_MAX, Entry, FOUNDER, LATECOMER, MEMBER, RETENTION_DAYS};
 use crate::model::action::{Chat, User};
 use crate::model::driver::text;
@@ -9,7 +9,8 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::person::{business_request, direct};
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::receiver::Receiver;
-use crate::support::{TestCluster, eventually, http};
+use crate::support::rewind::{Snapshot, await_repaired};
+use crate::support::{TestCluster, eventually, http, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::complete::TimRequest;
@@ -18,6 +19,7 @@ use tim_wire::{Command, Encoding, IdScheme, TimAuth, TimMessage};
 
 const NAMES: [&str; 4] = ["founder", "member", "latecomer", "bot"];
 const TENANTS: &str = "[tenants]\nenabled = true\n";
+const SECOND_FILE: &str = "data/d1.db";
 const OTHER_TENANT: &str = "bank";
 /// A node that starts at all is ready within this time.
 const START: Duration = Duration::from_secs(4);
@@ -56,6 +58,7 @@ pub(super) struct Driver {
     pub(super) room: String,
     pub(super) start_ms: i64,
     bot_token: String,
+    dump: Snapshot,
 }
 
 impl Driver {
@@ -66,12 +69,14 @@ impl Driver {
              direct_seconds = {seconds}\nroom_seconds = {seconds}\n\
              entries_per_conversation_max = {ENTRIES_MAX}\ninterval_seconds = 1\n"
         );
+        let it = Box::pin(Administered::start_on(
+            TestCluster::prepare(1, &["d0", "d1"]),
+            &sections,
+        ))
+        .await;
         let mut driver = Self {
-            it: Box::pin(Administered::start_on(
-                TestCluster::prepare(1, &["d0", "d1"]),
-                &sections,
-            ))
-            .await,
+            dump: Snapshot::take(&it.cluster.directory.path().join(SECOND_FILE)).await,
+            it,
             webhook: Receiver::start().await,
             room: IdScheme::default().room_id([1; 8], DOMAIN),
             start_ms: tim_environment::clock::unix_time().as_millis() as i64,
@@ -240,6 +245,38 @@ impl Driver {
         Box::pin(self.it.cluster.restart(0)).await;
         self.await_level().await;
         has_crossed
+    }
+
+    /// Returns whether the node has written to an empty database.
+    pub(super) async fn restart_on(&mut self, wrong: Wrong) -> bool {
+        let cluster = &mut self.it.cluster;
+        let root = cluster.directory.path().to_owned();
+        let file = root.join(if wrong == Wrong::Sibling {
+            "data/d0.db"
+        } else {
+            "wrong.db"
+        });
+        if wrong == Wrong::Dump {
+            self.dump.load_into(&file);
+        }
+        cluster.kill(0);
+        cluster.point_dsn("d1", &file);
+        cluster.spawn(0);
+        // A dump is also repaired.
+        cluster
+            .advance(if wrong == Wrong::Dump { 3 * START } else { START })
+            .await;
+        cluster.kill(0);
+        cluster.point_dsn("d1", &root.join(SECOND_FILE));
+        Box::pin(cluster.run(0)).await;
+        if wrong == Wrong::Dump {
+            cluster.advance(START).await;
+            Box::pin(await_repaired(cluster, 0)).await;
+        }
+        self.await_level().await;
+        wrong == Wrong::Empty
+            && file.exists()
+            && !sqlite::query(&file, "SELECT 1 FROM sqlite_master").is_empty()
     }
 
     async fn outsider_joins(&self) -> bool {

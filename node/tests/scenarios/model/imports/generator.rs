@@ -37,6 +37,18 @@ pub(super) enum Event {
     Scan,
     /// Restarts without a setting, and then with it.
     Omit(Setting),
+    /// Restarts with a wrong DSN for the second database, and then with the right one.
+    Mispoint(Wrong),
+}
+
+/// Where a wrong DSN leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wrong {
+    /// A dump from before the first account.
+    Dump,
+    Empty,
+    /// The first database.
+    Sibling,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +72,10 @@ pub(super) fn history(seed: u64) -> Vec<Step> {
         let kind = *kinds.choose(&mut random).unwrap();
         (number * MARKERS_PER_STEP, event(&mut random, kind, number))
     };
-    (1..=STEPS).map(&mut step).collect()
+    let mut steps = Vec::from_iter((1..=STEPS).map(&mut step));
+    let wrong = [Wrong::Dump, Wrong::Empty, Wrong::Sibling][seed as usize % 3];
+    steps.insert(random.random_range(STEPS / 3..STEPS), (0, Event::Mispoint(wrong)));
+    steps
 }
 
 fn author(random: &mut StdRng, chat: Chat) -> User {
