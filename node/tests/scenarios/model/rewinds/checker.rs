@@ -11,7 +11,7 @@ use crate::model::checker::{BATCH_PAUSE, Checked, Checker, Violation, check, dev
 use crate::model::driver::Driver;
 use crate::model::subject::{Subject, Topology};
 use crate::support::raw::{self, Raw};
-use crate::support::rewind::{Snapshot, await_repaired};
+use crate::support::rewind::{Snapshot, acknowledge, await_repaired, await_scanned};
 use crate::support::{TestCluster, Wait, eventually, loud_lines};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
@@ -273,6 +273,17 @@ impl Runner<'_> {
         for key in lost.iter().flat_map(|user| DEVICES.map(|device| (*user, device))) {
             doomed.extend(driver.online.remove(&key).map(|client| (key, client)));
         }
+        driver.online.retain(|key, _| self.world.online.contains(key));
+        let epoch = while_receiving(driver, Box::pin(await_scanned(self.cluster, self.epoch))).await;
+        let hit = Vec::from_iter([0, 1].into_iter().filter(|database| loss.hits(*database)));
+        for &user in lost.iter().filter(|user| before.has_traces(**user, &hit)) {
+            Box::pin(self.claim_name(user, true)).await?;
+        }
+        while_receiving(
+            &mut self.checker.driver,
+            Box::pin(acknowledge(self.cluster, epoch)),
+        )
+        .await;
         Box::pin(self.register(lost.clone())).await?;
         for (key, client) in &mut doomed {
             let has_closed = timeout(RETRY_INTERVAL, Box::pin(client.closed())).await.is_ok();

@@ -1,7 +1,7 @@
 //! The default seeds, and the situations that their histories must contain.
 
-use super::event::{Event, Loss};
-use super::generator::{exhaustive_seeds, history};
+use super::event::{Event, Loss, Mistake};
+use super::generator::{exhaustive_seeds, history, history_with_mistakes};
 use super::placement::Zone;
 use super::world::World;
 use crate::model::action::{Action, Chat, Device, Marker, USERS, User};
@@ -156,6 +156,28 @@ fn default_seeds_cover_every_stage_and_kind_of_loss() {
         ReusedMid:Classic ReusedMid:Modern AtLogin:Classic AtLogin:Modern LostList:direct LostList:room \
         LostAccount:direct LostAccount:room LostAccount:credential LostAccount:message";
     require(SEEDS, 0..20, Cases::of, wanted(cases));
+}
+
+#[test]
+fn default_seeds_cover_every_stage_and_kind_of_mistake() {
+    let cases = |seed| {
+        let (placement, events) = history_with_mistakes(seed);
+        let (mut world, mut seen) = (World::new(placement), BTreeSet::new());
+        for event in events {
+            if let Event::Mistake(first, mistake @ Mistake(side, wrong, meanwhile)) = event {
+                let (stage, posts) = (world.stage(), world.posts(first, mistake).len());
+                seen.extend(wanted(&format!(
+                    "{stage:?} {side:?} {wrong:?} {meanwhile:?} Posts:{posts}"
+                )));
+            }
+            world = world.after(event).unwrap();
+        }
+        seen
+    };
+    let kinds = "Source Target Both Dump FirstCopy Empty Sibling Nothing Chat Divergence Posts:3";
+    require(&SEEDS[..1], 0..20, cases, wanted(kinds));
+    let stages = "Idle Copying Ready CuttingOver Switched Cleaning RollingBack Done";
+    require(SEEDS, 0..20, cases, wanted(stages));
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub(super) enum Event {
     Advance,
     /// Copies both databases.
     Snapshot,
-    /// Returns to the snapshot, which is then used up. Strangers register the names of lost accounts as soon as they can.
+    /// Returns to the snapshot, which is then used up. The loss is acknowledged, and strangers register the lost names.
     Rewind(Loss),
     /// Moves the moving range to the other database, without a stop.
     Relocate,

@@ -200,10 +200,23 @@ impl World {
         (first..).zip(ZONES).filter_map(post).collect()
     }
 
-    /// A corrected mistake changes nothing. Only the founders, whom every copy knows, stay online.
+    /// Whether a friendship or a membership names a user in a database that is not `hit`.
+    pub(super) fn has_traces(&self, user: User, hit: &[Database]) -> bool {
+        Chat::all().any(|chat| {
+            let zone = self.placement.of_chat(chat);
+            let is_named = match chat.peer_of(user) {
+                Some(peer) => self.model.are_friends(user, peer),
+                None => self.model.participants(chat).contains(&user),
+            };
+            is_named && zone != Zone::Moving && !hit.contains(&zone.database(self.holder))
+        })
+    }
+
+    /// A corrected mistake changes nothing. Only the founders, whose logins every copy knows, stay online.
     fn mistake(&mut self, first: Marker, mistake: Mistake) -> Option<()> {
         self.snapshot.take()?;
-        self.online.retain(|online| online.0 <= OPEN);
+        self.online
+            .retain(|online| online.0 <= OPEN && self.model.logouts[online.0] == 0);
         for (marker, call) in self.posts(first, mistake) {
             self.step(marker, Action::Api(Role::Admin, call))?;
         }
@@ -345,6 +358,10 @@ impl World {
                 self.model.rewind_chat(chat, &earlier, &self.chats);
             }
             for user in (0..USERS).filter(|user| placement.accounts[*user] == zone) {
+                if self.model.logouts[user] != earlier.logouts[user] {
+                    // Their sessions have a security stamp from the lost interval.
+                    self.online.retain(|online| online.0 != user);
+                }
                 self.model.rewind_credentials(user, &earlier);
                 if earlier.deleted.contains(&user) && !self.model.deleted.contains(&user) {
                     self.lost.insert(user);
