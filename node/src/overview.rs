@@ -205,7 +205,7 @@ fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
     }
     let diagnoses = config.advice().into_iter().map(|advice| Diagnosis {
         code: advice.cause.code.to_owned(),
-        detail: advice.detail.to_owned(),
+        detail: advice.detail,
         remedy: Some(advice.remedy),
     });
     diagnoses.collect()

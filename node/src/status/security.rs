@@ -16,7 +16,7 @@ pub(crate) struct Security {
 #[derive(Debug, Clone, Serialize, PartialEq)]
 struct Advice {
     code: &'static str,
-    detail: &'static str,
+    detail: String,
     remedy: &'static str,
 }
 
@@ -36,7 +36,7 @@ impl Security {
     pub(crate) fn reply(&self) -> api::SecurityStatus {
         let advice = self.advice.iter().map(|advice| api::Advice {
             code: advice.code.to_owned(),
-            detail: advice.detail.to_owned(),
+            detail: advice.detail.clone(),
             remedy: advice.remedy.to_owned(),
         });
         api::SecurityStatus {

@@ -1,6 +1,6 @@
 //! Whether a configuration is meant for untrusted clients, and which of its settings leave it open to them.
 
-use crate::{AccountIds, NodeConfig, Profile, Registration, Users};
+use crate::{AccountIds, NodeConfig, Profile, Registration, TenantSettings, Users};
 use tim_catalogue::Cause;
 use tim_catalogue::node::{
     ACCOUNT_IDS_COMPUTABLE, ACCOUNTS_UNRESTRICTED, PROTECTION_DISABLED, STORAGE_UNLIMITED,
@@ -8,14 +8,16 @@ use tim_catalogue::node::{
 
 /// The number of tim's register command.
 const REGISTER: u8 = 14;
+/// The most tenants that one piece of advice names.
+const NAMED_MAX: usize = 10;
 
 /// A setting that is unsafe on the internet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advice {
     /// The catalogue entry.
     pub cause: &'static Cause,
     /// What is open.
-    pub detail: &'static str,
+    pub detail: String,
     /// How to close it.
     pub remedy: &'static str,
 }
@@ -36,13 +38,21 @@ static RULES: [Rule; 10] = [
         remedy: "set accounts.callback.url, or change accounts.users",
     },
     Rule {
-        applies: |config| config.client_registration() == Registration::Open,
+        applies: |config| {
+            config
+                .registrations()
+                .any(|(own, mode)| own.is_none() && mode == Registration::Open)
+        },
         cause: &ACCOUNTS_UNRESTRICTED,
         detail: "anyone can register",
         remedy: "set security.profile to public, or set accounts.registration to invitation or closed",
     },
     Rule {
-        applies: |config| config.limits.stored_bytes_per_account_max == 0,
+        applies: |config| {
+            let has_own = |entry: &TenantSettings| entry.quotas.stored_bytes_per_account_max.is_some();
+            let is_unused = config.tenants.listed_only && config.tenants.list.iter().all(has_own);
+            config.limits.stored_bytes_per_account_max == 0 && !is_unused
+        },
         cause: &STORAGE_UNLIMITED,
         detail: "an account's messages have no size limit",
         remedy: "set security.profile to public, or set limits.stored_bytes_per_account_max",
@@ -79,7 +89,9 @@ static RULES: [Rule; 10] = [
     },
     Rule {
         applies: |config| {
-            config.client_registration() != Registration::Closed
+            config
+                .registrations()
+                .any(|(_, mode)| mode != Registration::Closed)
                 && config.limits.registrations_per_address_per_minute == 0
         },
         cause: &PROTECTION_DISABLED,
@@ -117,21 +129,68 @@ impl NodeConfig {
         let applicable = RULES.iter().filter(|rule| (rule.applies)(self));
         let advice = applicable.map(|rule| Advice {
             cause: rule.cause,
-            detail: rule.detail,
+            detail: rule.detail.to_owned(),
             remedy: rule.remedy,
         });
-        advice.collect()
+        advice.chain(self.advice_for_tenants()).collect()
     }
 
-    /// Returns `accounts.registration`, unless another key closes registration.
-    fn client_registration(&self) -> Registration {
+    fn advice_for_tenants(&self) -> impl Iterator<Item = Advice> {
+        let open = self
+            .registrations()
+            .filter_map(|(own, mode)| own.filter(|_| mode == Registration::Open));
+        let open = named(open.collect()).map(|tenants| Advice {
+            cause: &ACCOUNTS_UNRESTRICTED,
+            detail: format!("anyone can register in {tenants}"),
+            remedy: "set the tenant's registration in tenants.list to invitation or closed",
+        });
+        let entries = self.tenants.list.iter();
+        let unlimited = entries.filter(|entry| entry.quotas.stored_bytes_per_account_max == Some(0));
+        let unlimited = named(unlimited.collect()).map(|tenants| Advice {
+            cause: &STORAGE_UNLIMITED,
+            detail: format!("an account's messages have no size limit in {tenants}"),
+            remedy: "set the tenant's quotas.stored_bytes_per_account_max in tenants.list above 0",
+        });
+        open.into_iter().chain(unlimited)
+    }
+
+    /// Returns each way to register, with the tenant whose own keys decide it.
+    fn registrations(&self) -> impl Iterator<Item = (Option<&TenantSettings>, Registration)> {
+        let entries = self.tenants.list.iter();
+        let listed = entries.map(|entry| entry.decides_registration().then_some(entry));
+        let unlisted = (!self.tenants.listed_only).then_some(None);
+        listed
+            .chain(unlisted)
+            .map(|own| (own, self.client_registration(own)))
+    }
+
+    /// Returns the `registration` of a tenant or of the cluster, unless another key closes it.
+    pub(crate) fn client_registration(&self, tenant: Option<&TenantSettings>) -> Registration {
         let accounts = &self.accounts;
-        let has_own_names = accounts.users == Users::Own
-            && (accounts.jwt.issuer.is_empty() || accounts.jwt.allow_registration);
+        let jwt = tenant
+            .and_then(|tenant| tenant.jwt.as_ref())
+            .unwrap_or(&accounts.jwt);
+        let has_own_names = accounts.users == Users::Own && (jwt.issuer.is_empty() || jwt.allow_registration);
         match has_own_names && !self.sessions.commands_off.contains(&REGISTER) {
-            true => accounts.registration,
+            true => tenant
+                .and_then(|tenant| tenant.registration)
+                .unwrap_or(accounts.registration),
             false => Registration::Closed,
         }
+    }
+}
+
+fn named(tenants: Vec<&TenantSettings>) -> Option<String> {
+    let domains = tenants
+        .iter()
+        .take(NAMED_MAX)
+        .map(|entry| format!("{:?}", entry.domain));
+    let domains = Vec::from_iter(domains).join(", ");
+    match tenants.len() {
+        0 => None,
+        1 => Some(format!("the tenant {domains}")),
+        2..=NAMED_MAX => Some(format!("the tenants {domains}")),
+        count => Some(format!("the tenants {domains} and {} more", count - NAMED_MAX)),
     }
 }
 
@@ -173,7 +232,7 @@ mod tests {
         ];
         assert_eq!(open.len(), RULES.len());
         for (setting, rule) in open.into_iter().zip(&RULES) {
-            let details: Vec<&str> = advice(&[setting]).iter().map(|one| one.detail).collect();
+            let details: Vec<String> = advice(&[setting]).into_iter().map(|one| one.detail).collect();
             assert_eq!(details, [rule.detail], "{setting:?}");
         }
         for closing in [
@@ -183,6 +242,26 @@ mod tests {
         ] {
             assert!(advice(&[open[1], closing]).is_empty(), "{closing:?}");
         }
+    }
+
+    #[test]
+    fn advice_names_the_tenants_that_override_the_profile() {
+        let advice = |keys: &[(&str, &str)], entry: &str| {
+            let mut config = config(&[&SAFE[..], keys].concat());
+            config.tenants.list = vec![toml::from_str(&format!("domain = 'shop'\n{entry}")).unwrap()];
+            let all = config.advice().into_iter();
+            Vec::from_iter(all.map(|one| (one.cause.code, one.detail.contains("\"shop\""))))
+        };
+        let open = "registration = 'open'\nquotas.stored_bytes_per_account_max = 0";
+        assert_eq!(advice(&[], open), [("TIM-N194", true), ("TIM-N195", true)]);
+        let (unsafe_default, listed) = (("accounts.registration", "open"), ("tenants.listed_only", "true"));
+        let issuer = ("accounts.jwt.issuer", "idp");
+        assert_eq!(
+            advice(&[unsafe_default, issuer], "jwt = {}"),
+            [("TIM-N194", true)]
+        );
+        assert_eq!(advice(&[unsafe_default, listed], ""), [("TIM-N194", false)]);
+        assert!(advice(&[unsafe_default, listed], "registration = 'closed'").is_empty());
     }
 
     #[test]

@@ -192,6 +192,11 @@ impl Tenants {
 }
 
 impl TenantSettings {
+    /// Whether the entry has a key that opens or closes registration.
+    pub(crate) fn decides_registration(&self) -> bool {
+        self.registration.is_some() || self.jwt.is_some()
+    }
+
     /// Returns `webhook_queue`, or else the domain's FNV-1a hash. Queued events are stored under it, so it must not change.
     #[must_use]
     pub fn webhook_queue_number(&self) -> u16 {
