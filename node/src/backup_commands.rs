@@ -1,6 +1,6 @@
 //! `tim-node backup`, `list-backups`, `verify-backup` and `restore`. They use the databases directly, and need no running node.
 
-use crate::start::{guessed_map, id_scheme, telemetry_settings};
+use crate::start::{guessed_map, id_scheme, protections, telemetry_settings};
 use crate::{backup, storage_key};
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -173,6 +173,7 @@ async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::
         map: guessed_map(config)?.as_ref().clone(),
         lease_timeout: LEASE_TIMEOUT,
     };
+    target.databases.store().protect(protections(config));
     let restored = tim_backup::restore(&target, place).await;
     let _ = tokio::time::timeout(END_TIMEOUT, target.databases.store().close()).await;
     let restored = restored?;

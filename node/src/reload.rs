@@ -12,7 +12,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, storage::DATABASE_IN_USE};
+use tim_catalogue::{
+    Report,
+    storage::{DATABASE_IN_USE, PROTECTION_OMITTED},
+};
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::health::Component;
@@ -57,6 +60,7 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
             let loaded = tim_config::load(&source.files, &source.environment);
             invalid = loaded.as_ref().err().map(|error| error.report().clone());
             config = loaded.map_or(config, Box::new);
+            invalid = invalid.or_else(|| omission(&node.config, &config));
         }
         node.databases.configure(&config);
         node.backups.configure(&config.backup);
@@ -76,6 +80,16 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
             .observe_refusal(Component::Configuration, invalid.clone().or(in_use));
         node.health.observe_input("federation", unusable);
     }
+}
+
+/// Reports the recorded settings whose absence from `changed` would fail the next start.
+fn omission(running: &NodeConfig, changed: &NodeConfig) -> Option<Report> {
+    let omitted = changed
+        .protections(&running.protections(&[].into()).ok()?)
+        .err()?;
+    let observed =
+        format!("the configuration now omits {omitted}; it stays in effect, but a restart would fail");
+    Some(Report::new(&PROTECTION_OMITTED, observed))
 }
 
 /// Closes the databases that `config` no longer lists. Reports the first one that has to stay open.

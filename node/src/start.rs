@@ -12,7 +12,7 @@ mod sockets;
 mod tasks;
 
 pub use derived::telemetry_settings;
-pub(crate) use derived::{guessed_map, id_scheme};
+pub(crate) use derived::{guessed_map, id_scheme, protections};
 
 use crate::admin_port::{self, Probes};
 use crate::capacity::SystemLimits;

@@ -173,6 +173,7 @@ impl Attempt<'_> {
                 .collect(),
             key_check: hex(self.store.storage_key_check()),
             account_rule: settings.account_rule.as_deref().map(hex),
+            protections: Some(settings.protections.clone()),
             data_center: records
                 .map(|record| String::from_utf8_lossy(record).into_owned())
                 .collect(),

@@ -122,6 +122,17 @@ impl Target {
                 "set accounts.ids, salt, seed and mask_seed as in the cluster that was backed up",
             );
         }
+        let protections = manifest.protections.clone().unwrap_or_default();
+        if let Some(omitted) = self.databases.store().omitted_protections(&protections) {
+            let observed =
+                format!("the configuration omits {omitted}, which the backup at {place} has recorded");
+            return Err(Report::new(&storage::PROTECTION_OMITTED, observed));
+        }
+        if manifest.protections.is_none() {
+            tracing::warn!(
+                "this backup records no settings: check that tenants.enabled and [accounts] are as in its cluster"
+            );
+        }
         if manifest.attachments > 0 && !self.cluster.attachments.is_enabled() {
             return refused(
                 "has attachments, but the cluster has no attachment store",
@@ -142,6 +153,7 @@ impl Target {
             oldest_key: manifest.keys.first().map_or(1, |key| key.generation),
             newest_key: manifest.newest_key().generation,
             account_rule: None,
+            protections,
             data_center: (self.cluster.data_center)(&manifest.data_center)?
                 .into_iter()
                 .collect(),

@@ -302,6 +302,7 @@ fn databases(
     health: &Arc<HealthRegistry>,
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
+    databases.store().protect(super::derived::protections(config));
     Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }
 

@@ -56,6 +56,12 @@ pub(crate) fn id_scheme(config: &NodeConfig, key: [u8; 16]) -> IdScheme {
     }
 }
 
+/// Returns the rule by which the databases record the settings that protect their data.
+pub(crate) fn protections(config: &NodeConfig) -> tim_store::store::Protections {
+    let config = config.clone();
+    Box::new(move |recorded| config.protections(recorded))
+}
+
 /// Returns the device classes that share a cursor.
 pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     match sessions.cursors {

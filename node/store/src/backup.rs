@@ -6,6 +6,8 @@ mod lease;
 mod restore;
 mod snapshot;
 
+use std::collections::BTreeSet;
+
 use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
@@ -44,6 +46,8 @@ pub struct Settings {
     pub newest_key: u32,
     /// See [`Store::account_rule_check`].
     pub account_rule: Option<Vec<u8>>,
+    /// See [`Store::protect`]. A restore records those of its own configuration.
+    pub protections: BTreeSet<u16>,
     /// The distinct copies of the data centre's record.
     pub data_center: Vec<Vec<u8>>,
     /// The time of the snapshot, in Unix milliseconds.

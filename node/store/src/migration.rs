@@ -15,6 +15,7 @@ mod bootstrap;
 mod content;
 mod data_center;
 pub mod online;
+mod protections;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -73,10 +74,10 @@ impl Database {
         }
         self.refresh_key_state().await?;
         self.load_timeline().await?;
-        match &self.inner.shared.account_rule {
-            Some(rule) => self.keep_account_rule(rule).await,
-            None => Ok(()),
+        if let Some(rule) = &self.inner.shared.account_rule {
+            self.keep_account_rule(rule).await?;
         }
+        Box::pin(self.keep_protections()).await
     }
 
     async fn prepare_once(&self) -> Result<(), StoreError> {

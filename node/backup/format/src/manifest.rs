@@ -35,6 +35,9 @@ pub struct Manifest {
     pub key_check: String,
     /// A keyed hash of the settings from which account IDs derive.
     pub account_rule: Option<String>,
+    /// The numbers of the recorded settings that protect the data. Absent before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protections: Option<std::collections::BTreeSet<u16>>,
     /// The distinct copies of the data centre's record.
     pub data_center: Vec<String>,
     /// The cluster's ID in its network.

@@ -473,6 +473,16 @@ causes! {
         severity: Retried,
     }
 
+    PROTECTION_OMITTED = "TIM-S190" {
+        name: "protection_omitted",
+        reason: "ProtectionOmitted",
+        what: "The configuration omits a setting that protects the stored data.",
+        why: "A database or backup records a key such as tenants.enabled, and no source sets it.",
+        meaning: "The data is not served or restored, because the key's default would expose or delete some of it.",
+        remedy: "add the key again, or set it to its off value to give up the protection",
+        severity: Stays,
+    }
+
     SLOW_COMMITS = "TIM-S197" {
         name: "slow_commits",
         reason: "SlowCommits",

@@ -28,6 +28,7 @@ mod partitioning;
 pub mod pod;
 pub mod port_holder;
 mod presence;
+mod protections;
 mod proxies;
 mod push;
 mod rebalance;
@@ -159,6 +160,9 @@ pub struct NodeConfig {
     pub limits: Limits,
     /// Logs, metrics and traces.
     pub telemetry: Telemetry,
+    /// The [protecting keys](Self::protections) that a file or a variable sets.
+    #[serde(skip)]
+    stated: std::collections::BTreeSet<String>,
 }
 
 impl NodeConfig {

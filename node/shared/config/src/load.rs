@@ -146,10 +146,15 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
     };
     // Any source can select the profile, which lies below all of them.
     let config = extract(Profile::Compatible)?;
-    match config.security.profile {
-        Profile::Compatible => Ok(config),
-        Profile::Public => extract(Profile::Public),
+    let mut config = match config.security.profile {
+        Profile::Compatible => config,
+        Profile::Public => extract(Profile::Public)?,
+    };
+    for tree in trees.into_iter().chain([overrides]).map(Value::from) {
+        let stated = crate::protections::keys().filter(|key| tree.find_ref(key).is_some());
+        config.stated.extend(stated.map(str::to_owned));
     }
+    Ok(config)
 }
 
 /// Renames aliases in one source, so that it overrides earlier sources whichever name they use.

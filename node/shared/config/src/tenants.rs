@@ -9,8 +9,8 @@ use std::path::PathBuf;
 /// Each entry can have its own tasks, connections and database polls.
 const LIST_MAX: u64 = 1_000;
 const DOMAIN_BYTES_MAX: usize = 256;
-/// The outbox's queue numbers that are for tenants.
-const WEBHOOK_QUEUES: RangeInclusive<u16> = 100..=32_767;
+/// The numbers that stand for tenants, among the outbox's queues and the recorded settings.
+pub(crate) const DOMAIN_NUMBERS: RangeInclusive<u16> = 100..=32_767;
 
 /// Section `[tenants]`: several apps on one cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ const WEBHOOK_QUEUES: RangeInclusive<u16> = 100..=32_767;
 #[serde(deny_unknown_fields, default)]
 pub struct Tenants {
     /// Makes each login domain a tenant, whose accounts and rooms do not exist for other tenants. Existing relations
-    /// between tenants are suspended and reported, not deleted.
+    /// between tenants are suspended and reported, not deleted. Once it has been on, only an explicit `false` turns it off.
     pub enabled: bool,
     /// Refuses logins and new accounts in domains that are not in `list`.
     pub listed_only: bool,
@@ -197,14 +197,19 @@ impl TenantSettings {
         self.registration.is_some() || self.jwt.is_some()
     }
 
-    /// Returns `webhook_queue`, or else the domain's FNV-1a hash. Queued events are stored under it, so it must not change.
+    /// Returns `webhook_queue`, or else a hash of the domain.
     #[must_use]
     pub fn webhook_queue_number(&self) -> u16 {
+        self.webhook_queue.unwrap_or_else(|| self.domain_number())
+    }
+
+    /// Returns the domain's FNV-1a hash. It is stored, so it must not change.
+    pub(crate) fn domain_number(&self) -> u16 {
         let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(16_777_619);
         let hash = self.domain.bytes().fold(2_166_136_261, step);
-        let (first, last) = WEBHOOK_QUEUES.into_inner();
+        let (first, last) = DOMAIN_NUMBERS.into_inner();
         let offset = u16::try_from(hash % u32::from(last - first + 1)).unwrap_or(0);
-        self.webhook_queue.unwrap_or(first + offset)
+        first + offset
     }
 
     fn validate(&self, accounts: &Accounts) -> Result<(), LoadError> {
@@ -239,7 +244,7 @@ impl TenantSettings {
                 Err(LoadError::invalid("webhooks.login_states_url", "…", valid))
             }
             Some(webhooks) if !webhooks.url.is_empty() => {
-                let (first, last) = WEBHOOK_QUEUES.into_inner();
+                let (first, last) = DOMAIN_NUMBERS.into_inner();
                 let queues = u64::from(first)..=u64::from(last);
                 LoadError::in_range("webhook_queue", self.webhook_queue_number().into(), queues)?;
                 webhooks.validate()

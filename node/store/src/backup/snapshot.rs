@@ -274,6 +274,7 @@ impl Transaction {
         if let Some(rule) = self.account_rule().await? {
             settings.account_rule = Some(rule);
         }
+        settings.protections.extend(self.protections().await?);
         if let Some(record) = self.data_center_record().await?
             && !settings.data_center.contains(&record)
         {
@@ -291,6 +292,7 @@ impl Snapshot {
             oldest_key: u32::MAX,
             newest_key: 1,
             account_rule: None,
+            protections: [].into(),
             data_center: Vec::new(),
             point_ms: self.point.as_millis() as i64,
         };

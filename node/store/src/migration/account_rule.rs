@@ -1,5 +1,7 @@
 //! Records the rule that derives account IDs from names. Under another rule, users would not find their accounts, and a
 //! name that is taken could be registered again.
+//!
+//! The rule is row 1 of `tim_account_rule`. Released nodes read no other, so the table also holds the other recorded settings.
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -29,7 +31,7 @@ impl Database {
                     database: self.name().clone(),
                 });
             }
-            transaction.note_account_rule(rule).await
+            transaction.write_rule_row(1, rule).await
         })
         .await
     }
@@ -37,9 +39,13 @@ impl Database {
 
 impl Transaction {
     pub(crate) async fn account_rule(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        let text = "SELECT rule FROM tim_account_rule WHERE id = 1";
+        self.rule_row(1).await
+    }
+
+    pub(crate) async fn rule_row(&self, id: i16) -> Result<Option<Vec<u8>>, StoreError> {
+        let text = "SELECT rule FROM tim_account_rule WHERE id = ?";
         let rows = self
-            .rows(summary("SELECT", "tim_account_rule"), text, Vec::new())
+            .rows(summary("SELECT", "tim_account_rule"), text, vec![id.into()])
             .await?;
         let rule = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
         rule.transpose().map_err(|error| self.database.error(error))
@@ -59,17 +65,17 @@ impl Transaction {
         Ok(false)
     }
 
-    async fn note_account_rule(&self, rule: &RowKey) -> Result<(), StoreError> {
+    pub(crate) async fn write_rule_row(&self, id: i16, rule: &[u8]) -> Result<(), StoreError> {
         let text = match self.engine() {
-            Engine::MySql => "REPLACE INTO tim_account_rule (id, rule) VALUES (1, ?)",
+            Engine::MySql => "REPLACE INTO tim_account_rule (id, rule) VALUES (?, ?)",
             Engine::Sqlite | Engine::Postgres => {
-                "INSERT INTO tim_account_rule (id, rule) VALUES (1, ?) ON CONFLICT (id) DO UPDATE SET rule = excluded.rule"
+                "INSERT INTO tim_account_rule (id, rule) VALUES (?, ?) ON CONFLICT (id) DO UPDATE SET rule = excluded.rule"
             }
         };
         self.run(
             summary("INSERT", "tim_account_rule"),
             text,
-            vec![rule.to_vec().into()],
+            vec![id.into(), rule.to_vec().into()],
         )
         .await?;
         Ok(())

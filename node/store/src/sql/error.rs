@@ -209,6 +209,9 @@ pub enum StoreError {
         "the account IDs in database {database} were created with different settings: accounts.ids, salt, seed or mask_seed was changed"
     )]
     OtherAccountIds { database: DatabaseName },
+    /// The configuration omits a recorded setting. Nothing changed; needs action.
+    #[error("the configuration omits {omitted}, which database {database} has recorded")]
+    ProtectionOmitted { database: DatabaseName, omitted: String },
     /// A row cannot be decrypted or decoded: it is damaged, or was copied from another row. Nothing changed.
     #[error("database {database}: corrupt row in {table} ({reason})")]
     DamagedRow {
@@ -350,6 +353,7 @@ impl StoreError {
             | Self::StorageKeyMissing { .. }
             | Self::StorageKeyRetired { .. }
             | Self::OtherAccountIds { .. }
+            | Self::ProtectionOmitted { .. }
             | Self::TooLarge { .. }
             | Self::UnknownSchema { .. }
             | Self::BackfillPending { .. }
@@ -392,6 +396,7 @@ impl StoreError {
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,
             Self::StorageKeyMissing { .. } | Self::StorageKeyRetired { .. } => &storage::KEY_RING_INCOMPLETE,
             Self::OtherAccountIds { .. } => &storage::OTHER_ACCOUNT_IDS,
+            Self::ProtectionOmitted { .. } => &storage::PROTECTION_OMITTED,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
             Self::FenceRefused { .. } => &storage::FENCE_REFUSED,

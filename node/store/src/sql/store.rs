@@ -1,6 +1,6 @@
 //! One node's handles to the cluster's databases. They are named, connect lazily and are cheap to clone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
@@ -65,7 +65,11 @@ pub(crate) struct Shared {
     pub(crate) federation: OnceLock<Arc<Identity>>,
     pub(crate) merge_edit: OnceLock<MergeEdit>,
     pub(crate) observer: OnceLock<Arc<dyn ConnectionObserver>>,
+    pub(crate) protections: OnceLock<Protections>,
 }
+
+/// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the configuration omits.
+pub type Protections = Box<dyn Fn(&BTreeSet<u16>) -> Result<BTreeSet<u16>, String> + Send + Sync>;
 
 /// Takes the bodies of a message and of its edit, and returns the message's new body.
 pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::Bytes>;
@@ -175,6 +179,7 @@ impl Store {
             federation: OnceLock::new(),
             merge_edit: OnceLock::new(),
             observer: OnceLock::new(),
+            protections: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),

@@ -18,6 +18,7 @@ on_every_engine!(
     another_name_is_refused,
     another_storage_key_is_refused,
     database_with_another_account_id_rule_is_refused,
+    recorded_settings_are_added_and_removed,
     a_schema_that_needs_a_newer_node_is_refused,
     only_one_node_may_found_the_control_group,
     bootstrap_record_outlives_its_first_database,
@@ -122,6 +123,22 @@ async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
         ("TIM-S118", Retry::AfterRemedy)
     );
     under(b"names").prepare().await.unwrap();
+}
+
+async fn recorded_settings_are_added_and_removed(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let start = async |wanted: Option<[u16; 2]>| {
+        let (store, database) = fresh.raw_node();
+        store.protect(Box::new(move |recorded| {
+            wanted.map(Into::into).ok_or_else(|| format!("{recorded:?}"))
+        }));
+        database.prepare().await
+    };
+    start(Some([2, 3])).await.unwrap();
+    start(Some([3, 32_767])).await.unwrap();
+    let error = start(None).await.unwrap_err();
+    assert!(error.to_string().contains("{3, 32767}"), "{error}");
+    assert_eq!(error.retry(), Retry::AfterRemedy);
 }
 
 async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {

@@ -174,7 +174,10 @@ async fn credentials_follow_the_configuration_and_wrong_ones_are_rate_limited() 
     for (config, expected) in [
         ("[accounts]\ndevice_credential_seconds = 0", Some(4115)),
         (callback.as_str(), Some(4115)),
-        ("[limits]\nfailed_logins_per_address_per_minute = 1", None),
+        (
+            "[accounts.callback]\nurl = \"\"\n[limits]\nfailed_logins_per_address_per_minute = 1",
+            None,
+        ),
     ] {
         cluster.kill(0);
         config.clone_into(&mut cluster.extra);

@@ -20,6 +20,7 @@ use tim_wire::structs::{business, node_kind, operation, virtual_room};
 use tim_wire::{Command, Encoding, IdScheme, TimAuth, TimReq, Token};
 
 const TENANTS: &str = "[tenants]\nenabled = true\n";
+const TURNED_OFF: &str = "[tenants]\nenabled = false\n";
 /// An Argon2 hash of `secret`.
 const HASH: &str = "$argon2id$v=19$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$eUWKzbZCIi4VmYKY1KZwqw";
 const OPEN: i64 = 2;
@@ -234,7 +235,7 @@ async fn existing_crossings_are_reported_suspended_and_restored() {
     assert!(shop.silent(Command::Message, Duration::from_secs(1)).await);
     drop((shop, bank, colleague));
 
-    restart_with(&mut it, off).await;
+    restart_with(&mut it, format!("{off}{TURNED_OFF}")).await;
     let mut shop = log_in(&it.cluster, "x", "shop").await;
     assert!(shop.offline_texts().await.contains(&"rates".to_owned()));
     assert_eq!(shop.list(business::ROSTER, "").await, sorted([&y, &dormant]));
@@ -298,4 +299,47 @@ async fn lost_push_is_repaired_although_another_session_has_moved_the_cursor() {
     for session in &mut sessions {
         session.skip_to_text("hello").await;
     }
+}
+
+#[tim_macros::scenario]
+async fn boundary_opens_only_explicitly_through_reloads_restarts_and_restores() {
+    // As after an upgrade, the data is older than the record.
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
+    register(&cluster, "x", "shop").await;
+    cluster.extra = TENANTS.to_owned();
+    cluster.write_configs();
+    cluster.restart(0).await;
+
+    cluster.extra.clear();
+    cluster.write_configs();
+    cluster
+        .until_text(0, "/status", "now omits tenants.enabled")
+        .await;
+    cluster.kill(0);
+    cluster.spawn(0);
+    cluster
+        .until_text(0, "/status", "which database d0 has recorded")
+        .await;
+    cluster
+        .until(0, "/readyz", "unready", |code, _| code == 503)
+        .await;
+    cluster.kill(0);
+
+    let place = cluster.directory.path().join("backup");
+    cluster.subcommand(&["backup", "--to"], &place).unwrap();
+    let mut restored = TestCluster::prepare(1, &["d0"]);
+    let refusal = restored.subcommand(&["restore", "--from"], &place).unwrap_err();
+    assert!(refusal.contains("TIM-S190"), "{refusal}");
+    restored.extra = TENANTS.to_owned();
+    restored.subcommand(&["restore", "--from"], &place).unwrap();
+    restored.extra.clear();
+    restored.write_configs();
+    restored.spawn(0);
+    restored.until_text(0, "/status", "TIM-S190").await;
+    restored.kill(0);
+
+    cluster.extra = TURNED_OFF.to_owned();
+    cluster.write_configs();
+    cluster.run(0).await;
+    log_in(&cluster, "x", "shop").await;
 }

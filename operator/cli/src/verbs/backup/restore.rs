@@ -102,6 +102,9 @@ async fn restore(
         &format!("{name}: restored from {}", arguments.place),
         &manifest,
     )?;
+    if manifest["protections"].is_null() {
+        terminal.message("This backup records no settings. Check that tenants.enabled and [accounts] are as in its cluster.");
+    }
     terminal.message(format!(
         "Start it with: {}",
         Invocation::of(global, false).command("up")

@@ -1,0 +1,216 @@
+//! The settings that protect stored data. Databases and backups record which of them are on, and a configuration that omits a
+//! recorded one is refused. Writing the key, with any value, is the explicit way to change it.
+
+use crate::tenants::DOMAIN_NUMBERS;
+use crate::{JsonWebTokens, Mailboxes, NodeConfig, Profile, Registration, Users, Webhooks};
+use std::collections::BTreeSet;
+
+/// A key whose default would delete or expose data that was stored under another value.
+struct Protection {
+    /// It is stored, so it never changes. Numbers begin at 2, and end below those of tenants.
+    number: u16,
+    key: &'static str,
+    /// The default, as an administrator writes it.
+    off: &'static str,
+    is_on: fn(&NodeConfig) -> bool,
+}
+
+const fn protection(
+    number: u16,
+    key: &'static str,
+    off: &'static str,
+    is_on: fn(&NodeConfig) -> bool,
+) -> Protection {
+    Protection {
+        number,
+        key,
+        off,
+        is_on,
+    }
+}
+
+const EMPTY: &str = "\"\"";
+
+static PROTECTIONS: [Protection; 17] = [
+    protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
+    protection(3, "tenants.listed_only", "false", |config| {
+        config.tenants.listed_only
+    }),
+    protection(4, "security.profile", "\"compatible\"", |config| {
+        config.security.profile == Profile::Public
+    }),
+    protection(5, "accounts.registration", "\"open\"", |config| {
+        config.accounts.registration != Registration::Open
+    }),
+    protection(6, "accounts.users", "\"own\"", |config| {
+        config.accounts.users != Users::Own
+    }),
+    protection(7, "accounts.callback.url", EMPTY, |config| {
+        !config.accounts.callback.url.is_empty()
+    }),
+    protection(8, "accounts.jwt.issuer", EMPTY, |config| {
+        !config.accounts.jwt.issuer.is_empty()
+    }),
+    protection(9, "accounts.jwt.account_claim", "\"sub\"", |config| {
+        config.accounts.jwt.account_claim != JsonWebTokens::default().account_claim
+    }),
+    protection(10, "accounts.jwt.domain_claim", EMPTY, |config| {
+        !config.accounts.jwt.domain_claim.is_empty()
+    }),
+    protection(11, "accounts.jwt.keep_passwords", "false", |config| {
+        config.accounts.jwt.keep_passwords
+    }),
+    protection(12, "accounts.find_by_name", "true", |config| {
+        !config.accounts.find_by_name
+    }),
+    protection(13, "accounts.self_deletion", "true", |config| {
+        !config.accounts.self_deletion
+    }),
+    protection(14, "sessions.commands_off", "[]", |config| {
+        !config.sessions.commands_off.is_empty()
+    }),
+    // Without any limit, undelivered messages are safe too.
+    protection(15, "storage.retention.undelivered_seconds", "0", |config| {
+        let kept = &config.storage.retention;
+        let limits = [
+            kept.direct_seconds,
+            kept.system_seconds,
+            kept.entries_per_conversation_max,
+        ];
+        kept.undelivered_seconds > 0 || limits == [0; 3]
+    }),
+    protection(16, "mailboxes.entry_days", "90", |config| {
+        config.mailboxes.entry_days > Mailboxes::default().entry_days
+    }),
+    protection(17, "mailboxes.idle_days", "180", |config| {
+        config.mailboxes.idle_days > Mailboxes::default().idle_days
+    }),
+    protection(18, "webhooks.waiting_max", "1000000", |config| {
+        !(1..=Webhooks::default().waiting_max).contains(&config.webhooks.waiting_max)
+    }),
+];
+
+/// Returns the keys that can be recorded.
+pub(crate) fn keys() -> impl Iterator<Item = &'static str> {
+    PROTECTIONS.iter().map(|protection| protection.key)
+}
+
+impl NodeConfig {
+    /// Returns the numbers to record for data that has the `recorded` ones. Those of a newer version are kept.
+    ///
+    /// # Errors
+    /// A list of the recorded settings that this configuration omits.
+    pub fn protections(&self, recorded: &BTreeSet<u16>) -> Result<BTreeSet<u16>, String> {
+        let (mut next, mut omitted) = (recorded.clone(), Vec::new());
+        next.retain(|number| !DOMAIN_NUMBERS.contains(number));
+        for Protection {
+            number,
+            key,
+            off,
+            is_on,
+        } in &PROTECTIONS
+        {
+            let was_on = next.remove(number);
+            match (self.stated.contains(*key), is_on(self)) {
+                (true, true) => next.extend([*number]),
+                (false, false) if was_on => omitted.push(format!("{key} (off: {off})")),
+                _ => {}
+            }
+        }
+        let mut undecided: BTreeSet<u16> = recorded.range(DOMAIN_NUMBERS).copied().collect();
+        for entry in self
+            .tenants
+            .list
+            .iter()
+            .filter(|entry| entry.decides_registration())
+        {
+            undecided.remove(&entry.domain_number());
+            if self.client_registration(Some(entry)) != Registration::Open {
+                next.insert(entry.domain_number());
+            }
+        }
+        omitted.extend(self.opened_tenants(undecided));
+        match omitted.is_empty() {
+            true => Ok(next),
+            false => Err(omitted.join(", ")),
+        }
+    }
+
+    /// Describes the tenants that have closed their own registration, and would now get the cluster's open one.
+    fn opened_tenants(&self, mut undecided: BTreeSet<u16>) -> Vec<String> {
+        let mut opened = Vec::new();
+        if !self.tenants.enabled || self.client_registration(None) != Registration::Open {
+            return opened;
+        }
+        for entry in &self.tenants.list {
+            if undecided.remove(&entry.domain_number()) {
+                opened.push(format!(
+                    "registration or jwt of the tenant {:?} (off: registration = \"open\")",
+                    entry.domain
+                ));
+            }
+        }
+        if !undecided.is_empty() && !self.tenants.listed_only {
+            let count = undecided.len();
+            opened.push(format!(
+                "{count} of the entries of tenants.list (off: an entry with registration = \"open\")"
+            ));
+        }
+        opened
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITED: &str = "storage.retention.direct_seconds = 1";
+
+    /// Starts with each configuration in turn, and returns the last record.
+    fn run(texts: &[&str]) -> Result<BTreeSet<u16>, String> {
+        let directory = tempfile::tempdir().unwrap();
+        let files = [directory.path().join("node.toml")];
+        texts.iter().try_fold(BTreeSet::new(), |recorded, text| {
+            std::fs::write(&files[0], text).unwrap();
+            crate::merge(&files, &[].into()).unwrap().protections(&recorded)
+        })
+    }
+
+    #[test]
+    fn omitting_a_recorded_key_is_refused_and_writing_its_default_turns_it_off() {
+        let values =
+            "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] 9 91 181 0";
+        assert_eq!(values.split(' ').count(), PROTECTIONS.len());
+        for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
+        {
+            assert_eq!(
+                toml::from_str::<NodeConfig>(&format!("{key} = {off}")).unwrap(),
+                NodeConfig::default()
+            );
+            let [on, turned_off] = [on, *off].map(|value| format!("{LIMITED}\n{key} = {value}"));
+            assert_eq!(run(&[&on, &on]), Ok([number].into()), "{key}");
+            assert_eq!(run(&[&on, LIMITED]), Err(format!("{key} (off: {off})")));
+            assert_eq!(run(&[&on, &turned_off, LIMITED]), Ok([].into()), "{key}");
+        }
+    }
+
+    #[test]
+    fn variables_count_as_written_and_unknown_numbers_are_kept() {
+        let variables = [("TIM_TENANTS__ENABLED".to_owned(), "off".to_owned())];
+        let config = crate::merge(&[], &variables.into()).unwrap();
+        assert_eq!(config.protections(&[2, 99].into()), Ok([99].into()));
+    }
+
+    #[test]
+    fn tenant_never_falls_back_to_open_registration() {
+        let on = "tenants.enabled = true\n";
+        let bank = |keys: &str| format!("{on}[[tenants.list]]\ndomain = 'bank'\n{keys}");
+        for closed in [bank("registration = 'closed'"), bank("jwt.issuer = 'i'")] {
+            assert!(run(&[&closed, &bank("")]).unwrap_err().contains("\"bank\""));
+            assert!(run(&[&closed, on]).unwrap_err().contains("tenants.list"));
+            assert!(run(&[&closed, &bank("registration = 'open'"), on]).is_ok());
+            assert!(run(&[&closed, &format!("{on}tenants.listed_only = true")]).is_ok());
+            assert!(run(&[&closed, &format!("{on}security.profile = 'public'")]).is_ok());
+        }
+    }
+}
