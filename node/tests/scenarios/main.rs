@@ -133,6 +133,7 @@ mod operation {
     mod rebalance;
     mod repartition_crashes;
     mod repartitions;
+    mod safeguards;
     mod scale_out;
     mod shards;
     mod standbys;

@@ -2,16 +2,18 @@
 
 use super::Databases;
 use super::forward::forward;
-use std::collections::HashSet;
 use tim_catalogue::Report;
-use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
 use tim_store::{
-    DeletedId, Deletion, Detached, Removal, Retention, RetentionCursor, StoreError, TrimmedPage,
+    Account, DeletedId, Deletion, Detached, Removal, Retention, RetentionCursor, StoreError, TrimmedPage,
 };
 
+type IsBot = fn(&Account) -> bool;
+
 forward! {
+    fn heirs(conversation: &ConversationId, account: &AccountId, now_ms: i64) -> Vec<AccountId>
+        => read(&conversation.0);
     pub fn begin_deletion(wanted: &Deletion, unknown_too: bool) -> Option<Deletion>
         => write(wanted.account.as_bytes());
     pub fn deletions(name: &DatabaseName) -> Vec<Deletion> => read_database;
@@ -37,33 +39,35 @@ impl Databases {
         room: &RoomId,
         account: &AccountId,
         announce: bool,
+        is_bot: IsBot,
     ) -> Result<Detached, Report> {
         let conversation = placement::room_conversation(room);
-        let suspended = &self.suspended_heirs(room, account).await?;
+        let members = self
+            .heirs(&conversation, account, crate::clock::wall_ms())
+            .await?;
+        let count = members.len();
+        // A suspended member would take the room to another tenant.
+        let heirs = self.active_in_room(&conversation, members).await?;
+        let person = self.first_person(&heirs, is_bot).await?;
+        let succession = (account, heirs.get(person.unwrap_or(0)), count - heirs.len());
         self.at(&conversation.0, true, |database, epoch| async move {
             let now_ns = crate::clock::wall_ns();
             database
-                .detach_from_shared_room(epoch, room, (account, suspended), now_ns, announce)
+                .detach_with_successor(epoch, room, succession, now_ns, announce)
                 .await
         })
         .await
     }
 
-    /// Returns the suspended members of a room that `account` has founded. As its successor, one would take it to another tenant.
+    /// Returns the position of the first account that is not a bot. A bot can neither manage a room nor hand it over.
     #[crate::boxed]
-    async fn suspended_heirs(
-        &self,
-        room: &RoomId,
-        account: &AccountId,
-    ) -> Result<HashSet<AccountId>, Report> {
-        if !self.has_tenants() || self.room(room).await?.is_none_or(|room| room.founder != *account) {
-            return Ok(HashSet::new());
+    async fn first_person(&self, heirs: &[AccountId], is_bot: IsBot) -> Result<Option<usize>, Report> {
+        for (position, heir) in heirs.iter().enumerate() {
+            if !self.find_account(heir).await?.as_ref().is_some_and(is_bot) {
+                return Ok(Some(position));
+            }
         }
-        let members = self.stored_room_accounts(room, &[Standing::MEMBER]).await?;
-        let conversation = placement::room_conversation(room);
-        let active = self.active_in_room(&conversation, members.clone()).await?;
-        let is_suspended = |member: &AccountId| member != account && active.binary_search(member).is_err();
-        Ok(members.into_iter().filter(is_suspended).collect())
+        Ok(None)
     }
 
     /// Applies retention to one page of a database's conversations.

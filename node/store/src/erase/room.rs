@@ -1,7 +1,5 @@
 //! Removes a deleted account from a room.
 
-use std::collections::HashSet;
-
 use tim_core::conversation::{Rank, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
 use tim_core::placement;
@@ -45,27 +43,30 @@ impl Database {
         now_ns: i64,
         announce: bool,
     ) -> Result<Detached, StoreError> {
-        let suspended = HashSet::new();
-        self.detach_from_shared_room(epoch, room, (account, &suspended), now_ns, announce)
+        let heirs = self
+            .heirs(
+                epoch,
+                &placement::room_conversation(room),
+                account,
+                now_ns / 1_000_000,
+            )
+            .await?;
+        self.detach_with_successor(epoch, room, (account, heirs.first(), 0), now_ns, announce)
             .await
     }
 
-    /// Like [`Self::detach_from_room`], in a room that has members of another tenant. Those are `suspended`, and cannot succeed
-    /// the founder.
-    pub async fn detach_from_shared_room(
+    /// Like [`Self::detach_from_room`], with a successor that the caller has chosen among the [heirs](Self::heirs). `suspended`
+    /// is the number of members of other tenants, which do not keep the room open.
+    pub async fn detach_with_successor(
         &self,
         epoch: Epoch,
         room: &RoomId,
-        (account, suspended): (&AccountId, &HashSet<AccountId>),
+        (account, successor, suspended): (&AccountId, Option<&AccountId>, usize),
         now_ns: i64,
         announce: bool,
     ) -> Result<Detached, StoreError> {
-        let conversation = placement::room_conversation(room);
-        let successor = self
-            .successor(epoch, &conversation, (account, suspended), now_ns / 1_000_000)
-            .await?;
-        let (conversation, successor) = (&conversation, successor.as_ref());
-        let passed_over = successor.map_or(suspended.len(), |_| 0);
+        let conversation = &placement::room_conversation(room);
+        let passed_over = successor.map_or(suspended, |_| 0);
         self.transact(Access::Write, async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Write)
@@ -82,23 +83,23 @@ impl Database {
         .await
     }
 
-    /// Returns the successor of a room's founder: the earliest manager, or else the earliest member. Muted ones come
-    /// last.
-    async fn successor(
+    /// Returns the other members of a room that `account` has founded: managers before members, each in the order of joining.
+    /// Muted ones come last.
+    pub async fn heirs(
         &self,
         epoch: Epoch,
         conversation: &ConversationId,
-        (account, suspended): (&AccountId, &HashSet<AccountId>),
+        account: &AccountId,
         now_ms: i64,
-    ) -> Result<Option<AccountId>, StoreError> {
+    ) -> Result<Vec<AccountId>, StoreError> {
         let states = self.open_conversations(&[(*conversation, epoch)]).await?;
         let Some(Ok(state)) = states.into_iter().next() else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
         let Some(room) = state.room.filter(|room| room.founder == *account) else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
-        let mut best: Option<(bool, bool, Seq, AccountId)> = None;
+        let mut heirs = Vec::new();
         let mut behind: Option<RowKey> = None;
         loop {
             let page = self
@@ -107,19 +108,17 @@ impl Database {
                 })
                 .await?;
             for (_, member) in &page {
-                if member.account == *account || suspended.contains(&member.account) {
+                if member.account == *account {
                     continue;
                 }
                 let is_plain = room.rank(&member.account) < Rank::Manager;
                 let is_muted = member.muted_until_ms > now_ms;
-                let found = (is_muted, is_plain, present_since(member), member.account.clone());
-                if best.as_ref().is_none_or(|best| found < *best) {
-                    best = Some(found);
-                }
+                heirs.push((is_muted, is_plain, present_since(member), member.account.clone()));
             }
             behind = page.last().map(|(key, _)| *key);
             if page.len() < PAGE_ROWS {
-                return Ok(best.map(|(.., account)| account));
+                heirs.sort_unstable();
+                return Ok(heirs.into_iter().map(|(.., account)| account).collect());
             }
         }
     }

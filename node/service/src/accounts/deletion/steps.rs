@@ -2,6 +2,7 @@
 
 use super::address::close_address_of;
 use crate::accounts::Accounts;
+use crate::accounts::bots::is_bot;
 use crate::withdrawal;
 use bytes::Bytes;
 use std::time::Duration;
@@ -103,7 +104,7 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
     for _ in 0..SUCCESSOR_ATTEMPTS {
         match runtime
             .databases
-            .detach_from_room(room, account, announce)
+            .detach_from_room(room, account, announce, is_bot)
             .await?
         {
             Detached::Done => return Ok(()),
