@@ -16,6 +16,7 @@ use tim_core::id::AccountId;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::{Runtime, clock};
 use tim_wire::ErrorCode;
+use tim_wire::extension::message::{CALL, KEY_EPOCH};
 
 const KEY: &str = "limits.stored_bytes_per_account_max";
 const TENANT_KEY: &str = "tenants.list.quotas.stored_bytes_per_account_max";
@@ -26,6 +27,8 @@ const CREDIT_LIFETIME: Duration = Duration::from_hours(1);
 const COUNTS_MAX: usize = 3;
 /// An estimate of a notice without its text.
 const NOTICE_BYTES: usize = 256;
+/// A signal that ends a call is smaller, even with a new session key.
+const SIGNAL_BYTES_MAX: usize = 4 << 10;
 
 /// An account's use of its budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +46,7 @@ pub struct StorageUsage {
 pub(crate) struct Prepaid {
     bytes: u64,
     removes_reaction: bool,
+    may_end_call: bool,
 }
 
 /// This node's part of the accounts' budgets. Without a limit, admission does nothing.
@@ -57,6 +61,23 @@ pub struct Budgets {
 
 fn is_empty(Body(message): &Body) -> bool {
     message.data_string.as_ref().is_none_or(String::is_empty) && message.data_binary.is_none()
+}
+
+/// Returns whether a direct message declines, cancels or hangs up a call. Any encrypted application message may.
+fn may_end_call(operation: Operation, Body(message): &Body) -> bool {
+    let Some(extend) = &message.extend else {
+        return false;
+    };
+    let has_type = |wanted: &str| {
+        let signal = extend.get(CALL).filter(|signal| signal.len() <= SIGNAL_BYTES_MAX);
+        let signal = signal.and_then(|signal| serde_json::from_str::<serde_json::Value>(signal).ok());
+        signal.is_some_and(|signal| signal["type"] == wanted)
+    };
+    match operation {
+        Operation::Application => extend.contains_key(KEY_EPOCH) || has_type("end"),
+        Operation::Edit(_) => has_type("record"),
+        _ => false,
+    }
 }
 
 impl Budgets {
@@ -114,6 +135,10 @@ impl Budgets {
                 prepaid.removes_reaction = is_empty(body);
                 return Ok(prepaid);
             }
+            Command::SendDirect { operation, body, .. } => {
+                prepaid.may_end_call = may_end_call(*operation, body);
+                return Ok(prepaid);
+            }
             _ => return Ok(prepaid),
         };
         let charge = Charge::new(operation, NOTICE_BYTES + text.len());
@@ -129,7 +154,7 @@ impl Budgets {
         }
         let mut charge = Charge::of(submission);
         charge.bytes = charge.bytes.saturating_sub(prepaid.bytes);
-        if prepaid.removes_reaction {
+        if prepaid.removes_reaction || (prepaid.may_end_call && submission.body.len() <= SIGNAL_BYTES_MAX) {
             charge.purpose = Purpose::Protection;
         }
         self.pay(&submission.sender, charge, Some(submission)).await
