@@ -13,6 +13,7 @@ use tim_catalogue::{administration as causes, node as node_causes};
 /// Serves a request within the timeout, or rejects it if no permit is free.
 pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
     let served = in_time(&state, async {
+        let _shares = state.access.take_shares(request.headers()).ok_or_else(too_many)?;
         let bot = state.access.bot_credential(request.headers());
         let bot_place = bot.map(|_| state.access.bot_places.try_acquire());
         let _bot_place = bot_place.transpose().map_err(|_| too_many())?;

@@ -238,6 +238,8 @@ pub struct Config {
     pub idle_ms: u64,
     /// The maximum number of rooms on one node.
     pub max_rooms: usize,
+    /// Whether each tenant gets only its share of `max_rooms`.
+    pub has_tenants: bool,
     /// The maximum number of one owner's rooms on one node, including recently removed ones.
     pub max_rooms_per_owner: usize,
     /// The maximum number of accounts that a room's owner can allow to push.
@@ -267,6 +269,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             idle_ms: 300_000,
+            has_tenants: false,
             max_rooms: 100_000,
             max_rooms_per_owner: 100,
             max_pushers: 256,

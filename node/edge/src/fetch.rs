@@ -51,9 +51,10 @@ async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr
     let principal = Priority::Interactive
         .scope(edge.service.admit_fetch(&fetch, from))
         .await?;
+    let tenant = edge.runtime.config.tenants.enabled.then(|| principal.tenant());
     let permit = edge
         .fetches
-        .admit(&principal.account)
+        .admit(&principal.account, tenant)
         .ok_or_else(|| Refusal::overloaded("this node is serving too many fetches; retry later"))?;
     let form = Form {
         encoding,

@@ -5,6 +5,7 @@ pub(crate) mod budget;
 pub(crate) mod ceiling;
 mod keyed;
 pub(crate) mod relationships;
+pub mod shares;
 pub(crate) mod throttle;
 
 pub(crate) use keyed::KeyedLimiter;

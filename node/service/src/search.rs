@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::history::item::{RESPONSE_OVERHEAD_BYTES, encoded_bytes, item};
 use crate::lists::Lists;
 use crate::principal::Principal;
+use crate::tenants::settings::tenant_for;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use limits::SearchLimits;
@@ -108,7 +109,10 @@ impl Search {
         if !principal.is_administered {
             self.limits.count(&self.runtime, viewer)?;
         }
-        let turn = self.limits.turn(viewer).await;
+        let turn = self
+            .limits
+            .turn(viewer, tenant_for(&self.runtime, principal).await?)
+            .await;
         let _turn = turn.ok_or_else(|| limits::overloaded(&self.runtime))?;
         let budget = Budget {
             deadline: Instant::now() + Duration::from_millis(config.time_budget_millis),

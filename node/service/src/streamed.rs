@@ -20,6 +20,7 @@ use crate::accounts::Accounts;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::send::SendPath;
+use crate::tenants::settings::tenant_for;
 use open::OpenStreams;
 use registry::{Name, Stoppable};
 use repeat::Repeated;
@@ -86,7 +87,8 @@ impl Streams {
         let moderation_interval = self.moderation_interval(self.send_path.has_send_hook(&from).await?);
         let config = self.stream_config(&start, moderation_interval.is_some())?;
         task::command(&self, &start, String::new(), false)?;
-        let slot = self.open.admit(&self.runtime, &from.account)?;
+        let tenant = tenant_for(&self.runtime, &from).await?;
+        let slot = self.open.admit(&self.runtime, &from.account, tenant.as_ref())?;
         if self.is_draining() {
             let detail = "this node is starting or shutting down; start the message on another node";
             return Err(Error::Unavailable(&DRAINING, detail.to_owned()));

@@ -31,10 +31,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tim_catalogue::{Report, administration as causes, configuration};
 use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
+use tim_core::device::credential::Purpose;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::random;
 use tim_node_service::accounts::{Requester, credentials};
 use tim_node_service::limits::address_rate::AddressRate;
+use tim_node_service::limits::shares::{Share, Shares};
 use tim_node_service::{Error, Service};
 use tokio::sync::Semaphore;
 
@@ -84,6 +86,8 @@ pub struct Access {
     pub(super) places: Semaphore,
     /// Bots may take half of those, so that they cannot lock administrators out.
     pub(super) bot_places: Semaphore,
+    /// The tenants' shares of `places` and of `bot_places`.
+    shares: [Shares; 2],
     /// Permits for requests that wait for one of those, in the APIs that queue.
     pub(super) waiting: Semaphore,
     /// Permits for WebSockets.
@@ -227,6 +231,7 @@ impl Access {
             failures: AddressRate::per_minute(key, per_minute),
             places: Semaphore::new(config.requests_max as usize),
             bot_places: Semaphore::new(config.requests_max.div_ceil(2) as usize),
+            shares: Default::default(),
             waiting: Semaphore::new(WAITING_MAX),
             sockets: Arc::new(Semaphore::new(config.websockets_max as usize)),
             config: config.clone(),
@@ -253,6 +258,21 @@ impl Access {
     pub(super) fn bot_credential<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
         let token = caller::bearer(headers).filter(|token| token.starts_with(credentials::BOT_PREFIX));
         token.filter(|token| self.known.load().by_token(token).is_none())
+    }
+
+    /// Takes a request's places from the shares of its tenant. A bot's domain is not verified yet, but a forged credential holds
+    /// them only until it is refused.
+    pub(super) fn take_shares(&self, headers: &HeaderMap) -> Option<[Share; 2]> {
+        let (known, limit) = (self.known.load(), self.config.requests_max as usize);
+        let token = caller::bearer(headers).filter(|_| self.has_tenants);
+        let of_token = token.and_then(|token| known.by_token(token)?.tenant.clone());
+        let claims = token.and_then(|token| credentials::claims(Purpose::Bot, token));
+        let of_bot = claims.map(|(_, domain)| Tenant::new(&domain.unwrap_or_default()));
+        let [all, bots] = &self.shares;
+        Some([
+            all.take(of_token.as_ref().or(of_bot.as_ref()), limit)?,
+            bots.take(of_bot.as_ref(), limit.div_ceil(2))?,
+        ])
     }
 
     /// Authenticates a token.

@@ -3,6 +3,7 @@
 use super::context::EventContext;
 use super::{Frame, Message, Operation, Outcome, RoomState, Verdict};
 use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
+use crate::tenant::{KEY_SEPARATOR, is_below_share};
 use crate::time::Moment;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -28,6 +29,8 @@ pub(super) struct Relay {
     rooms: HashMap<VirtualRoomId, Room>,
     /// The number of rooms that each account owns here.
     owned: HashMap<AccountId, usize>,
+    /// The same for each tenant.
+    of_tenants: HashMap<String, usize>,
     /// The subscribed nodes of each room, with their expiry. It includes unknown rooms, because an announcement may
     /// arrive before its room.
     subscribers: HashMap<VirtualRoomId, BTreeMap<NodeName, Moment>>,
@@ -47,6 +50,12 @@ struct Room {
     told: Moment,
     /// Since when this node has been neither the room's relay nor its backup.
     foreign_since: Option<Moment>,
+}
+
+fn tenant_of(room: &VirtualRoomId) -> &str {
+    room.as_str()
+        .split_once(KEY_SEPARATOR)
+        .map_or("", |(_, tenant)| tenant)
 }
 
 impl Room {
@@ -118,7 +127,7 @@ impl Relay {
             // A retry after a lost response.
             Some(held) if held.owner == owner && !held.removed => return Outcome::Done,
             Some(_) => return Outcome::Denied,
-            None if self.rooms.len() >= turn.config.max_rooms => return Outcome::TooMany,
+            None if !self.has_place(room, turn) => return Outcome::TooMany,
             None if self.owned_by(&owner) >= turn.config.max_rooms_per_owner => return Outcome::TooMany,
             None => {}
         }
@@ -137,12 +146,24 @@ impl Relay {
         Outcome::Done
     }
 
+    fn has_place(&self, room: &VirtualRoomId, turn: &EventContext<'_>) -> bool {
+        let own = self
+            .of_tenants
+            .get(tenant_of(room))
+            .filter(|_| turn.config.has_tenants);
+        is_below_share(
+            own.copied().unwrap_or(0),
+            turn.config.max_rooms.saturating_sub(self.rooms.len()),
+        )
+    }
+
     fn owned_by(&self, owner: &AccountId) -> usize {
         self.owned.get(owner).copied().unwrap_or_default()
     }
 
     fn hold(&mut self, name: VirtualRoomId, room: Room) {
         *self.owned.entry(room.owner.clone()).or_default() += 1;
+        *self.of_tenants.entry(tenant_of(&name).to_owned()).or_default() += 1;
         self.rooms.insert(name, room);
     }
 
@@ -357,8 +378,11 @@ impl Relay {
         }
         self.tell_removals_again(turn);
         let (idle_ms, owned) = (turn.config.idle_ms, &mut self.owned);
-        self.rooms.retain(|_, room| {
+        self.rooms.retain(|name, room| {
             let stays = !room.is_over(turn.now, idle_ms);
+            if !stays && let Some(count) = self.of_tenants.get_mut(tenant_of(name)) {
+                *count -= 1;
+            }
             if !stays && let Some(count) = owned.get_mut(&room.owner) {
                 *count -= 1;
                 if *count == 0 {
@@ -367,6 +391,7 @@ impl Relay {
             }
             stays
         });
+        self.of_tenants.retain(|_, count| *count > 0);
         self.subscribers.retain(|_, nodes| {
             nodes.retain(|_, until| *until > turn.now);
             !nodes.is_empty()

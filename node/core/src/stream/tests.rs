@@ -625,3 +625,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn tenant_leaves_rooms_to_the_others() {
+    let config = Config {
+        max_rooms: 4,
+        has_tenants: true,
+        ..Config::default()
+    };
+    let mut network = Network::with(&["a"], config);
+    let created = ["1", "2", "3", "4", "5|bank"].map(|key| {
+        let create = Operation::Create {
+            owner: account("alice"),
+        };
+        network.ask("a", 1, &VirtualRoomId::new(key).unwrap(), create) == Outcome::Done
+    });
+    assert_eq!(created, [true, true, true, false, true]);
+}

@@ -2,10 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 use tim_core::id::VirtualRoomId;
-use tim_core::tenant::Tenant;
-
-/// No valid ID contains it.
-const SEPARATOR: char = '|';
+use tim_core::tenant::{KEY_SEPARATOR, Tenant};
 
 /// Returns the key of a tenant's virtual room. In the default tenant it is the ID.
 pub fn room_key(tenant: &Tenant, room: VirtualRoomId) -> VirtualRoomId {
@@ -16,12 +13,12 @@ pub fn room_key(tenant: &Tenant, room: VirtualRoomId) -> VirtualRoomId {
     let digest = Sha256::digest(tenant.as_str().as_bytes());
     let suffix = u128::from_be_bytes(std::array::from_fn(|index| digest[index]));
     // An ID that leaves no space for the suffix is longer than any that a room is given.
-    VirtualRoomId::new(format!("{room}{SEPARATOR}{suffix:032x}")).unwrap_or(room)
+    VirtualRoomId::new(format!("{room}{KEY_SEPARATOR}{suffix:032x}")).unwrap_or(room)
 }
 
 /// Returns the ID by which clients know the room with this key.
 pub(super) fn room_id(key: VirtualRoomId) -> VirtualRoomId {
-    let id = key.as_str().split_once(SEPARATOR);
+    let id = key.as_str().split_once(KEY_SEPARATOR);
     id.and_then(|(id, _)| VirtualRoomId::new(id).ok()).unwrap_or(key)
 }
 

@@ -38,6 +38,7 @@ pub fn config(config: &NodeConfig) -> Config {
     let waiting_bytes_max = config.limits.stream_bytes_per_session_max as usize;
     Config {
         idle_ms: config.sessions.virtual_room_idle_seconds * 1_000,
+        has_tenants: config.tenants.enabled,
         max_rooms: config.limits.virtual_rooms_max as usize,
         max_rooms_per_owner: config.limits.virtual_rooms_per_owner_max as usize,
         max_subscriptions: config.limits.subscriptions_per_session_max as usize,

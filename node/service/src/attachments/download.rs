@@ -208,8 +208,8 @@ impl Attachments {
     }
 
     /// Counts a request as one of an account's downloads.
-    pub(crate) fn admit_download(&self, viewer: &AccountId) -> Result<Permit, Error> {
-        self.downloads.acquire(viewer, &self.runtime.metrics)
+    pub(crate) async fn admit_download(&self, viewer: &AccountId) -> Result<Permit, Error> {
+        self.downloads.acquire(viewer, &self.runtime).await
     }
 
     /// Streams a range to a client, and holds the permit until the stream is dropped.

@@ -1,10 +1,14 @@
-//! Limits concurrent transfers per node, and keeps one account from using them all.
+//! Limits concurrent transfers per node, and keeps one account or tenant from using them all.
 
 use crate::error::Error;
+use crate::limits::shares::{Share, Shares};
+use crate::tenants::settings::tenant_of;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::metrics::Metrics;
 
 /// One account may hold one in this many permits.
@@ -20,6 +24,7 @@ struct Taken {
 pub(super) struct Permits {
     key: &'static str,
     limit: u32,
+    shares: Shares,
     taken: Arc<Mutex<Taken>>,
 }
 
@@ -27,6 +32,7 @@ pub(super) struct Permits {
 #[derive(Debug)]
 pub struct Permit {
     account: AccountId,
+    _share: Share,
     taken: Arc<Mutex<Taken>>,
 }
 
@@ -35,22 +41,30 @@ impl Permits {
         Self {
             key,
             limit,
+            shares: Shares::default(),
             taken: Arc::default(),
         }
     }
 
-    pub(super) fn acquire(&self, account: &AccountId, metrics: &Metrics) -> Result<Permit, Error> {
+    pub(super) async fn acquire(&self, account: &AccountId, runtime: &Runtime) -> Result<Permit, Error> {
+        let tenant = tenant_of(runtime, account).await?;
+        self.take(account, tenant.as_ref(), &runtime.metrics)
+    }
+
+    fn take(&self, account: &AccountId, tenant: Option<&Tenant>, metrics: &Metrics) -> Result<Permit, Error> {
         let mut taken = self.taken.lock();
         let own = taken.by_account.get(account).copied().unwrap_or(0);
-        if taken.total >= self.limit || own >= self.limit.div_ceil(ACCOUNT_SHARE) {
+        let fits = taken.total < self.limit && own < self.limit.div_ceil(ACCOUNT_SHARE);
+        let Some(share) = self.shares.take(tenant, self.limit as usize).filter(|_| fits) else {
             metrics.limit_reached(self.key);
             let detail = format!("too many concurrent transfers ({}): try again shortly", self.key);
             return Err(Error::overloaded(&detail));
-        }
+        };
         taken.total += 1;
         taken.by_account.insert(account.clone(), own + 1);
         Ok(Permit {
             account: account.clone(),
+            _share: share,
             taken: Arc::clone(&self.taken),
         })
     }
@@ -73,7 +87,7 @@ mod tests {
     #[test]
     fn an_account_gets_a_quarter_of_the_permits() {
         let (permits, metrics) = (Permits::new("attachments.uploads_max", 8), Metrics::default());
-        let acquire = |name: &str| permits.acquire(&AccountId::new(name).unwrap(), &metrics).ok();
+        let acquire = |name: &str| permits.take(&AccountId::new(name).unwrap(), None, &metrics).ok();
         let mut held: Vec<_> = ["a", "a", "a"].into_iter().filter_map(acquire).collect();
         assert_eq!(held.len(), 2);
         held.extend(

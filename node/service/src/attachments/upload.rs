@@ -28,7 +28,7 @@ impl Attachments {
         declared: Option<u64>,
         body: &mut UploadBody,
     ) -> Result<(), Error> {
-        let _permit = self.uploads.acquire(owner, &self.runtime.metrics)?;
+        let _permit = self.uploads.acquire(owner, &self.runtime).await?;
         let (blobs, mut attachment) = (self.blobs().await?, self.find(owner, id).await?);
         if attachment.state != AttachmentState::Reserved {
             return Err(AttachmentError::AlreadyUploaded.into());

@@ -236,7 +236,7 @@ impl Service {
         self.access.require_feature(Feature::Credentials)?;
         self.access.admit_chat(principal, source).await?;
         let (owner, scope) = (&principal.account, Scope::from(source));
-        let permit = self.attachments.admit_download(owner)?;
+        let permit = self.attachments.admit_download(owner).await?;
         let source = Box::pin(self.locate(owner, &scope, mid)).await?;
         let upload = self.begin_upload(principal, target, &source.name, &source.media_type, source.size);
         let upload = upload.await?;
@@ -315,7 +315,7 @@ impl Service {
     #[crate::boxed]
     pub async fn open_download(&self, ticket: &str) -> Result<(Permit, Download), Error> {
         let ticket = self.decode(ticket)?;
-        let permit = self.attachments.admit_download(&ticket.account)?;
+        let permit = self.attachments.admit_download(&ticket.account).await?;
         Box::pin(self.require_valid(&ticket)).await?;
         let Grant::Download(scope, mid) = &ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());

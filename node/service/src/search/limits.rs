@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Search;
 use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
-use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// The most accounts whose place is tracked.
 const ACCOUNTS_MAX: u64 = 100_000;
@@ -18,13 +19,16 @@ const PLACE_LIFETIME: Duration = Duration::from_mins(10);
 const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Allows a scan until it is dropped.
-pub(super) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
+pub(super) type Turn<'a> = (OwnedMutexGuard<()>, OwnedSemaphorePermit, SemaphorePermit<'a>);
 
 #[derive(Debug)]
 pub(super) struct SearchLimits {
     meters: KeyedLimiter<AccountId>,
     /// An account has one place in the queue of `running`, so it cannot keep others out.
     places: ExpiringCache<AccountId, Arc<tokio::sync::Mutex<()>>>,
+    /// A tenant has `concurrency` places in that queue.
+    tenants: ExpiringCache<Option<Tenant>, Arc<Semaphore>>,
+    concurrency: usize,
     running: Semaphore,
     /// Longer than the scans that a request finds running.
     wait: Duration,
@@ -35,6 +39,8 @@ impl SearchLimits {
         Self {
             meters: KeyedLimiter::default(),
             places: ExpiringCache::new(ACCOUNTS_MAX, PLACE_LIFETIME),
+            tenants: ExpiringCache::new(ACCOUNTS_MAX, PLACE_LIFETIME),
+            concurrency: config.concurrency_max as usize,
             running: Semaphore::new(config.concurrency_max as usize),
             wait: WAIT_MAX.min(2 * Duration::from_millis(config.time_budget_millis)),
         }
@@ -51,9 +57,18 @@ impl SearchLimits {
     }
 
     /// Waits a limited time for a turn to scan.
-    pub(super) async fn turn(&self, account: &AccountId) -> Option<Turn<'_>> {
+    pub(super) async fn turn(&self, account: &AccountId, tenant: Option<Tenant>) -> Option<Turn<'_>> {
         let place = self.places.get_with(account.clone(), Arc::default);
-        let turn = async { Some((place.lock_owned().await, self.running.acquire().await.ok()?)) };
+        let share = self
+            .tenants
+            .get_with(tenant, || Arc::new(Semaphore::new(self.concurrency)));
+        let turn = async {
+            Some((
+                place.lock_owned().await,
+                share.acquire_owned().await.ok()?,
+                self.running.acquire().await.ok()?,
+            ))
+        };
         tokio::time::timeout(self.wait, turn).await.ok()?
     }
 }
@@ -75,7 +90,10 @@ mod tests {
         let config = Search::default();
         let limits = SearchLimits::new(&config);
         let scan = async |letter: char| {
-            let _turn = limits.turn(&AccountId::new(letter.to_string()).unwrap()).await?;
+            let tenant = letter.is_uppercase().then(|| Tenant::new("shop"));
+            let _turn = limits
+                .turn(&AccountId::new(letter.to_string()).unwrap(), tenant)
+                .await?;
             tokio::time::sleep(Duration::from_millis(config.time_budget_millis + 10)).await;
             Some(letter)
         };
@@ -90,5 +108,6 @@ mod tests {
     async fn busy_accounts_keep_no_other_out_and_excess_searches_are_refused() {
         assert!(admitted("aaaaaabbbbbbc").await.ends_with('c'));
         assert_eq!(admitted("abcdef").await, "abcd");
+        assert!(admitted("ABCDEFg").await.ends_with('g'), "another tenant");
     }
 }

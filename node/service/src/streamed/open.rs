@@ -2,6 +2,7 @@
 
 use super::registry::Registry;
 use crate::error::Error;
+use crate::limits::shares::{Share, Shares};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use tim_catalogue::protocol::STREAM_INTERRUPTED;
 use tim_core::id::{AccountId, ConversationId, Version};
 use tim_core::presence::SessionEntry;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_telemetry::{Counter, UpDownCounter, attribute, counter, names, up_down_counter};
 use tim_wire::ErrorCode;
@@ -39,6 +41,7 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct OpenStreams {
     counts: Mutex<Counts>,
+    shares: Shares,
     /// The next batch. Its first poll starts the task that runs it.
     polls: Mutex<Vec<Poll>>,
     pub(super) registry: Registry,
@@ -48,12 +51,17 @@ pub(super) struct OpenStreams {
 
 /// Counts one stream against the limits until it is dropped.
 #[derive(Debug)]
-pub(super) struct Slot(Arc<OpenStreams>, AccountId);
+pub(super) struct Slot {
+    streams: Arc<OpenStreams>,
+    account: AccountId,
+    _share: Option<Share>,
+}
 
 impl Default for OpenStreams {
     fn default() -> Self {
         Self {
             counts: Mutex::default(),
+            shares: Shares::default(),
             polls: Mutex::default(),
             registry: Registry::default(),
             open: up_down_counter(&names::STREAMED_COUNT),
@@ -63,22 +71,28 @@ impl Default for OpenStreams {
 }
 
 impl OpenStreams {
-    pub(super) fn admit(self: &Arc<Self>, runtime: &Runtime, account: &AccountId) -> Result<Slot, Error> {
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        runtime: &Runtime,
+        account: &AccountId,
+        tenant: Option<&Tenant>,
+    ) -> Result<Slot, Error> {
         let (config, mut counts) = (&runtime.config.streamed_messages, self.counts.lock());
         let own = counts.by_account.get(account).copied().unwrap_or(0);
-        for (key, count, max) in [
+        let share = self.shares.take(tenant, config.streams_per_node_max as usize);
+        for (key, is_full, max) in [
             (
                 "streamed_messages.streams_per_account_max",
-                own,
+                own >= config.streams_per_account_max,
                 config.streams_per_account_max,
             ),
             (
                 "streamed_messages.streams_per_node_max",
-                counts.total,
+                counts.total >= config.streams_per_node_max || share.is_none(),
                 config.streams_per_node_max,
             ),
         ] {
-            if count >= max {
+            if is_full {
                 runtime.metrics.limit_reached(key);
                 let detail = format!(
                     "too many open streams ({key} is {max}); wait until one ends, or send an ordinary message"
@@ -89,7 +103,11 @@ impl OpenStreams {
         counts.total += 1;
         counts.by_account.insert(account.clone(), own + 1);
         self.open.add(1, &[]);
-        Ok(Slot(Arc::clone(self), account.clone()))
+        Ok(Slot {
+            streams: Arc::clone(self),
+            account: account.clone(),
+            _share: share,
+        })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -155,7 +173,7 @@ pub(super) async fn look_up(runtime: &Runtime, accounts: &[AccountId]) -> Sessio
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let Self(streams, account) = self;
+        let Self { streams, account, .. } = self;
         let mut counts = streams.counts.lock();
         counts.total -= 1;
         match counts.by_account.get_mut(account) {

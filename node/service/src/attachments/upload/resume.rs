@@ -45,7 +45,7 @@ impl Attachments {
         request: Continuation,
         body: &mut UploadBody,
     ) -> Result<Progress, Error> {
-        let _permit = self.uploads.acquire(owner, &self.runtime.metrics)?;
+        let _permit = self.uploads.acquire(owner, &self.runtime).await?;
         let mut attachment = self.find(owner, id).await?;
         let (received, size) = (attachment.received(), attachment.size);
         match attachment.state {
