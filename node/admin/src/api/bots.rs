@@ -9,6 +9,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tim_core::tenant::Tenant;
 use tim_node_service::accounts::credentials::LIFETIME_SECONDS_MAX;
 use tim_node_service::webhooks::bots::check_url;
 use tim_wire::TimUserBean;
@@ -82,7 +83,7 @@ pub(super) struct BotCredential {
 
 /// Creates a bot account with a credential, and optionally a webhook.
 ///
-/// If the request fails after the account was created, issue a credential and set the webhook separately.
+/// A refused request creates nothing. If a database fails after the account was created, issue a credential and set the webhook separately.
 #[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", operation_id = "createBot",
     request_body = NewBot, responses((status = 201, description = "The bot.", body = CreatedBot), OrProblem))]
 pub(super) async fn create(
@@ -94,7 +95,14 @@ pub(super) async fn create(
     }
     let service = Arc::clone(&caller.service);
     let id = operations::id_of(&service, &given.name, given.domain.as_deref());
+    // A name without an ID is refused by the creation.
+    let wanted = id.clone().zip(given.webhook_url);
     let work = async move {
+        let tenant = Tenant::new(given.domain.as_deref().unwrap_or_default());
+        let webhook = match wanted {
+            Some((bot, url)) => Some(service.admit_bot_webhook(&bot, &tenant, url).await?),
+            None => None,
+        };
         let profile = TimUserBean {
             nick_name: Some(given.nickname.unwrap_or_else(|| given.name.clone())),
             cover: given.picture,
@@ -104,8 +112,8 @@ pub(super) async fn create(
             .accounts
             .create_bot(given.name, given.domain, &profile)
             .await?;
-        let webhook_secret = match given.webhook_url {
-            Some(url) => Some(service.set_bot_webhook(&account, url).await?),
+        let webhook_secret = match webhook {
+            Some(webhook) => Some(service.store_bot_webhook(&account, webhook).await?),
             None => None,
         };
         Ok(CreatedBot {

@@ -20,6 +20,7 @@ use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_catalogue::{Report, node as causes};
 use tim_config::{is_address, shown_address};
 use tim_core::id::AccountId;
+use tim_core::tenant::{Tenant, is_below_share};
 use tim_node_runtime::databases::{BotWebhook, BotWebhooks};
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, random};
@@ -63,33 +64,63 @@ impl Service {
             let detail = "account: only a bot account has a webhook; create one with POST /api/v1/bots";
             return Err(Error::Invalid(detail.to_owned()));
         }
-        let secret = hexadecimal(&random::bytes::<32>());
-        let webhook = BotWebhook { url, secret };
-        let is_polled = !self.runtime.journal.is_active();
-        let set = |all: &mut BotWebhooks| {
-            let after = all
-                .iter()
-                .filter(|(other, _)| *other != bot)
-                .chain([(bot, &webhook)]);
-            let sizes = after.map(|(bot, one)| bot.as_bytes().len() + one.url.len() + one.secret.len());
-            let fits = match is_polled {
-                true => sizes.count() <= POLLING_MAX,
-                false => sizes.sum::<usize>() <= STORED_BYTES_MAX,
-            };
-            if fits {
-                all.insert(bot.clone(), webhook.clone());
-            }
-            fits
+        let tenant = self.runtime.tenant_of(bot).await?.unwrap_or_default();
+        let admitted = self.admit_bot_webhook(bot, &tenant, url).await?;
+        self.store_bot_webhook(bot, admitted).await
+    }
+
+    /// Checks a webhook against the cluster's limit and its tenant's share, and gives it a secret. The bot need not exist yet.
+    /// Concurrent requests can exceed the limit.
+    #[crate::boxed]
+    pub async fn admit_bot_webhook(
+        &self,
+        bot: &AccountId,
+        tenant: &Tenant,
+        url: String,
+    ) -> Result<BotWebhook, Error> {
+        let (databases, is_polled) = (&self.runtime.databases, !self.runtime.journal.is_active());
+        let size = |bot: &AccountId, webhook: &BotWebhook| match is_polled {
+            true => 1,
+            false => bot.as_bytes().len() + webhook.url.len() + webhook.secret.len(),
         };
-        let all = self.runtime.databases.change_bot_webhooks(&set).await?;
-        if all.get(bot) != Some(&webhook) {
-            let limit = match is_polled {
-                true => format!("{POLLING_MAX} bots have a webhook already, the limit below feature level 4"),
-                false => format!("the URLs and secrets of all bots would exceed {STORED_BYTES_MAX} bytes"),
-            };
-            let detail = format!("{limit}: remove a webhook, or let this bot log in with an SDK");
-            return Err(Error::refused(ErrorCode::OverEntry, &REFUSED_BY_A_RULE, detail));
+        let (limit, unit) = match is_polled {
+            true => (POLLING_MAX, "webhooks below feature level 4"),
+            false => (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets"),
+        };
+        let secret = hexadecimal(&random::bytes::<32>());
+        let (webhook, all) = (BotWebhook { url, secret }, databases.bot_webhooks().await?);
+        let stored = |bot: &AccountId| all.get(bot).map_or(0, |webhook| size(bot, webhook));
+        let used: usize = all.keys().map(stored).sum();
+        let (growth, free) = (
+            size(bot, &webhook).saturating_sub(stored(bot)),
+            limit.saturating_sub(used),
+        );
+        let refused = |reached: &str| {
+            let detail =
+                format!("{reached} of {limit} {unit}: remove a webhook, or let this bot log in with an SDK");
+            Error::refused(ErrorCode::OverEntry, &REFUSED_BY_A_RULE, detail)
+        };
+        if growth > free {
+            return Err(refused("the bots have reached the limit"));
         }
+        if growth > 0 && self.runtime.config.tenants.enabled && !is_below_share(used, free) {
+            let bots: Vec<AccountId> = all.keys().cloned().collect();
+            let own = databases.accounts_in(tenant, bots).await?;
+            if !is_below_share(own.iter().map(stored).sum(), free) {
+                return Err(refused("this tenant's bots have used their share"));
+            }
+        }
+        Ok(webhook)
+    }
+
+    /// Stores the result of [`Self::admit_bot_webhook`], and returns its secret.
+    #[crate::boxed]
+    pub async fn store_bot_webhook(&self, bot: &AccountId, webhook: BotWebhook) -> Result<String, Error> {
+        let set = |all: &mut BotWebhooks| {
+            all.insert(bot.clone(), webhook.clone());
+            true
+        };
+        self.runtime.databases.change_bot_webhooks(&set).await?;
         Ok(webhook.secret)
     }
 

@@ -68,3 +68,29 @@ async fn account_at_its_budget_can_decline_a_call() {
     );
     alice.echo_of(&signal(&bob, "end")).await;
 }
+
+/// No test here causes an event, so the URL is never called.
+fn bot_with_webhook(it: &Administered, name: &str, domain: &str) -> Value {
+    json!({"name": name, "domain": domain, "webhookUrl": format!("http://127.0.0.1:{}/", it.cluster.port(0))})
+}
+
+#[tim_macros::scenario]
+async fn tenant_leaves_webhooks_to_the_others_and_a_refused_bot_is_not_created() {
+    let it = Administered::start(
+        1,
+        "[tenants]\nenabled = true\n[upgrade]\nhold_feature_level = 3\n",
+    )
+    .await;
+    await_level(&it, 3).await;
+    let create = async |name: &str, domain: &str| {
+        it.api("POST", "/bots", bot_with_webhook(&it, name, domain))
+            .await
+            .0
+    };
+    for number in 0..75 {
+        assert_eq!(create(&number.to_string(), "shop").await, 201);
+    }
+    assert_eq!(create("last", "shop").await, 409);
+    assert_eq!(it.get(0, "/accounts?name=last&domain=shop").await.0, 404);
+    assert_eq!(create("first", "bank").await, 201);
+}
