@@ -10,6 +10,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid};
 use tim_node_service::lists;
 use tim_node_service::messenger::{Chat, receipts};
@@ -359,6 +360,10 @@ async fn change(
     let service = Arc::clone(&caller.service);
     let work = async move {
         service.access.require_messenger()?;
+        // Before the first change, so that a refused request makes none.
+        if cleared_number.or(hidden_number).is_some() {
+            service.access.require_feature(Feature::PersonalViews)?;
+        }
         if let Some(Integer(number)) = read_number {
             service.mark_read(&actor, &chat, Mid(number)).await?;
         }
