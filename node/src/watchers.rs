@@ -238,6 +238,9 @@ pub(crate) async fn sweep(node: Arc<Layers>) {
         for name in node.databases.migrated() {
             if node.owns(&[b"sweep\0", name.as_bytes()].concat()) {
                 node.databases.sweep_expired(&name).await;
+            } else if node.databases.error_at(&name).is_none() {
+                // Each node confirms the recorded time, so that a wrong clock on the owner is never believed.
+                let _ = node.databases.expiry_ms(&name).await;
             }
         }
     }

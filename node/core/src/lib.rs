@@ -42,6 +42,7 @@ pub mod device;
 pub mod dispatch;
 pub mod drain;
 pub mod engine;
+pub mod expiry;
 pub mod fairness;
 pub mod feature;
 #[cfg(test)]

@@ -303,6 +303,7 @@ fn databases(
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
     databases.store().protect(super::derived::protections(config));
+    let databases = databases.with_clock_grace(config.storage.retention.clock_grace_seconds);
     Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }
 

@@ -26,6 +26,7 @@ pub mod block;
 mod budget;
 pub mod cursor;
 pub mod erase;
+mod expiry;
 pub mod figures;
 pub mod foreign;
 mod grant;

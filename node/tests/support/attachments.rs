@@ -5,6 +5,15 @@ use super::{TestCluster, eventually, replace_file};
 use std::path::{Path, PathBuf};
 
 impl TestCluster {
+    /// From its next start, the first node's clock is ahead by `offset`, and uploads expire by it.
+    pub fn skip_time(&mut self, offset: std::time::Duration) {
+        self.nodes[0].clock_offset = offset;
+        if !self.extra.contains("clock_grace_seconds") {
+            self.extra += "\n[storage.retention]\nclock_grace_seconds = 0\n";
+            self.write_configs();
+        }
+    }
+
     /// Stores attachments in a directory that the nodes share. `more` holds further lines of the section.
     pub fn with_attachments(mut self, more: &str) -> Self {
         self.enable_attachments(more);

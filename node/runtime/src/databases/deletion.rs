@@ -79,7 +79,7 @@ impl Databases {
         behind: Option<RetentionCursor>,
     ) -> Result<TrimmedPage, Report> {
         let database = self.database(name)?;
-        let now_ns = crate::clock::wall_ns();
+        let now_ns = self.expiry_ms(name).await?.saturating_mul(1_000_000);
         let walk = async {
             let mut walked = database.trim_page(retention, behind, now_ns).await?;
             let addresses = Vec::from_iter(walked.waiting.iter().flat_map(|waiting| waiting.addresses));

@@ -24,6 +24,7 @@ mod declared;
 mod deletion;
 mod devices;
 mod encryption;
+mod expiry;
 mod forward;
 mod founding;
 mod health;
@@ -145,6 +146,7 @@ pub struct Databases {
     lost: ArcSwap<lost_accounts::Lost>,
     memberships: memberships::Caches,
     tenants: tenants::Tenants,
+    expiry: expiry::ExpiryClocks,
     queues: parking_lot::RwLock<HashMap<DatabaseName, Arc<Queues>>>,
 }
 
@@ -224,6 +226,7 @@ impl Databases {
             lost: ArcSwap::default(),
             memberships: memberships::Caches::default(),
             tenants: tenants::Tenants::new(false),
+            expiry: expiry::ExpiryClocks::default(),
             queues: parking_lot::RwLock::default(),
         }
     }

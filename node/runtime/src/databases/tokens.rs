@@ -82,7 +82,8 @@ impl Databases {
             return;
         }
         if let Ok(database) = self.store.database(name)
-            && let Err(error) = database.sweep_expired(crate::clock::wall_ms()).await
+            && let Ok(now_ms) = self.expiry_ms(name).await
+            && let Err(error) = database.sweep_expired(now_ms).await
         {
             tracing::debug!(database = %name, %error, "expired tokens and blocks are swept later");
         }

@@ -258,7 +258,8 @@ impl Attachments {
     /// Deletes an attachment that is no longer needed, and returns whether it did.
     pub(super) async fn sweep(&self, attachment: Attachment) -> Result<bool, Error> {
         // The time is read first, so that a message which is stored just before the deadline is seen.
-        self.sweep_at(attachment, clock::wall_ms()).await
+        let now_ms = self.runtime.databases.expiry_ms_of(&attachment.owner).await?;
+        self.sweep_at(attachment, now_ms).await
     }
 
     async fn sweep_at(&self, attachment: Attachment, now_ms: i64) -> Result<bool, Error> {

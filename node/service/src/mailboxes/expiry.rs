@@ -11,6 +11,7 @@ use tim_node_runtime::scans::{self, Schedule};
 /// The mean pause before the first scan, and between two scans.
 const FIRST_MS: u64 = 60_000;
 const INTERVAL_MS: u64 = 3_600_000;
+const DAY_MS: i64 = 86_400_000;
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
 /// Low, because each mailbox may have all its entries deleted.
 const MAILBOXES_PER_TRANSACTION: usize = 4;
@@ -37,10 +38,11 @@ pub(super) async fn run(mailboxes: &Mailboxes) {
 async fn scan(mailboxes: &Mailboxes, name: &DatabaseName) -> Result<(), Report> {
     let (databases, mut cursor) = (&mailboxes.runtime.databases, None);
     loop {
-        let (page, context) = (
+        let (page, mut context) = (
             databases.scan_mailboxes(name, cursor.as_ref()).await?,
             mailboxes.context(),
         );
+        context.today = (databases.expiry_ms(name).await? / DAY_MS) as u32;
         let due = page
             .mailboxes
             .iter()

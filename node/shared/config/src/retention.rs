@@ -27,6 +27,9 @@ pub struct Retention {
     pub interval_seconds: u64,
     /// Pause after each page of 200 conversations in a scan, in milliseconds.
     pub pause_millis: u64,
+    /// After the clock has moved by more than an hour, or all nodes were stopped that long, messages, mailboxes, uploads and
+    /// blocks expire by the previous time for this many seconds. 0 believes the clock at once.
+    pub clock_grace_seconds: u32,
 }
 
 impl Default for Retention {
@@ -39,6 +42,7 @@ impl Default for Retention {
             entries_per_conversation_max: 0,
             interval_seconds: 3_600,
             pause_millis: 100,
+            clock_grace_seconds: 86_400,
         }
     }
 }

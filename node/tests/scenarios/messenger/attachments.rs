@@ -127,7 +127,7 @@ async fn response(mut socket: TcpStream) -> String {
 /// Kills the only node and starts it two hours later, when all paths and pending uploads have expired.
 async fn crash_and_restart_later(cluster: &mut TestCluster) {
     cluster.kill(0);
-    cluster.nodes[0].clock_offset = Duration::from_hours(2);
+    cluster.skip_time(Duration::from_hours(2));
     cluster.run(0).await;
 }
 

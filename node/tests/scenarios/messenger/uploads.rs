@@ -196,7 +196,7 @@ async fn interrupted_upload_of_100_mb_takes_bounded_memory() {
 
 async fn crash_and_restart(cluster: &mut TestCluster, alice: &mut Person, minutes_later: u64) {
     cluster.kill(0);
-    cluster.nodes[0].clock_offset = Duration::from_mins(minutes_later);
+    cluster.skip_time(Duration::from_mins(minutes_later));
     cluster.run(0).await;
     alice.raw = cluster.login(0, "alice").await;
 }

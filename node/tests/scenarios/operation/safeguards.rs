@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::person::direct;
+use crate::support::person::{DIRECT_HISTORY, direct, texts};
 use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tim_wire::extension::message::CALL;
 use tim_wire::structs::operation::APPLICATION_FIRST;
 use tim_wire::{Command, TimMessage};
@@ -113,4 +115,25 @@ async fn refused_change_of_a_conversation_applies_no_field() {
         status == 409 && page["conversations"][0]["pinned"] == false,
         "{status} {page}"
     );
+}
+
+#[tim_macros::scenario]
+async fn wrong_clock_expires_nothing_while_running_or_after_a_restart() {
+    let retention = "[storage.retention]\ndirect_seconds = 86400\ninterval_seconds = 1\n";
+    let mut cluster = TestCluster::start_with(1, &["d0"], retention).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    cluster.login(0, "alice").await.send_text(&bob, "kept").await;
+    let scans = Duration::from_secs(4);
+    cluster.advance(scans).await;
+    cluster.nodes[0].clock_step.store(2 * 86_400, Ordering::Relaxed);
+    cluster.advance(scans).await;
+    for (grace, expected) in [("", &["kept"][..]), ("clock_grace_seconds = 0\n", &[][..])] {
+        cluster.extra += grace;
+        cluster.write_configs();
+        cluster.restart(0).await;
+        cluster.until_text(0, "/metrics", "tim_retention_ended").await;
+        let mut alice = cluster.login(0, "alice").await;
+        assert_eq!(texts(alice.newest(DIRECT_HISTORY, &bob, 9).await), expected);
+        alice.close().await;
+    }
 }

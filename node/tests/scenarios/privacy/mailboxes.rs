@@ -285,7 +285,7 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
         1,
         &["d0"],
         "[mailboxes]\nconnections_max = 2\nsubscriptions_per_node_max = 1\nrequests_per_second = 10\n\
-        entry_days = 1\nidle_days = 3\n",
+        entry_days = 1\nidle_days = 3\n[storage.retention]\nclock_grace_seconds = 0\n",
     )
     .await;
     let mut alice = account(&cluster).await;

@@ -55,7 +55,8 @@ fn prepare(nodes: usize, clock_step: i64) -> TestCluster {
     let mut cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
     cluster.extra = format!(
         "[partitioning]\nlayout = [{{ from = 0, database = \"d0\" }}]\n[mailboxes]\ntokens_per_day = {TOKENS_PER_DAY}\n\
-         entries_max = {ENTRIES_MAX}\nbytes_max = {BYTES_MAX}\nentry_days = {ENTRY_DAYS}\nidle_days = {IDLE_DAYS}\n"
+         entries_max = {ENTRIES_MAX}\nbytes_max = {BYTES_MAX}\nentry_days = {ENTRY_DAYS}\nidle_days = {IDLE_DAYS}\n\
+         [storage.retention]\nclock_grace_seconds = 0\n"
     );
     (cluster.nodes.iter()).for_each(|node| node.clock_step.store(clock_step, Ordering::Relaxed));
     cluster
