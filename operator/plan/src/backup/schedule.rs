@@ -265,13 +265,24 @@ fn expired(observed: Observed<'_>, policy: &Backup, backups: &[&TimBackup]) -> V
         all.filter(move |backup| is_scheduled(observed.cluster, backup) && backup.phase() == phase)
     };
     let mut expired: Vec<&TimBackup> = scheduled(BackupPhase::Failed).skip(FAILED_KEPT).collect();
-    if let Some(retention) = policy.retention {
+    // Backups of a database that went back in time must not displace those that have the lost data.
+    let mut conditions = observed
+        .cluster
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
+    let is_rewound =
+        conditions.any(|condition| condition.type_ == "DataIntact" && condition.status == "False");
+    if let Some(retention) = policy.retention.filter(|_| !is_rewound) {
         let kept = usize::try_from(retention.keep_last).unwrap_or(usize::MAX).max(1);
         let age = SignedDuration::from_hours(24 * i64::from(retention.keep_days.unwrap_or(0)));
         let completed: Vec<&TimBackup> = scheduled(BackupPhase::Completed).collect();
         let fullest = fullest(&completed);
+        // The API server has dated the newest backup, so one wrong clock expires nothing.
+        let newest = completed.first().map(|backup| taken(observed.cluster, backup));
+        let now = newest.map_or(observed.now, |newest| newest.min(observed.now));
         for (position, backup) in completed.into_iter().enumerate().skip(kept) {
-            let is_old = observed.now.duration_since(taken(observed.cluster, backup)) >= age;
+            let is_old = now.duration_since(taken(observed.cluster, backup)) >= age;
             if is_old && !fullest.contains(&position) {
                 expired.push(backup);
             }

@@ -7,7 +7,7 @@ mod world;
 use proptest::prelude::*;
 use serde_json::json;
 use tim_crds::{TimBackup, backup::BackupPhase};
-use tim_plan::backup::{backup_name, is_settled};
+use tim_plan::backup::{backup_name, is_settled, schedule};
 use world::{Event, Kill, NODES, World};
 
 const TIMEOUT_SECONDS: i64 = 3_600;
@@ -71,6 +71,30 @@ proptest! {
         world.settle();
         prop_assert_eq!(world.requests, requests);
     }
+}
+
+#[test]
+fn neither_a_wrong_clock_nor_a_rewind_expires_backups() {
+    let mut world = hourly(json!({"keepLast": 1, "keepDays": 1}));
+    for _ in 0..3 {
+        world.apply(Event::Wait(3_600));
+        world.settle();
+    }
+    let expired = |world: &World| {
+        let plan = schedule::plan(schedule::Observed {
+            now: "2036-01-01T00:00:00Z".parse().unwrap(),
+            cluster: &world.cluster,
+            backups: &world.backups(),
+            has_node: false,
+        });
+        plan.actions.len()
+    };
+    assert_eq!(expired(&world), 0);
+    world.cluster.spec.backup = hourly(json!({"keepLast": 1})).cluster.spec.backup;
+    assert_eq!(expired(&world), 2);
+    let condition = &mut world.cluster.status.as_mut().unwrap().conditions[0];
+    (condition.type_, condition.status) = ("DataIntact".into(), "False".into());
+    assert_eq!(expired(&world), 0);
 }
 
 #[test]
