@@ -50,7 +50,7 @@ impl AccessControl {
         self.require_feature(Feature::Privacy)
     }
 
-    pub fn require_feature(&self, feature: Feature) -> Result<(), Error> {
+    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
         match self.runtime.databases.store().features().enables(feature) {
             true => Ok(()),
             false => Err(Error::FeatureLevelTooLow(feature.level())),

@@ -10,7 +10,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_core::feature::Feature;
+use tim_core::conversation::MemberStateChange;
 use tim_core::id::{AccountId, Mid};
 use tim_node_service::lists;
 use tim_node_service::messenger::{Chat, receipts};
@@ -360,23 +360,16 @@ async fn change(
     let service = Arc::clone(&caller.service);
     let work = async move {
         service.access.require_messenger()?;
-        // Before the first change, so that a refused request makes none.
-        if cleared_number.or(hidden_number).is_some() {
-            service.access.require_feature(Feature::PersonalViews)?;
-        }
-        if let Some(Integer(number)) = read_number {
-            service.mark_read(&actor, &chat, Mid(number)).await?;
-        }
-        if has_preferences {
-            service.set_preferences(&actor, &chat, pinned, muted).await?;
-        }
-        if let Some(Integer(number)) = cleared_number {
-            service.clear_history(&actor, &chat, Mid(number)).await?;
-        }
-        if let Some(Integer(number)) = hidden_number {
-            let mid = (number > 0).then_some(Mid(number));
-            service.hide(&actor, &chat, mid).await?;
-        }
+        let [read, clear, hide] = [read_number, cleared_number, hidden_number]
+            .map(|given| given.map(|Integer(number)| Mid(number)));
+        let change = MemberStateChange {
+            read,
+            pinned,
+            muted,
+            clear,
+            hide,
+        };
+        service.change_conversation(&actor, &chat, change).await?;
         Ok(StatusCode::NO_CONTENT)
     };
     caller.change("change_conversation", concerned, work).await

@@ -9,7 +9,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tim_core::conversation::{Entry, MemberStateChange};
+use tim_core::conversation::{Entry, MemberState, MemberStateChange};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
@@ -137,24 +137,54 @@ impl Service {
         self.access.require_feature(Feature::PersonalViews)?;
         let mid = match mid {
             Some(mid) => mid,
-            None => {
-                let (account, newest) = (&principal.account, HistoryRange::up_to(None));
-                let (conversation, visibility) = (
-                    chat.conversation(account),
-                    self.access.readable(account, chat).await?,
-                );
-                let (page, _) = self
-                    .history
-                    .entries(&conversation, &visibility, newest, 1)
-                    .await?;
-                page.first().map_or(Mid(0), Entry::mid)
-            }
+            None => self.newest_visible(principal, chat).await?,
         };
         let change = MemberStateChange {
             hide: Some(mid),
             ..MemberStateChange::default()
         };
         self.change_view(principal, chat, change).await
+    }
+
+    #[crate::boxed]
+    async fn newest_visible(&self, principal: &Principal, chat: &Chat) -> Result<Mid, Error> {
+        let (account, newest) = (&principal.account, HistoryRange::up_to(None));
+        let (conversation, visibility) = (
+            chat.conversation(account),
+            self.access.readable(account, chat).await?,
+        );
+        let (page, _) = self
+            .history
+            .entries(&conversation, &visibility, newest, 1)
+            .await?;
+        Ok(page.first().map_or(Mid(0), Entry::mid))
+    }
+
+    /// Applies all fields of an administrator's change, or none. A `hide` of 0 stands for the newest message.
+    #[crate::boxed]
+    pub async fn change_conversation(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        given: MemberStateChange,
+    ) -> Result<(), Error> {
+        let (account, mut change) = (&principal.account, given);
+        if change.clear.or(change.hide).is_some() {
+            self.access.require_feature(Feature::PersonalViews)?;
+        }
+        if change.hide == Some(Mid(0)) {
+            change.hide = Some(self.newest_visible(principal, chat).await?);
+        }
+        let (is_view_changed, receipt) = self.change_member_state(principal, chat, change).await?;
+        if let Some(position) = receipt {
+            let conversation = chat.conversation(account);
+            let changes = self.runtime.changes_now([&conversation.0[..]]).await;
+            self.events.notify_read(changes, account, chat, position).await;
+        }
+        if is_view_changed {
+            self.events.notify_own_change(account, chat);
+        }
+        Ok(())
     }
 
     /// Makes a change of which only the account's own sessions are notified.
@@ -216,7 +246,7 @@ impl Service {
         })
     }
 
-    /// Returns whether the state has changed, and the read position to report.
+    /// Returns whether more than the read position has changed, and the position to report.
     async fn change_member_state(
         &self,
         principal: &Principal,
@@ -242,7 +272,10 @@ impl Service {
                 before,
                 after,
                 receipt,
-            } => return Ok((before != after, receipt)),
+            } => {
+                let (read, seen) = (before.read, before.seen);
+                return Ok((before != MemberState { read, seen, ..after }, receipt));
+            }
             MemberStateOutcome::NoConversation => {
                 "peer: no conversation with this account; send a message or a friend request first"
             }

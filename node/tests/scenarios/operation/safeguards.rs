@@ -99,20 +99,20 @@ async fn tenant_leaves_webhooks_to_the_others_and_a_refused_bot_is_not_created()
 
 #[tim_macros::scenario]
 async fn refused_change_of_a_conversation_applies_no_field() {
-    let it = Administered::start(1, "[upgrade]\nhold_feature_level = 2\n").await;
-    await_level(&it, 2).await;
+    let it = Administered::start(1, "").await;
+    await_level(&it, 4).await;
     let (alice, bob) = it.cluster.friends("alice", "bob").await;
     let list = format!("/accounts/{alice}/conversations");
     let (status, _) = it
         .api(
             "PATCH",
             &format!("{list}/{bob}"),
-            json!({"pinned": true, "clearedNumber": 1}),
+            json!({"pinned": true, "clearedNumber": 99}),
         )
         .await;
     let (_, page) = it.api("POST", &list, json!({})).await;
     assert!(
-        status == 409 && page["conversations"][0]["pinned"] == false,
+        status == 400 && page["conversations"][0]["pinned"] == false,
         "{status} {page}"
     );
 }
