@@ -41,6 +41,11 @@ pub const PAGE_CONVERSATIONS: u32 = 200;
 /// Most entries that one transaction removes.
 pub const MAX_REMOVED_ENTRIES: usize = 500;
 
+/// Application messages, such as call signals, count only towards this multiple of [`Keep::entries_max`].
+const TOTAL_FACTOR: u64 = 10;
+/// The lowest value of that limit.
+const TOTAL_MIN: u64 = 10_000;
+
 /// The retention policy of one kind of conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Keep {
@@ -284,7 +289,24 @@ impl Transaction {
         let Some(max) = candidate.keep.entries_max.filter(|_| candidate.kept_from > 1) else {
             return Ok(0);
         };
-        let kinds = EntryKind::all().filter(|kind| kind.is_by_participant());
+        let shown = self.nth_newest(candidate, max, false).await?;
+        let total_max = max.saturating_mul(TOTAL_FACTOR).max(TOTAL_MIN);
+        if candidate.head <= total_max {
+            return Ok(shown);
+        }
+        Ok(shown.max(self.nth_newest(candidate, total_max, true).await?))
+    }
+
+    /// Returns the oldest of the newest `max` entries by participants, or 0 if there are fewer.
+    async fn nth_newest(
+        &self,
+        candidate: &Candidate,
+        max: u64,
+        with_signals: bool,
+    ) -> Result<u64, StoreError> {
+        let is_signal = |kind| matches!(kind, EntryKind::Application | EntryKind::RoomApplication);
+        let kinds =
+            EntryKind::all().filter(|kind| kind.is_by_participant() && (with_signals || !is_signal(*kind)));
         let kinds: Vec<String> = kinds.map(|kind| kind.to_code().to_string()).collect();
         let text = format!(
             "SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}) \

@@ -22,6 +22,7 @@ pub struct Retention {
     /// normal retention period applies.
     pub undelivered_seconds: u64,
     /// Maximum messages, edits and reactions kept per conversation. The oldest are deleted first. 0 disables the limit.
+    /// Call signals and other application messages count only towards a total of ten times as many, and at least 10,000.
     pub entries_per_conversation_max: u64,
     /// Delay between retention scans, in seconds.
     pub interval_seconds: u64,

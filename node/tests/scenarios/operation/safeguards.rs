@@ -137,3 +137,20 @@ async fn wrong_clock_expires_nothing_while_running_or_after_a_restart() {
         alice.close().await;
     }
 }
+
+#[tim_macros::scenario]
+async fn call_signals_displace_no_message() {
+    let retention = "[storage.retention]\nentries_per_conversation_max = 2\ninterval_seconds = 1\n";
+    let cluster = TestCluster::start_with(1, &["d0"], retention).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    alice.offline().await;
+    for text in ["1", "2", "3"] {
+        alice.send_text(&bob, text).await;
+    }
+    for kind in ["accept", "media", "end"] {
+        alice.echo_of(&signal(&bob, kind)).await;
+    }
+    cluster.advance(Duration::from_secs(5)).await;
+    assert_eq!(texts(alice.newest(DIRECT_HISTORY, &bob, 9).await), ["3", "2"]);
+}
