@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::forward::forward;
+use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
@@ -32,22 +33,25 @@ forward! {
 }
 
 impl Databases {
-    /// Removes an account from a room. With `announce`, webhooks report it.
+    /// Removes a deleted account from a room.
     #[crate::boxed]
     pub async fn detach_from_room(
         &self,
         room: &RoomId,
-        account: &AccountId,
-        announce: bool,
+        deletion: &Deletion,
         is_bot: IsBot,
     ) -> Result<Detached, Report> {
+        let (account, announce) = (&deletion.account, !deletion.foreign);
         let conversation = placement::room_conversation(room);
         let members = self
             .heirs(&conversation, account, crate::clock::wall_ms())
             .await?;
         let count = members.len();
-        // A suspended member would take the room to another tenant.
-        let heirs = self.active_in_room(&conversation, members).await?;
+        // A suspended member would take the room to another tenant. A lost founder's tenant is lost with it.
+        let heirs = match deletion.is_lost && self.share_a_tenant(&members).await? {
+            true => members,
+            false => self.active_in_room(&conversation, members).await?,
+        };
         let person = self.first_person(&heirs, is_bot).await?;
         let succession = (account, heirs.get(person.unwrap_or(0)), count - heirs.len());
         self.at(&conversation.0, true, |database, epoch| async move {
@@ -57,6 +61,20 @@ impl Databases {
                 .await
         })
         .await
+    }
+
+    /// Returns whether tenants are on, and all of the accounts that exist belong to one.
+    #[crate::boxed]
+    async fn share_a_tenant(&self, accounts: &[AccountId]) -> Result<bool, Report> {
+        if !self.has_tenants() {
+            return Ok(false);
+        }
+        let mut tenants = BTreeSet::new();
+        for account in accounts {
+            let found = self.find_account(account).await?;
+            tenants.extend(found.map(|found| found.domain.unwrap_or_default()));
+        }
+        Ok(tenants.len() <= 1)
     }
 
     /// Returns the position of the first account that is not a bot. A bot can neither manage a room nor hand it over.

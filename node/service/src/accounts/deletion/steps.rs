@@ -100,13 +100,8 @@ async fn detach_one(
 }
 
 async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion) -> Result<(), Stopped> {
-    let (account, announce) = (&deletion.account, !deletion.foreign);
     for _ in 0..SUCCESSOR_ATTEMPTS {
-        match runtime
-            .databases
-            .detach_from_room(room, account, announce, is_bot)
-            .await?
-        {
+        match runtime.databases.detach_from_room(room, deletion, is_bot).await? {
             Detached::Done => return Ok(()),
             Detached::Restate => return Box::pin(restate(runtime, room)).await,
             Detached::Again => {}
