@@ -102,7 +102,8 @@ impl Databases {
             let mut walked = database.trim_page(retention, behind, now_ns).await?;
             let addresses = Vec::from_iter(walked.waiting.iter().flat_map(|waiting| waiting.addresses));
             // An outage of another database must not stop this one's scan, so every address then counts as hosted.
-            let hosted = self.hosted_among(&addresses).await.unwrap_or(addresses);
+            let hosted = self.hosted_among(&addresses).await.ok();
+            let hosted = hosted.filter(|_| self.trusts_absence()).unwrap_or(addresses);
             for waiting in std::mem::take(&mut walked.waiting) {
                 walked.removed += database.trim_waiting(&waiting, &hosted, now_ns).await?;
             }

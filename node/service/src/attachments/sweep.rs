@@ -4,6 +4,7 @@
 //! apply it sooner.
 //!
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
+//! It also stays if the message is absent while a rewind is unconfirmed.
 
 use super::{Attachments, attachment_id};
 use crate::chat::PAGE_MESSAGES_MAX;
@@ -264,6 +265,12 @@ impl Attachments {
 
     async fn sweep_at(&self, attachment: Attachment, now_ms: i64) -> Result<bool, Error> {
         let message = self.message_state(&attachment).await?;
+        if message == MessageState::Absent
+            && !attachment.is_released()
+            && !self.runtime.databases.trusts_absence()
+        {
+            return Ok(false);
+        }
         Ok(is_garbage(&attachment, message, now_ms) && Box::pin(self.delete(attachment)).await?)
     }
 }

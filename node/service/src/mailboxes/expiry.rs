@@ -43,6 +43,10 @@ async fn scan(mailboxes: &Mailboxes, name: &DatabaseName) -> Result<(), Report> 
             mailboxes.context(),
         );
         context.today = (databases.expiry_ms(name).await? / DAY_MS) as u32;
+        // The latest use may be lost, and other data centres would follow the deletion.
+        if !databases.trusts_absence() {
+            context.limits.idle_days = u32::MAX;
+        }
         let due = page
             .mailboxes
             .iter()

@@ -9,6 +9,7 @@ use crate::support::federation::users::{
 };
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{request, with_peer};
+use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::time::Duration;
@@ -322,4 +323,25 @@ async fn contacts_host_restates_after_a_move_and_shares_no_account() {
     };
     let refusal = client.request_states(request).await.unwrap_err();
     assert_eq!(refusal.code(), tonic::Code::PermissionDenied);
+}
+
+#[tim_macros::scenario]
+async fn conversations_of_a_departed_address_stay_until_a_rewind_is_confirmed() {
+    let net = Federation::start(&[1]).await;
+    let (mut owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    alice.create_room().await;
+    Snapshot::take(&net[ALPHA].directory.path().join("data/d0.db"))
+        .await
+        .promote()
+        .await;
+    let epoch = await_scanned(&net[ALPHA], 0).await;
+    let deletion = TimRequest {
+        password: Some("secret".to_owned()),
+        ..request(op::DELETE_ACCOUNT)
+    };
+    owner.client.call(deletion).await;
+    net[ALPHA].advance(Duration::from_secs(20)).await;
+    assert_eq!(rows(&net, ALPHA, "tim_room"), 1);
+    acknowledge(&net[ALPHA], epoch).await;
+    eventually("the room is erased", async || rows(&net, ALPHA, "tim_room") == 0).await;
 }

@@ -10,6 +10,7 @@ use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{People, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, split_request, start, until_phase};
+use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{PATIENCE, TestCluster, eventually, http, operator, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -348,6 +349,28 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
         it.cluster.attachment_files().is_empty()
     })
     .await;
+}
+
+#[tim_macros::scenario]
+async fn file_of_a_lost_message_stays_until_the_rewind_is_confirmed() {
+    let keys = "pending_seconds = 300\nsweep_interval_seconds = 1";
+    let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(keys);
+    cluster.run_all().await;
+    let id = cluster.register(0, "alice").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let upload = reserve(&mut alice, &id, 3).await;
+    assert_eq!(put(cluster.port(0), &upload.path, b"abc").await, 201);
+    let before = Snapshot::take(&cluster.directory.path().join("data/d0.db")).await;
+    keep(&mut alice, &id, &upload.id).await;
+    before.promote().await;
+    let epoch = await_scanned(&cluster, 0).await;
+    cluster.nodes[0]
+        .clock_step
+        .store(600, std::sync::atomic::Ordering::Relaxed);
+    cluster.advance(Duration::from_secs(6)).await;
+    assert_eq!(cluster.attachment_files().len(), 1);
+    acknowledge(&cluster, epoch).await;
+    cluster.until_files(0).await;
 }
 
 #[tim_macros::scenario]

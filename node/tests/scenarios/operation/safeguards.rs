@@ -4,13 +4,16 @@
 
 use crate::support::administered::Administered;
 use crate::support::person::{DIRECT_HISTORY, direct, texts};
-use crate::support::{TestCluster, eventually};
+use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
+use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tim_core::id::RoomId;
+use tim_core::placement::{SLOT_COUNT, room_conversation, slot};
 use tim_wire::extension::message::CALL;
 use tim_wire::structs::operation::APPLICATION_FIRST;
-use tim_wire::{Command, TimMessage};
+use tim_wire::{Command, IdScheme, TimMessage};
 
 async fn await_level(it: &Administered, level: u8) {
     it.cluster
@@ -153,4 +156,61 @@ async fn call_signals_displace_no_message() {
     }
     cluster.advance(Duration::from_secs(5)).await;
     assert_eq!(texts(alice.newest(DIRECT_HISTORY, &bob, 9).await), ["3", "2"]);
+}
+
+#[tim_macros::scenario]
+async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_successor() {
+    let it = Administered::start_on(
+        TestCluster::prepare(1, &["d0", "d1"]),
+        "[tenants]\nenabled = true\n",
+    )
+    .await;
+    await_level(&it, 4).await;
+    let database_of = |id: &[u8]| slot(id).0 / (SLOT_COUNT / 2);
+    let (kept, data) = (
+        database_of(b"bot webhooks"),
+        it.cluster.directory.path().join("data"),
+    );
+    let named = |prefix: &str, database: u32| {
+        let names = (0..100).map(|number| format!("{prefix}{number}"));
+        let mut all = names.map(|name| (IdScheme::default().account_id(&name, "shop"), name));
+        all.find(|(id, _)| database_of(id.as_bytes()) == database)
+            .unwrap()
+    };
+    let before = Snapshot::take(&data.join(format!("d{}.db", 1 - kept))).await;
+    let (founder, member) = (named("founder", 1 - kept), named("member", kept));
+    for (_, name) in [&founder, &member] {
+        it.api(
+            "POST",
+            "/accounts",
+            json!({"name": name, "domain": "shop", "password": "secret"}),
+        )
+        .await;
+    }
+    let room = loop {
+        let (_, made) = it
+            .api("POST", "/rooms", json!({"founder": founder.0, "topic": "t"}))
+            .await;
+        let room = RoomId::new(made["room"].as_str().unwrap()).unwrap();
+        if database_of(&room_conversation(&room).0) == kept {
+            break format!("/rooms/{}", room.as_str());
+        }
+    };
+    it.api("PUT", &format!("{room}/members/{}", member.0), Value::Null)
+        .await;
+    let bot = bot_with_webhook(&it, &named("bot", 1 - kept).1, "shop");
+    assert_eq!(it.api("POST", "/bots", bot).await.0, 201);
+    let webhooks = || sqlite::sum(&data, "SELECT COALESCE(SUM(version), 0) FROM tim_token");
+    let version = webhooks();
+
+    before.promote().await;
+    let epoch = await_scanned(&it.cluster, 0).await;
+    it.cluster.advance(Duration::from_secs(6)).await;
+    assert_eq!(webhooks(), version);
+    acknowledge(&it.cluster, epoch).await;
+    eventually("the webhook is removed", async || webhooks() != version).await;
+    eventually("the member inherits the room", async || {
+        it.get(0, &room).await.1["founder"] == member.0
+    })
+    .await;
 }

@@ -221,7 +221,7 @@ impl Attempt<'_> {
             tokio::time::sleep(Duration::from_millis(SETTLE_MS.unsigned_abs())).await;
         }
         if !service.addresses.erase_address(self.address).await? {
-            return Err("a repartition is copying a slot range".into());
+            return Err("a repartition is copying a slot range, or a rewind is unconfirmed".into());
         }
         service.attachments.sweep_departed(self.address).await;
         self.federation.network.unpublish(&self.address);

@@ -21,7 +21,7 @@ impl Addresses {
     }
 
     /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false` if a repartition
-    /// prevents that for now.
+    /// or an unconfirmed rewind prevents that for now.
     #[crate::boxed]
     pub async fn erase_address(&self, address: Address) -> Result<bool, Report> {
         let (databases, account) = (&self.runtime.databases, address.account());
@@ -66,6 +66,9 @@ impl Addresses {
             {
                 return Ok(true);
             }
+        }
+        if !databases.trusts_absence() {
+            return Ok(false);
         }
         for other in &others {
             if databases.remove_listing(&other.account(), &id).await? == Removal::Copying {

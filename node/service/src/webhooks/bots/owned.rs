@@ -1,12 +1,17 @@
 //! The webhooks that this node serves. With the journal, it reads their rows only after a change.
 
 use super::remove;
+use crate::accounts::bots::is_bot;
 use crate::marks::AccountMarks;
 use std::collections::HashMap;
 use tim_catalogue::Report;
 use tim_core::id::AccountId;
 use tim_node_runtime::databases::{BotWebhooks, Databases};
 use tim_node_runtime::{Runtime, clock};
+use tim_store::AccountRow;
+
+/// The bots whose rows, with their pictures, are read at once.
+const BOTS_PER_READ: usize = 256;
 
 pub(super) struct Owned {
     marks: AccountMarks,
@@ -56,7 +61,9 @@ impl Owned {
         self.blocked_until_ms.retain(|bot, _| webhooks.contains_key(bot));
         let mut unknown: Vec<AccountId> = webhooks.keys().cloned().collect();
         unknown.retain(|bot| !self.blocked_until_ms.contains_key(bot));
-        self.check(runtime, unknown).await?;
+        for bots in unknown.chunks(BOTS_PER_READ) {
+            self.check(runtime, bots.to_vec()).await?;
+        }
         webhooks.retain(|bot, _| {
             self.blocked_until_ms
                 .get(bot)
@@ -66,11 +73,14 @@ impl Owned {
     }
 
     async fn check(&mut self, runtime: &Runtime, bots: Vec<AccountId>) -> Result<(), Report> {
-        let stamps = runtime.databases.security_stamps(&bots).await?;
+        let rows = runtime.databases.find_accounts(&bots).await?;
         let blocked = runtime.databases.are_blocked(&bots).await?;
-        for ((bot, stamp), is_blocked) in bots.into_iter().zip(stamps).zip(blocked) {
-            if stamp.is_none() {
-                remove(runtime, &bot).await?;
+        for ((bot, row), is_blocked) in bots.into_iter().zip(rows).zip(blocked) {
+            // After a rewind, a person can have the name of a bot that may still return.
+            if !row.account().is_some_and(is_bot) {
+                if matches!(row, AccountRow::Deleted) || runtime.databases.trusts_absence() {
+                    remove(runtime, &bot).await?;
+                }
                 continue;
             }
             let until_ms = match is_blocked {

@@ -4,6 +4,7 @@ use super::{DAY, GUEST, RIVAL, Visitor, account, after, data, token};
 use crate::privacy::rotation::{key_ids, write_ring};
 use crate::support::messenger::request;
 use crate::support::raw::Raw;
+use crate::support::rewind::{Snapshot, await_scanned};
 use crate::support::{TestCluster, operator};
 use futures::future::join_all;
 use rustls::pki_types::pem::PemObject as _;
@@ -199,4 +200,24 @@ async fn entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
         ["new"],
         "the reader is past the backup"
     );
+}
+
+#[tim_macros::scenario]
+async fn mailbox_is_not_idle_on_the_evidence_of_an_old_copy() {
+    let keys = "[mailboxes]\nentry_days = 1\nidle_days = 1\n[storage.retention]\nclock_grace_seconds = 0\n";
+    let cluster = TestCluster::start_with(1, &["d0"], keys).await;
+    let mut owner = Visitor::connect(&cluster, 0).await;
+    owner.create(&mut account(&cluster).await, 1, None).await;
+    assert_eq!(owner.put(1, b"expires").await, 0);
+    Snapshot::take(&cluster.directory.path().join("data/d0.db"))
+        .await
+        .promote()
+        .await;
+    await_scanned(&cluster, 0).await;
+    cluster.nodes[0]
+        .clock_step
+        .store(3 * DAY, std::sync::atomic::Ordering::Relaxed);
+    cluster.advance(Duration::from_secs(91)).await;
+    let page = Visitor::connect(&cluster, 0).await.fetch(1, None).await;
+    assert_eq!(page.used_entries, 0, "the scan has run");
 }
