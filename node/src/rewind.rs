@@ -7,10 +7,9 @@ use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, MAX_SETTING_BYTES};
-use tim_core::id::DatabaseName;
+use tim_core::id::{DatabaseName, Slot};
 use tim_core::rewind::{Cause, Ledger, Mark, Summary};
 use tim_core::slots::Slots;
-use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
@@ -100,29 +99,32 @@ async fn save(node: &Layers) -> Result<(), ProposeError> {
 
 /// Confirms the rewinds whose grace period has ended. Never returns.
 pub(crate) async fn confirm_after_grace(node: Arc<Layers>) {
-    let days = node.config.storage.rewind_grace_days;
     loop {
         tokio::time::sleep(GRACE_INTERVAL).await;
-        let (ledger, now) = (
-            node.databases.store().rewind_summary().ledger,
-            clock::wall_ms().unsigned_abs() / 1_000,
-        );
-        let due = ledger
-            .records()
-            .iter()
-            .rfind(|record| record.confirms_at(days).is_some_and(|end| end <= now));
-        let Some(epoch) = due.map(|record| record.rewind.epoch) else {
-            continue;
-        };
-        match node.databases.confirm_rewinds(epoch).await {
-            Ok(_) => tracing::warn!(
-                code = REWOUND.code,
-                epoch,
-                "the grace period has ended, so the rewind is confirmed"
-            ),
-            Err(report) => tracing::debug!(%report, "a rewind cannot be confirmed yet"),
+        if let Err(report) = confirm_due(&node.databases, node.config.storage.rewind_grace_days).await {
+            tracing::debug!(%report, "a rewind cannot be confirmed yet");
         }
     }
+}
+
+async fn confirm_due(databases: &Databases, grace_days: u32) -> Result<(), Report> {
+    let (map, ledger) = (databases.map(), databases.store().rewind_summary().ledger);
+    for record in ledger.records() {
+        let Some(end) = record.confirms_at(grace_days) else {
+            continue;
+        };
+        // A wrong clock must not end the grace period.
+        if databases.expiry_ms(&map.range_of(Slot(0)).database).await? / 1_000 >= end.cast_signed() {
+            let (code, epoch) = (REWOUND.code, record.rewind.epoch);
+            databases.confirm_rewinds(epoch).await?;
+            tracing::warn!(
+                code,
+                epoch,
+                "the grace period has ended, so the rewind is confirmed"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Discards what the node holds of the lost history, and reports the repair until it is complete. Never returns.

@@ -259,10 +259,19 @@ async fn rewind_is_confirmed_when_its_grace_period_ends() {
     cluster.run_all().await;
     Snapshot::take(&file(&cluster, "d0")).await.promote().await;
     await_scanned(&cluster, 0).await;
-    for (hours, state) in [(23, "unconfirmed"), (24, "confirmed")] {
+    cluster.advance(Duration::from_secs(11)).await;
+    // At first, the node does not believe a step of its clock.
+    for (doubt, hours, state) in [
+        (86_400, 24, "unconfirmed"),
+        (0, 23, "unconfirmed"),
+        (0, 24, "confirmed"),
+    ] {
+        cluster.extra = format!("[storage.retention]\nclock_grace_seconds = {doubt}\n");
+        cluster.kill(0);
         cluster.nodes[0]
             .clock_step
             .store(hours * 3_600, Ordering::Relaxed);
+        cluster.run(0).await;
         cluster.advance(Duration::from_secs(11)).await;
         assert_eq!(cluster.status(0).await["rewind"]["state"], state);
     }
