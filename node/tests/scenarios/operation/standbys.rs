@@ -7,6 +7,7 @@ use crate::support::people::PRIVATE;
 use crate::support::person::{DIRECT_HISTORY, Person, texts};
 use crate::support::raw::{auth, post};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
+use crate::support::rewind::acknowledge;
 use crate::support::{PATIENCE, TestCluster, eventually, operator, replace_file};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement::{self, SLOT_COUNT};
@@ -81,7 +82,7 @@ async fn run(nodes: usize, replicated: &str, sections: &str) -> (TestCluster, Se
     (cluster, servers)
 }
 
-/// Waits until every node is ready, and reports the repaired rewind of one database.
+/// Waits until every node is ready, and reports the repaired rewind of one database. Then acknowledges it.
 async fn await_repair(cluster: &TestCluster, database: &str) {
     for index in 0..cluster.nodes.len() {
         let is_repaired = |status: &serde_json::Value| {
@@ -101,6 +102,8 @@ async fn await_repair(cluster: &TestCluster, database: &str) {
         );
     }
     assert!((0..cluster.nodes.len()).any(|index| cluster.log(index).contains("TIM-S170")));
+    let epoch = cluster.status(0).await["rewind"]["epoch"].as_u64().unwrap();
+    acknowledge(cluster, epoch).await;
 }
 
 fn is_in_d1(id: &[u8]) -> bool {
@@ -177,9 +180,11 @@ async fn lists_are_repaired_and_a_lost_name_inherits_nothing() {
     friend.close().await;
 
     servers.fail_over();
-    let mut stranger = Box::pin(take_name(&cluster, &lost_name, &lost_id)).await;
+    let (mut stranger, ()) = tokio::join!(
+        Box::pin(take_name(&cluster, &lost_name, &lost_id)),
+        Box::pin(await_repair(&cluster, "d1"))
+    );
     tokio::time::timeout(PATIENCE, lost.closed()).await.unwrap();
-    await_repair(&cluster, "d1").await;
 
     let mut alice = online(&cluster, 0, "alice", &alice_id).await;
     alice.send_text(&friend_id, "direct").await;
