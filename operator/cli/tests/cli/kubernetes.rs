@@ -1,5 +1,7 @@
 //! Every subcommand of `kubectl tim`, against a mock API server on loopback.
 
+#![allow(clippy::unwrap_used, reason = "tests")]
+
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{RawQuery, State};
 use axum::routing::get;
@@ -25,6 +27,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("export --as alice new.jsonl --password-file password", CLIENT),
     ("network join --as alice", CLIENT),
     ("import --as alice absent.jsonl", &[]),
+    ("acknowledge chat", &[]),
     ("backup chat", &[]),
     ("completion bash", &[]),
     ("database remove chat d0", &[]),
@@ -46,6 +49,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("secret datacenters", &[]),
     ("split chat --at 1", &[]),
     ("status", &[]),
+    ("switchover chat d0", &[]),
     ("up", &[]),
     ("url", &[]),
     ("version", &[]),
