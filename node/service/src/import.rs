@@ -131,6 +131,7 @@ impl Importer {
                 let file = addressed.file.ok_or_else(no_file)?;
                 match self.attachments.receive_imported(file, size, body).await {
                     Err(Error::Attachment(error)) => Err(Stop::Refused(format!("file: {error}"))),
+                    Err(Error::Invalid(cause)) => Err(Stop::Refused(format!("file: {cause}"))),
                     stored => Ok(stored?),
                 }
             }

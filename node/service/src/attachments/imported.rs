@@ -41,6 +41,11 @@ impl Attachments {
             if self.message_state(&earlier).await? != MessageState::Absent {
                 return Ok(());
             }
+            // The database that a rewind has replaced may hold the message.
+            if !earlier.carriers().is_empty() && !databases.trusts_absence() {
+                let detail = "an earlier upload stays while a rewind is unconfirmed; run tim acknowledge, and import again";
+                return Err(Error::Invalid(detail.to_owned()));
+            }
             if !Box::pin(self.delete(earlier)).await? {
                 return Err(conflict());
             }

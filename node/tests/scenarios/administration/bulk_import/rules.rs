@@ -4,6 +4,7 @@ use super::{START_MS, id, import, room, send, start};
 use crate::support::administered::Administered;
 use crate::support::person::{DIRECT_HISTORY, history};
 use crate::support::raw::DOMAIN;
+use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
 
@@ -172,4 +173,21 @@ async fn accounts_that_would_not_work_are_reported() {
         storage["limit"] == 1 << 20 && storage["newBytes"].as_u64() > Some(10_000),
         "{found}"
     );
+}
+
+#[tim_macros::scenario]
+async fn file_is_not_replaced_while_a_rewind_is_unconfirmed() {
+    let it = start(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""), "").await;
+    import(&it, "apply", &[json!({"type": "account", "account": id("b")})]).await;
+    let mut record = message(1, "b", false);
+    record["file"] = json!({"path": "a.txt"});
+    let body = format!("{record}\nfirst");
+    let upload = async || send(&it, 0, "/import/files?size=5", &body).await["outcomes"][0].clone();
+    assert_eq!(upload().await, "created");
+    let file = it.cluster.directory.path().join("data/d0.db");
+    Snapshot::take(&file).await.promote().await;
+    let epoch = await_scanned(&it.cluster, 0).await;
+    assert_eq!(upload().await, "refused");
+    acknowledge(&it.cluster, epoch).await;
+    assert_eq!(upload().await, "created");
 }
