@@ -27,6 +27,8 @@ pub struct Observation {
     pub repartitions: Vec<RepartitionObservation>,
     /// Conditions of the object.
     pub conditions: Vec<ConditionObservation>,
+    /// The current step, while the phase is Updating.
+    pub update: Option<String>,
     /// The state of the operator or supervisor.
     pub controller: Controller,
     /// `None` for a local cluster.

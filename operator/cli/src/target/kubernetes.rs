@@ -8,7 +8,7 @@ mod volumes;
 pub use listener::ForwardedListener;
 
 use super::admin_status::AdminStatus;
-use super::local::{condition_observation, repartition_observations};
+use super::local::{condition_observation, repartition_observations, update_step};
 use super::pods::{is_ready, runs_for, selector};
 use super::{ClusterKeys, Request, Target};
 use crate::arguments::{Global, StartOptions};
@@ -633,6 +633,7 @@ fn observation(
             .collect(),
         nodes,
         repartitions: repartition_observations(repartitions),
+        update: update_step(&status),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller: if current {
             Controller::Current

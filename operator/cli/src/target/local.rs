@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{command_line, node};
-use tim_crds::cluster::{Database, SecretKey, StorageKeyStatus};
+use tim_crds::cluster::{ClusterPhase, Database, SecretKey, StorageKeyStatus, TimClusterStatus};
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_local::control::Controls;
@@ -418,6 +418,7 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
             .collect(),
         nodes: seen.nodes.iter().map(node_observation).collect(),
         repartitions: repartition_observations(&seen.repartitions),
+        update: update_step(&status),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller,
         image: None,
@@ -460,6 +461,13 @@ pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<R
         })
     };
     ordered.into_iter().filter_map(observation).collect()
+}
+
+pub(super) fn update_step(status: &TimClusterStatus) -> Option<String> {
+    status
+        .phase_reason
+        .clone()
+        .filter(|_| status.phase == Some(ClusterPhase::Updating))
 }
 
 pub(super) fn condition_observation(condition: &tim_crds::Condition) -> ConditionObservation {

@@ -70,7 +70,10 @@ async fn wait(terminal: &Terminal, target: &dyn Target, cluster: &str, limit: Du
     let deadline = tokio::time::Instant::now() + limit;
     let mut last = String::new();
     loop {
-        let status = StatusDocument::of(&target.observe(cluster).await?, Timestamp::now());
+        let mut observed = target.observe(cluster).await?;
+        // An update can be held for any time.
+        observed.update = None;
+        let status = StatusDocument::of(&observed, Timestamp::now());
         let settled = usize::try_from(status.replicas).is_ok_and(|wanted| status.nodes.len() == wanted);
         // Unrelated problems, such as a failing webhook, do not prolong the wait.
         let as_wanted = match status.verdict {

@@ -29,23 +29,40 @@ fn finding(observed: &Observation) -> Option<(&str, &str)> {
     }
 }
 
+/// An update is unfinished between two restarts too, and one silent node is part of it.
+fn updating(observed: &Observation, nodes: &Assessment) -> Option<Assessment> {
+    let step = observed
+        .update
+        .as_ref()
+        .filter(|_| observed.controller == Controller::Current)?;
+    let is_restart = nodes.verdict == Verdict::Degraded
+        && nodes.code.as_deref() == Some(node::NODE_UNREACHABLE.code)
+        && observed.serving().count() + 1 == observed.nodes.len();
+    (nodes.verdict == Verdict::Healthy || is_restart).then(|| {
+        Assessment::new(
+            Verdict::Progressing,
+            format!("updating: {step}"),
+            "Messaging continues.",
+        )
+    })
+}
+
 /// Returns the verdict if the operator knows more than `nodes` says.
 pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Assessment> {
-    let (code, text) = finding(observed)?;
+    let startup = [node::STARTING.code, node::DATA_CENTER_NOT_ACTIVE.code];
+    let Some((code, text)) = finding(observed).filter(|(code, _)| !startup.contains(code)) else {
+        return updating(observed, nodes);
+    };
     let has_fault = matches!(nodes.verdict, Verdict::Degraded | Verdict::Unavailable);
     // The operator repeats the errors of nodes and databases, of which the nodes' own account is newer.
     let is_relayed = code.starts_with("TIM-N") || code.starts_with("TIM-S");
-    let is_startup = [node::STARTING.code, node::DATA_CENTER_NOT_ACTIVE.code].contains(&code);
     let is_unknown = nodes.verdict == Verdict::Unknown;
     let is_symptom = nodes
         .code
         .as_deref()
         .is_none_or(|own| own == node::NODE_UNREACHABLE.code);
     let is_explained = has_fault && (!is_symptom || code == node::NO_LEADER.code);
-    if is_startup
-        || is_relayed && is_explained
-        || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown)
-    {
+    if is_relayed && is_explained || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown) {
         return None;
     }
     let serving = observed.serving().count();
@@ -113,6 +130,19 @@ mod tests {
                     assert!(!found.meaning.contains("tim recover"), "{found:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn update_is_progress_while_at_most_one_node_is_down() {
+        for (down, verdict) in [
+            (0, Verdict::Progressing),
+            (1, Verdict::Progressing),
+            (2, Verdict::Degraded),
+        ] {
+            let mut observed = observed(FAULTS[0], "updating objects", down);
+            observed.update = Some("1 of 3 nodes updated".into());
+            assert_eq!(judge(&observed).verdict, verdict);
         }
     }
 
