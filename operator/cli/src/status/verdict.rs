@@ -327,7 +327,9 @@ fn unavailable(observed: &Observation) -> Option<Assessment> {
             )
         });
     }
-    if observed.nodes.iter().any(|node| node.present) {
+    let has_process = |node: &NodeObservation| node.runs_for.is_some() || node.reply.is_some();
+    let awaits_containers = is_first_start(observed) && !observed.nodes.iter().any(has_process);
+    if observed.nodes.iter().any(|node| node.present) && !awaits_containers {
         let silent = observed.nodes.iter().all(|node| node.reply.is_none());
         let reason = if silent {
             "no node is responding"

@@ -147,6 +147,12 @@ mod tests {
     }
 
     #[test]
+    fn pods_that_await_their_containers_are_progress() {
+        let observed = observed(("Progressing", "True"), "in progress", 3);
+        assert_eq!(judge(&observed).verdict, Verdict::Progressing);
+    }
+
+    #[test]
     fn operators_cause_hides_no_outage() {
         let mut observed = observed(FAULTS[0], "TIM-C102 invalid", 0);
         for reply in observed.nodes.iter_mut().filter_map(|node| node.reply.as_mut()) {
