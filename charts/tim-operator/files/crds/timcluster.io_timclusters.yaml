@@ -52,6 +52,13 @@ spec:
           spec:
             description: A cluster of chat nodes, defined by its replica count, image and databases.
             properties:
+              acknowledgedRewind:
+                description: |-
+                  The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the nodes delete the lost
+                  accounts for good, and the condition and the alert end. Any other value has no effect. Needs nodes of 0.5.0 or later.
+                format: int64
+                minimum: 1.0
+                type: integer
               attachments:
                 description: |-
                   The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change
@@ -1404,8 +1411,6 @@ spec:
             - fieldPath: .clusterId
               message: 'TIM-C104 clusterId cannot be changed, added or removed: databases and certificates are bound to it. try: a new TimCluster'
               rule: has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)
-            - message: 'TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced'
-              rule: has(self.databases) && size(self.databases) > 0 || !has(self.storage.storageClassName) || has(oldSelf.storage.storageClassName) && self.storage.storageClassName == oldSelf.storage.storageClassName
             - message: 'TIM-C108 partitioning.layout: every range must name one of spec.databases'
               rule: '!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))'
             - message: 'TIM-C102 listeners: border has no effect without dataCenter or federation'
@@ -1899,6 +1904,9 @@ spec:
         - fieldPath: .spec.storage.size
           messageExpression: '''TIM-C104 storage.size cannot shrink (from '' + oldSelf.spec.storage.size + '' to '' + self.spec.storage.size + ''): volumes only grow. try: size: '' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)'
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0
+        - fieldPath: .spec.storage.storageClassName
+          message: 'TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced'
+          rule: has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize == '0'
         - fieldPath: .spec.restore
           message: 'TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases'
           rule: '!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))'
