@@ -1,9 +1,9 @@
 //! Publishes Events. Only identical ones are merged into a series.
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::Client;
 use kube::core::Status;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::{Client, Resource};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -13,6 +13,14 @@ use tim_crds::Condition;
 const SERIES_AGE_MAX: Duration = Duration::from_secs(6 * 60);
 /// Maximum number of series. The oldest are evicted first.
 const SERIES_MAX: usize = 10_000;
+
+/// Returns the reference for an Event about `object`. Its version tells a new occurrence from a repeated reconciliation.
+pub(crate) fn reference(object: &impl Resource<DynamicType = ()>) -> ObjectReference {
+    ObjectReference {
+        resource_version: object.meta().resource_version.clone(),
+        ..object.object_ref(&())
+    }
+}
 
 /// Publishes Events.
 pub(crate) struct Events {
@@ -89,7 +97,12 @@ impl Events {
             action: action.to_owned(),
             secondary: None,
         };
-        match recorder.publish(&event, object).await {
+        // A series spans versions.
+        let object = ObjectReference {
+            resource_version: None,
+            ..object.clone()
+        };
+        match recorder.publish(&event, &object).await {
             Ok(()) => {}
             Err(kube::Error::Api(answer)) if is_terminating(&answer) => {}
             Err(kube::Error::Api(answer)) => {
@@ -159,4 +172,27 @@ fn log(object: &ObjectReference, note: &str) {
         namespace = namespace.as_deref(),
         "{note}"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_event_recurs_only_for_another_version_of_its_object() {
+        // Another test may have installed it already. The client sends no request.
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let client = Client::try_from(kube::Config::new("http://localhost".parse().unwrap())).unwrap();
+        let events = Events::new(client, "operator");
+        let mut cluster = tim_crds::TimCluster::default();
+        let published =
+            [("1", "ready"), ("1", "ready"), ("1", "other"), ("2", "ready")].map(|(version, note)| {
+                cluster.metadata.resource_version = Some(version.to_owned());
+                let key = (String::new(), note.to_owned());
+                events
+                    .recorder(key, reference(&cluster).resource_version)
+                    .is_some()
+            });
+        assert_eq!(published, [true, false, true, true]);
+    }
 }

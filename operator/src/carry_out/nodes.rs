@@ -7,7 +7,6 @@ use crate::node_links::{NodeAddress, OperatorTrust};
 use crate::observe::ObservedCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Resource as _;
 use kube::runtime::events::EventType;
 use tim_plan::action::DeleteReason;
 use tim_proto::control::v1::{AcknowledgeRewindRequest, DrainRequest, RemoveVoterRequest, UndrainRequest};
@@ -126,7 +125,13 @@ pub(super) async fn delete(
     };
     context
         .events
-        .say(&cluster.object_ref(&()), EventType::Normal, word, "Delete", &note)
+        .say(
+            &crate::events::reference(cluster),
+            EventType::Normal,
+            word,
+            "Delete",
+            &note,
+        )
         .await;
     context.links.forget(uid);
     context.api_writes.add(1, &[]);

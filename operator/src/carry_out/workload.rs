@@ -6,9 +6,9 @@ use crate::failure::Failure;
 use crate::observe::ObservedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
 use kube::runtime::events::EventType;
-use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes};
 use tim_crds::{TimCluster, labels};
@@ -85,7 +85,7 @@ async fn announce_scaling(context: &Context, seen: &ObservedCluster, replicas: u
     } else {
         "ScalingIn"
     };
-    let object = seen.observed.cluster.object_ref(&());
+    let object = crate::events::reference(&seen.observed.cluster);
     let note = format!("scaling from {before} to {replicas} nodes");
     context
         .events

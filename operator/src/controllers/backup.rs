@@ -234,7 +234,7 @@ async fn write_status(
     let conditions = before
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
-    let reference = backup.object_ref(&());
+    let reference = crate::events::reference(backup);
     context
         .events
         .conditions_changed(&reference, conditions, &status.conditions)

@@ -57,7 +57,7 @@ pub(crate) async fn write_cluster(
     let conditions = before
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
-    let (events, object) = (&context.events, cluster.object_ref(&()));
+    let (events, object) = (&context.events, crate::events::reference(cluster));
     let changes = tim_plan::events::of_cluster(before.unwrap_or(&TimClusterStatus::default()), status);
     events.publish(&object, changes).await;
     if let Some(rewind) = tim_plan::cluster::further_rewind(conditions, &status.conditions) {
@@ -94,7 +94,11 @@ pub(crate) async fn write_repartition(
         .unwrap_or_default();
     context
         .events
-        .conditions_changed(&repartition.object_ref(&()), conditions, &status.conditions)
+        .conditions_changed(
+            &crate::events::reference(repartition),
+            conditions,
+            &status.conditions,
+        )
         .await;
     Ok(())
 }
