@@ -468,10 +468,11 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
         node::DIRECTORY_WITHOUT_PEERS.code,
         storage::REWOUND.code,
     ];
+    let is_expected = |code: &str| code == node::STARTING.code && facts::is_starting(observed, node);
     let (code, details) = report
         .causes
         .iter()
-        .find(|(code, _)| !ignored.contains(&code.as_str()))?;
+        .find(|(code, _)| !ignored.contains(&code.as_str()) && !is_expected(code))?;
     Some(Problem::noted(
         Area::Nodes,
         relayed(code, &format!("{}: {details}", node.name)),

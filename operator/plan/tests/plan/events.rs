@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use tim_plan::{events::of_cluster, observed::RESTART_SUFFIX};
+use tim_plan::{events::of_cluster, observed::RESTART_SUFFIX, plan};
 
-use crate::model::Model;
+use crate::model::{Model, planned_condition};
 
 /// Returns the phases and the reasons of the Events of 40 seconds. Warnings end with `!`.
 fn follow(model: &mut Model) -> [String; 2] {
@@ -56,4 +56,18 @@ fn phases_and_events_report_what_happened() {
     let mut after = before.clone();
     after.partitions.as_mut().unwrap().epoch += 1;
     assert_eq!(of_cluster(&before, &after)[0].reason, "PartitionMapChanged");
+}
+
+#[test]
+fn a_stopping_or_starting_pod_is_progress_and_no_problem() {
+    let mut model = Model::chat();
+    model.settle();
+    model.run(60);
+    model.nodes[2].terminating = true;
+    assert!(planned_condition(&model.observed(), "Progressing").starts_with("True"));
+    model.run(1);
+    model.nodes[2].cause = Some("TIM-N121");
+    assert!(plan(&model.observed()).problems.is_empty());
+    model.now += jiff::SignedDuration::from_mins(1);
+    assert!(planned_condition(&model.observed(), "Degraded").starts_with("True TIM-N121"));
 }

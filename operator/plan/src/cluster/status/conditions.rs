@@ -11,7 +11,7 @@ use crate::{
         problems::{Area, NODES_CREATED, Problem},
     },
     condition::{ConditionUpdate, merge},
-    observed::{Node, RepartitionSummary, ReportedRange},
+    observed::{Node, NodePhase, RepartitionSummary, ReportedRange},
 };
 
 pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
@@ -121,12 +121,12 @@ fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpda
     let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
     let moving =
         !picture.actions.is_empty() || picture.work.focus.is_some() || starting || missing || electing;
-    let superfluous = picture
+    let leaving = picture
         .observed
         .nodes
         .iter()
-        .any(|node| !facts::is_wanted(picture.intent, node));
-    let waiting = !stalled && (superfluous || picture.work.replacement.is_some());
+        .any(|node| !facts::is_wanted(picture.intent, node) || node.phase == NodePhase::Terminating);
+    let waiting = !stalled && (leaving || picture.work.replacement.is_some());
     if moving || waiting || picture.intent.deleting {
         ConditionUpdate::yes(type_, "Working", "reconciliation is in progress")
     } else if stalled {
