@@ -8,11 +8,13 @@ use tim_core::placement;
 
 use super::Prepared;
 use crate::admit::Admitted;
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::queries::Query;
-use crate::read::{self, ENTRY_COLUMNS};
+use crate::read;
 use crate::schema::{LANE, MESSAGE};
+use crate::sql::packed::{self, Packed};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -21,6 +23,11 @@ use crate::transaction::{Transaction, summary};
 pub const GAP_MESSAGES_MAX: usize = 100;
 /// More than encryption and the import's own fields add to a body. A larger row differs, and is not read.
 const OVERHEAD_BYTES_MAX: usize = 2_048;
+
+const STORED: Packed<3, 1> = Packed {
+    numbers: ["k.place", "m.kind", "LENGTH(m.sealed)"],
+    bytes: ["m.sealed"],
+};
 
 /// The entries `(after, until]` of a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,16 +144,29 @@ impl Transaction {
                 KeyColumn::Bytes("wanted"),
             ];
             format!(
-                "SELECT k.place, {ENTRY_COLUMNS} FROM {keys} {join} {messages} WHERE LENGTH(m.sealed) <= k.bytes_max",
+                "SELECT {selected} FROM {keys} {join} {messages} WHERE LENGTH(m.sealed) <= k.bytes_max",
+                selected = STORED.list(engine),
                 keys = key_rows(engine, &columns),
                 join = join(engine),
                 messages = crate::append::entry_by(engine, "m.message"),
             )
         });
-        for row in self.rows_found(query).await? {
-            let (place, index, entry) = wanted[self.database.index_of(&row)?];
+        let rows = self.rows_found(query).await?;
+        let error = |error| self.database.error(error);
+        let unpacked = STORED.read(engine, &rows).map_err(error)?;
+        let mut sealed = &unpacked.bytes[0][..];
+        for &[number, code, length] in &unpacked.rows {
+            let (place, index, entry) = wanted[packed::narrow::<usize>(number).map_err(error)?];
             let (one, found) = &mut imports[place];
-            let stored = self.database.entry(&one.key, &row, 1)?;
+            let (seq, timestamp_ns) = found.known[&entry.key];
+            let stored = StoredEntry {
+                seq,
+                key: entry.key.0,
+                code: packed::narrow(code).map_err(error)?,
+                timestamp_ns,
+                sealed: packed::take(&mut sealed, length).map_err(error)?.to_vec(),
+            };
+            let stored = self.database.decrypt_entry(&one.key, stored)?;
             if !stored.kind.is_message()
                 || (stored.sender == entry.sender && is_same(&stored.body, &entry.body))
             {
