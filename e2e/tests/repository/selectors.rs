@@ -14,6 +14,7 @@ fn is_too_wide(line: &str) -> bool {
         .replace("{LABEL_NAME}", LABEL_NAME);
     let words: Vec<&str> = line
         .split(|letter: char| letter.is_whitespace() || "`'\"".contains(letter))
+        .map(|word| word.trim_end_matches('.'))
         .filter(|word| !word.is_empty())
         .collect();
     let own = [
