@@ -67,6 +67,13 @@ pub struct Metrics {
     room: [KeyValue; 1],
 }
 
+/// Creates the counter of a rare event. It is exported as 0, so that the first event shows as an increase.
+pub fn zeroed_counter(metric: &names::Metric) -> Counter {
+    let counter = counter(metric);
+    counter.add(0, &[]);
+    counter
+}
+
 impl Default for Metrics {
     fn default() -> Self {
         Self {
@@ -98,8 +105,8 @@ impl Default for Metrics {
             frames_pushed: counter(&names::STREAM_FRAMES_PUSHED),
             frames_delivered: counter(&names::STREAM_FRAMES_DELIVERED),
             session_searches: counter(&names::SESSION_SEARCHES),
-            home_conflicts: counter(&names::HOME_CONFLICTS),
-            fence_refused: counter(&names::PARTITION_FENCE_REFUSED),
+            home_conflicts: zeroed_counter(&names::HOME_CONFLICTS),
+            fence_refused: zeroed_counter(&names::PARTITION_FENCE_REFUSED),
             commit_duration: histogram(&names::STORAGE_COMMIT_DURATION),
             commit_batch_size: histogram(&names::STORAGE_COMMIT_BATCH_SIZE),
             import_records: counter(&names::IMPORT_RECORDS),

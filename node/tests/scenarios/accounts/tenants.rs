@@ -195,6 +195,9 @@ async fn existing_crossings_are_reported_suspended_and_restored() {
             .contains("TIM-N202 relations between tenants: 4")
     })
     .await;
+    it.cluster
+        .until_text(0, "/metrics", "tim_tenant_crossings 4")
+        .await;
     let mut shop = log_in(&it.cluster, "x", "shop").await;
     let mut bank = log_in(&it.cluster, "y", "bank").await;
     let mut colleague = log_in(&it.cluster, "w", "bank").await;

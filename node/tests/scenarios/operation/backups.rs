@@ -68,6 +68,8 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
         TestCluster::prepare(1, &["a", "b", "c"]).steady().federated(),
         Path::new(&backup.place),
     );
+    // The place is taken.
+    source.subcommand(&["backup", "--to"], place).unwrap_err();
     let key_file = target.directory.path().join("federation.key");
     let key = std::fs::read_to_string(&key_file).unwrap();
     replace_file(&key_file, &crate::support::authority::base64_key(1));

@@ -146,6 +146,8 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
         assert!(other.attributes.contains_key("tim.partition.epoch"));
     }
 
+    assert!(cluster.log(0).contains("tim.session.id="));
+
     let failed = |span: &Span| span.attributes.contains_key("error.type");
     assert!(!failed(&first) && !failed(&statement));
     alice.say(&carol, "not a friend").await;

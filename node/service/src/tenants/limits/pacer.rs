@@ -7,7 +7,8 @@ use std::time::Duration;
 use tim_core::fairness::{Fairness, Grant};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
-use tim_telemetry::{Counter, counter, names};
+use tim_node_runtime::metrics::zeroed_counter;
+use tim_telemetry::{Counter, names};
 use tokio::sync::oneshot;
 
 /// How often the task looks for expired grants.
@@ -42,7 +43,7 @@ impl Pacer {
                 fairness: Fairness::new(slowdown_percent),
                 has_task: false,
             }),
-            delayed: counter(&names::TENANT_REQUESTS_DELAYED),
+            delayed: zeroed_counter(&names::TENANT_REQUESTS_DELAYED),
         }
     }
 
