@@ -2,7 +2,7 @@
 # Sets up and runs the tests, then prints the slowest tests, the time of each step and tier, and one line of counts.
 #   e2e/test-all.sh              `cargo test`, the lints, and the tests with processes, database servers, a browser, Python and Kubernetes
 #   e2e/test-all.sh --full       also the tests named full_*, MySQL, earlier releases, Kotlin, API docs, long simulations, fuzzing and release builds
-#   e2e/test-all.sh TIER...      only these: install default style processes servers bindings kubernetes mysql upgrade docs simulation fuzz release
+#   e2e/test-all.sh TIER...      only these: install default style processes servers bindings kubernetes images mysql upgrade docs simulation fuzz release
 #                                (`tests` stands for default, processes and servers)
 # A tier that cannot run fails. Outside CI, TIM_TEST_SKIP="kubernetes" skips one.
 # Builds are kept in $CARGO_TARGET_DIR (default ~/.cache/timcluster/target).
@@ -184,9 +184,14 @@ kubernetes_tier() {
     TIM_TEST_BUILT=1 step "kubernetes" e2e/kubernetes/run
 }
 
+images_tier() {
+    step "tim up --kubernetes" e2e/kubernetes/demo "$BINARIES/tim"
+    step "Containerfiles" e2e/images/check "$BINARIES/tim"
+}
+
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,kubernetes/run,push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run .cargo/run e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
@@ -197,8 +202,8 @@ style_tier() {
     step "WebAssembly module" node/clients/e2ee/wasm/generate --check
     step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
     step "SDK types" node/clients/node_modules/.bin/tsc --project node/clients/typescript --noEmit
-    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/push examples/bot
-    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/benchmark.py e2e/fixtures/generate.py examples/bot
+    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/observability.py e2e/push examples/bot
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/benchmark.py e2e/fixtures/generate.py e2e/observability.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "style of the bindings" bindings_style
     step "clippy" clippy_warnings
@@ -240,7 +245,7 @@ release_tier() {
 }
 
 readonly DEFAULT_TIERS=(install default style processes servers bindings kubernetes)
-readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" mysql upgrade docs simulation fuzz release)
+readonly ALL_TIERS=("${DEFAULT_TIERS[@]}" images mysql upgrade docs simulation fuzz release)
 tiers=() implied=("${DEFAULT_TIERS[@]}")
 for argument; do
     case $argument in
@@ -263,14 +268,14 @@ for tier in "${tiers[@]}"; do runs "$tier" || skipped+=("$tier"); done
 
 build_tier() {
     step "build" build || return
-    if runs kubernetes; then step "build the test cluster" e2e/cluster/cluster build; fi
+    if runs kubernetes || runs images; then step "build the test cluster" e2e/cluster/cluster build; fi
 }
 
 # One thing at a time: beside a compiler, tests get too little CPU time.
 run_tiers() {
     local tier
     if runs install; then timed tier_times install install_tier || return; fi
-    for tier in default processes servers kubernetes mysql upgrade bindings; do
+    for tier in default processes servers kubernetes images mysql upgrade bindings; do
         if runs "$tier"; then
             timed tier_times build build_tier || return
             break

@@ -1,6 +1,6 @@
 // Command collector is an OpenTelemetry Collector distribution for the end-to-end tests.
 //
-// To keep the build short it contains only the OTLP receiver and the file exporter.
+// To keep the build short it contains only the file exporter and the components of examples/observability.
 package main
 
 import (
@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/collector/confmap"
 	"go.opentelemetry.io/collector/confmap/provider/fileprovider"
 	"go.opentelemetry.io/collector/exporter"
+	"go.opentelemetry.io/collector/exporter/debugexporter"
+	"go.opentelemetry.io/collector/exporter/otlpexporter"
 	"go.opentelemetry.io/collector/otelcol"
 	"go.opentelemetry.io/collector/receiver"
 	"go.opentelemetry.io/collector/receiver/otlpreceiver"
@@ -45,9 +47,10 @@ func main() {
 // components returns the factories that a configuration may use.
 func components() (otelcol.Factories, error) {
 	otlp, file := otlpreceiver.NewFactory(), fileexporter.NewFactory()
+	forward, debug := otlpexporter.NewFactory(), debugexporter.NewFactory()
 	return otelcol.Factories{
 		Receivers: map[component.Type]receiver.Factory{otlp.Type(): otlp},
-		Exporters: map[component.Type]exporter.Factory{file.Type(): file},
+		Exporters: map[component.Type]exporter.Factory{file.Type(): file, forward.Type(): forward, debug.Type(): debug},
 		Telemetry: otelconftelemetry.NewFactory(), // required even with self-telemetry off
 	}, nil
 }
