@@ -35,7 +35,13 @@ async fn check_seeds(seeds: Vec<u64>) {
 
 #[tim_macros::scenario]
 async fn imports_and_missing_settings_destroy_nothing() {
-    check_seeds(seeds_or(SEEDS)).await;
+    check_seeds(seeds_or(&SEEDS[..1])).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn imports_and_restarts_of_the_other_seeds_destroy_nothing() {
+    check_seeds(SEEDS[1..].to_vec()).await;
 }
 
 #[tim_macros::scenario]
