@@ -61,7 +61,8 @@ async fn storage_key(
     let cluster = find_cluster(target, arguments.cluster.as_deref()).await?;
     terminal.message(target.describe(&cluster));
     target.check_changeable(&cluster).await?;
-    let status = until(target, &cluster, Some(Instant::now() + STATUS_WAIT_MAX), |_| true).await?;
+    let limit = timeout.unwrap_or(STATUS_WAIT_MAX).min(STATUS_WAIT_MAX);
+    let status = until(target, &cluster, Some(Instant::now() + limit), |_| true).await?;
     let status = status.ok_or_else(|| {
         Failure::new(
             &kubernetes::ROTATION_REFUSED,
