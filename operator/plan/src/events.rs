@@ -112,7 +112,11 @@ fn changes<'a>(
         let old = before.iter().find(|old| old.type_ == new.type_);
         // Otherwise a message that changes under one reason only shows progress.
         let is_other_problem = |old: &Condition| {
-            is_problem(new) && (old.observed_generation != new.observed_generation || new.type_ == "Stalled")
+            let has_other_words = new.type_ == "Degraded" && words(old) != words(new);
+            is_problem(new)
+                && (old.observed_generation != new.observed_generation
+                    || new.type_ == "Stalled"
+                    || has_other_words)
         };
         let has_changed = old.map_or(is_problem(new), |old| {
             old.status != new.status || old.reason != new.reason || is_other_problem(old)
@@ -127,6 +131,11 @@ fn changes<'a>(
         }
         Some((old, new))
     })
+}
+
+/// Returns the message without its numbers, which may be counters or times.
+fn words(condition: &Condition) -> String {
+    condition.message.replace(char::is_numeric, "")
 }
 
 fn is_problem(condition: &Condition) -> bool {

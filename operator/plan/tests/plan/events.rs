@@ -71,3 +71,19 @@ fn a_stopping_or_starting_pod_is_progress_and_no_problem() {
     model.now += jiff::SignedDuration::from_mins(1);
     assert!(planned_condition(&model.observed(), "Degraded").starts_with("True TIM-N121"));
 }
+
+#[test]
+fn another_problem_with_the_same_code_gets_an_event() {
+    let degraded = |message: &str| {
+        let update = tim_plan::condition::ConditionUpdate::yes("Degraded", "VolumeNotProvisioned", message);
+        tim_plan::condition::merge(&[], vec![update], Some(1), jiff::Timestamp::UNIX_EPOCH)
+    };
+    let before = degraded("TIM-K156 standart, attempt 1");
+    for (message, count) in [
+        ("TIM-K156 standart, attempt 2", 0),
+        ("TIM-K156 standrad, attempt 1", 1),
+    ] {
+        let events = tim_plan::events::of_conditions(&before, &degraded(message));
+        assert_eq!(events.len(), count, "{message}");
+    }
+}
