@@ -116,7 +116,8 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     problems
 }
 
-fn of_action(observed: &Observed, failed: &FailedAction) -> Option<Report> {
+/// Returns why an action has failed, with the field behind it.
+pub(super) fn of_action(observed: &Observed, failed: &FailedAction) -> Option<Report> {
     let report = failed.report.clone()?;
     Some(match &failed.action {
         Action::ApplyWorkload { .. } => with_changes(observed, report),

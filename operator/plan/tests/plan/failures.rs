@@ -49,6 +49,10 @@ fn pods_wait_only_for_the_objects_that_they_need() {
             planned_condition(&observed, "Stalled"),
             format!("True TIM-K109 denied by policy{field}")
         );
+        assert_eq!(
+            planned_condition(&observed, "Reconciled"),
+            format!("False TIM-K109 denied by policy{field}")
+        );
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
     cluster::{
         certificates, facts, federation,
         layout::State,
-        problems::{Area, NODES_CREATED, Problem},
+        problems::{Area, NODES_CREATED, Problem, of_action},
     },
     condition::{ConditionUpdate, merge},
     observed::{Node, NodePhase, RepartitionSummary, ReportedRange},
@@ -173,8 +173,8 @@ fn reconciled(picture: &StatusInputs<'_>) -> ConditionUpdate {
         return ConditionUpdate::because("Reconciled", "False", &problem.report);
     }
     let mut failed = picture.observed.kubernetes.failed.iter();
-    if let Some(report) = failed.find_map(|failed| failed.report.as_ref()) {
-        return ConditionUpdate::because("Reconciled", "False", report);
+    if let Some(report) = failed.find_map(|failed| of_action(picture.observed, failed)) {
+        return ConditionUpdate::because("Reconciled", "False", &report);
     }
     if let Some(problem) = picture.problems.iter().find(|problem| problem.stalls) {
         return ConditionUpdate::because("Reconciled", "False", &problem.report);
