@@ -30,6 +30,7 @@ const fn protection(
 }
 
 const EMPTY: &str = "\"\"";
+const UNDELIVERED: &str = "storage.retention.undelivered_seconds";
 
 static PROTECTIONS: [Protection; 17] = [
     protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
@@ -69,15 +70,15 @@ static PROTECTIONS: [Protection; 17] = [
     protection(14, "sessions.commands_off", "[]", |config| {
         !config.sessions.commands_off.is_empty()
     }),
-    // Without any limit, undelivered messages are safe too.
-    protection(15, "storage.retention.undelivered_seconds", "0", |config| {
+    // Without any limit, undelivered messages are safe, so the key may be omitted.
+    protection(15, UNDELIVERED, "0", |config| {
         let kept = &config.storage.retention;
         let limits = [
             kept.direct_seconds,
             kept.system_seconds,
             kept.entries_per_conversation_max,
         ];
-        kept.undelivered_seconds > 0 || limits == [0; 3]
+        kept.undelivered_seconds > 0 || (limits == [0; 3] && !config.stated.contains(UNDELIVERED))
     }),
     protection(16, "mailboxes.entry_days", "90", |config| {
         config.mailboxes.entry_days > Mailboxes::default().entry_days
@@ -192,6 +193,14 @@ mod tests {
             assert_eq!(run(&[&on, LIMITED]), Err(format!("{key} (off: {off})")));
             assert_eq!(run(&[&on, &turned_off, LIMITED]), Ok([].into()), "{key}");
         }
+    }
+
+    #[test]
+    fn without_limits_undelivered_seconds_is_off_at_zero_and_may_be_omitted() {
+        let [off, on] = [0, 9].map(|seconds| format!("{UNDELIVERED} = {seconds}"));
+        assert_eq!(run(&[&off, LIMITED]), Ok([].into()));
+        assert_eq!(run(&[&on]), Ok([15].into()));
+        assert_eq!(run(&[&on, ""]), Ok([].into()));
     }
 
     #[test]
