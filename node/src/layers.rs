@@ -3,7 +3,7 @@
 use crate::drain::DrainControl;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use tim_cluster::control::ControlGroup;
 use tim_cluster::membership::Membership;
 use tim_cluster::tls::Trust;
@@ -27,6 +27,8 @@ pub(crate) struct Layers {
     pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) retention_scans: Arc<ScanStats>,
     pub(crate) config_hash: String,
+    /// Whether all nodes have been seen to run with this one's protecting settings.
+    pub(crate) settings_agreed: Arc<AtomicBool>,
     pub(crate) started: Instant,
     pub(crate) membership: Membership,
     pub(crate) trust: Trust,

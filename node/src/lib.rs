@@ -27,6 +27,7 @@ mod overview;
 mod peer_services;
 mod process;
 mod rebalance;
+mod recorded_settings;
 mod reload;
 mod repartition;
 mod rewind;

@@ -91,6 +91,12 @@ impl Overview for PeerService {
     }
 }
 
+/// Returns the numbers of the protecting settings that are on.
+pub(crate) fn protections(config: &NodeConfig) -> Vec<u32> {
+    let numbers = config.protections(&BTreeSet::new()).unwrap_or_default();
+    numbers.into_iter().map(u32::from).collect()
+}
+
 fn own_summary(node: &Layers) -> NodeSummaryReply {
     let status = Status::of(node);
     let problems = status.causes.into_iter().map(|cause| NodeProblem {
@@ -105,6 +111,7 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         n_sessions: status.sessions,
         messages_per_second: status.messages_per_second,
         problems: problems.collect(),
+        protections: protections(&node.config),
     }
 }
 
@@ -248,7 +255,7 @@ async fn node_overview(
     (overview, peers)
 }
 
-async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
+pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
     let link = node.peers.links().link(peer).await;
     let mut client = link.map_err(|_| Code::Unavailable)?.overview();
     let reply = client.node_summary(NodeSummaryRequest {}).await;

@@ -127,11 +127,11 @@ pub(super) async fn build(
     let advertise = advertised(&config, sockets.peer_address).await;
     let password_tags = keys.password_tags().clone();
     let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;
-    let databases = databases(&config, keys, &health)?;
+    let (settings_agreed, rotation) = (Arc::<AtomicBool>::default(), Arc::<Rotation>::default());
+    let databases = databases(&config, keys, &health, Arc::clone(&settings_agreed))?;
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());
     let data_centers = DataCenters::new(&config.data_center).map(Arc::new);
-    let rotation = Arc::<Rotation>::default();
     let handshaker = handshaker(&config, &gossip, data_centers.clone(), Arc::clone(&rotation));
     let (membership, events) = membership::start(gossip);
     let members = own_generation(&handshaker, membership.members(), &name);
@@ -156,6 +156,7 @@ pub(super) async fn build(
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),
         federation: Federation::new(&service),
         config_hash: basis.config_hash,
+        settings_agreed,
         started: Instant::now(),
         repartition: repartition::Recorder::default(),
         backups: backups(&runtime, &service),
@@ -300,9 +301,11 @@ fn databases(
     config: &NodeConfig,
     keys: StorageKeys,
     health: &Arc<HealthRegistry>,
+    settings_agreed: Arc<AtomicBool>,
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
-    databases.store().protect(super::derived::protections(config));
+    let rule = crate::recorded_settings::deferred(super::derived::protections(config), settings_agreed);
+    databases.store().protect(rule);
     let databases = databases.with_clock_grace(config.storage.retention.clock_grace_seconds);
     Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }

@@ -51,6 +51,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     }
     Box::pin(crate::federation::activate(node)).await?;
     node.journal.catch_up().await;
+    crate::recorded_settings::record_at_start(node).await;
     say(node, "joining the cluster");
     let mut members = node.members.clone();
     let _ = node.membership.set_state(MemberState::Serving).await;

@@ -250,6 +250,10 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("client events", events);
     let profile_events = tim_node_service::profiles::events::run(Arc::clone(&node.service));
     supervisor.run("profile events", profile_events);
+    supervisor.run(
+        "recorded settings",
+        crate::recorded_settings::run(Arc::clone(node)),
+    );
     if node.config.tenants.enabled {
         let crossings = tenants::CrossingCount::default();
         gauges::register_crossings(&crossings);

@@ -27,7 +27,7 @@ impl Database {
     ///
     /// # Errors
     /// [`StoreError::ProtectionOmitted`], which needs action.
-    pub(super) async fn keep_protections(&self) -> Result<(), StoreError> {
+    pub async fn keep_protections(&self) -> Result<(), StoreError> {
         let Some(protections) = self.inner.shared.protections.get() else {
             return Ok(());
         };

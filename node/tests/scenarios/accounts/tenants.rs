@@ -346,3 +346,26 @@ async fn boundary_opens_only_explicitly_through_reloads_restarts_and_restores() 
     cluster.run(0).await;
     log_in(&cluster, "x", "shop").await;
 }
+
+#[tim_macros::scenario]
+async fn setting_is_recorded_only_once_every_node_has_it() {
+    let mut cluster = TestCluster::start(2, &["d0"]).await;
+    let pause = Duration::from_secs(5);
+    cluster.advance(pause).await;
+    // A trial, a restart on the old revision, a revert, and then a whole rollout.
+    for (node, extra) in [(1, TENANTS), (0, ""), (1, ""), (1, TENANTS), (0, TENANTS)] {
+        extra.clone_into(&mut cluster.extra);
+        cluster.restart(node).await;
+        cluster.see_each_other(2).await;
+        cluster.advance(pause).await;
+        let status = cluster.status(node).await.to_string();
+        assert!(!status.contains("TIM-S190"), "{node} {extra:?}: {status}");
+    }
+
+    cluster.extra.clear();
+    cluster.kill(1);
+    cluster.spawn(1);
+    cluster
+        .until_text(1, "/status", "which database d0 has recorded")
+        .await;
+}
