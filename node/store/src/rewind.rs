@@ -7,10 +7,11 @@ use std::sync::atomic::Ordering;
 use sea_orm::QueryResult;
 use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Slot};
-use tim_core::rewind::{Known, Rewind, Server, Timeline};
+use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
 
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::read;
 use crate::sql::timeline::TABLE;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -45,6 +46,26 @@ impl Database {
             let (row, server) = transaction.timeline("").await?;
             let known = transaction.known_with_fences(&row, &server, is_in_map).await?;
             Ok(row.is_intact(&server, known.required_mark()))
+        })
+        .await
+    }
+
+    /// Returns the epoch of a database that has a fence, and whether the restore of a backup began it. It adopts nothing.
+    pub async fn stored_epoch(&self) -> Result<Option<(u64, bool)>, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            let text = "SELECT mark, rewind_epoch, repair_since_ms FROM tim_timeline \
+                        WHERE id = 1 AND EXISTS (SELECT 1 FROM tim_fence)";
+            let rows = transaction
+                .rows(summary("SELECT", TABLE), text, Vec::new())
+                .await?;
+            let Some(row) = rows.first() else {
+                return Ok(None);
+            };
+            let number = |column: usize| read::number(row, column).map_err(|error| self.error(error));
+            let epoch = Mark(number(0)?).epoch();
+            // Every other rewind has something to scan.
+            let is_restored = epoch > 0 && number(1)? == epoch && number(2)? == i64::MAX.unsigned_abs();
+            Ok(Some((epoch, is_restored)))
         })
         .await
     }

@@ -6,7 +6,8 @@
 use super::Databases;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::storage::CONNECTION_LIMIT;
@@ -29,6 +30,7 @@ const JOIN_TIME: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct Agreement {
     peers: OnceLock<Peers>,
+    pub(super) dsn_files: Mutex<BTreeMap<DatabaseName, PathBuf>>,
     leaving: Mutex<BTreeSet<DatabaseName>>,
 }
 

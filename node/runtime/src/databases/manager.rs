@@ -99,8 +99,61 @@ impl Manager {
             Content::Partial(table) => Err(database.empty(&format!(
                 "is incomplete: table {table} is missing or still being loaded"
             ))),
-            _ => Box::pin(database.prepare()).await.map(|()| true),
+            content => {
+                if !matches!(content, Content::Empty) {
+                    let stored = Box::pin(database.stored_epoch()).await;
+                    match stored {
+                        Ok(Some((epoch, true))) => Box::pin(self.check_whole_restore(epoch)).await?,
+                        // An old schema has no timeline.
+                        Err(error) if !matches!(content, Content::Outdated) => return Err(error),
+                        _ => {}
+                    }
+                }
+                Box::pin(database.prepare()).await.map(|()| true)
+            }
         }
+    }
+
+    /// Refuses a restore that is new to the cluster while another DSN leads to data from before it. Its epoch starts no repair.
+    async fn check_whole_restore(&self, epoch: u64) -> Result<(), StoreError> {
+        if epoch <= self.databases.rewind_epoch() {
+            return Ok(());
+        }
+        for other in self.databases.declared() {
+            if other != self.name
+                && self
+                    .epoch_behind_dsn(&other)
+                    .await
+                    .is_some_and(|found| found < epoch)
+            {
+                return Err(StoreError::ServersDiffer {
+                    database: self.name.clone(),
+                    reason: format!(
+                        "its DSN leads to a restored backup, but that of {other} leads to data from before that restore; \
+                         change the DSNs of all databases or of none"
+                    ),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the epoch of the data that a database's DSN file now leads to, if that can be read.
+    async fn epoch_behind_dsn(&self, name: &DatabaseName) -> Option<u64> {
+        let file = self.databases.agreement.dsn_files.lock().get(name).cloned()?;
+        let dsn = std::fs::read_to_string(file).ok()?;
+        let database = self
+            .databases
+            .store()
+            .detached(name.clone(), dsn.trim(), self.limits)
+            .ok()?;
+        let content = database.content().await.ok();
+        let stored = match content {
+            None | Some(Content::Empty) => None,
+            Some(_) => database.stored_epoch().await.ok().flatten(),
+        };
+        close_later(database);
+        stored.map(|(epoch, _)| epoch)
     }
 
     /// [`Self::prepare`] for a database that replaces an open one.
@@ -315,6 +368,10 @@ impl Manager {
 
 /// Opens a database and keeps it open until the task is aborted.
 pub(super) async fn keep(manager: Manager) {
+    let dsn_files = &manager.databases.agreement.dsn_files;
+    dsn_files
+        .lock()
+        .insert(manager.name.clone(), manager.dsn_file.clone());
     let first = manager.open_until_ready(None).await;
     // Before the database counts as open, so that the status of an open database always has its schema version.
     stats::learn_schema(&manager.databases, &manager.name).await;

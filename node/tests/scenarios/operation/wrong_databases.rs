@@ -276,3 +276,32 @@ async fn rewind_is_confirmed_when_its_grace_period_ends() {
         assert_eq!(cluster.status(0).await["rewind"]["state"], state);
     }
 }
+
+#[tim_macros::scenario]
+async fn restored_backup_is_refused_until_every_dsn_leads_to_it() {
+    let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let (epoch, mark) = (1_000, tim_core::rewind::Mark::first(1_000).0);
+    let restore = format!(
+        "UPDATE tim_timeline SET mark = {mark}, rewind_epoch = {epoch}, rewind_cause = 1, repaired_epoch = {epoch}"
+    );
+    let [first, second] = ["d0", "d1"].map(|name| {
+        let restored = cluster.directory.path().join(format!("restored-{name}.db"));
+        std::fs::rename(copy_of(&cluster, name), &restored).unwrap();
+        sqlite::query(&restored, &restore);
+        restored
+    });
+    cluster.point_dsn("d1", &second);
+    until_refused(&cluster, 0, "TIM-S174", "restored backup").await;
+    assert_eq!(send(&cluster, 0, &bob, "real").await, ["real"]);
+    cluster.kill(0);
+    cluster.spawn(0);
+    cluster.until_text(0, "/status", "TIM-S174").await;
+    assert!(cluster.status(0).await["rewind"].is_null());
+
+    cluster.kill(0);
+    cluster.point_dsn("d0", &first);
+    cluster.run(0).await;
+    assert_eq!(await_scanned(&cluster, 0).await, epoch);
+    assert_eq!(cluster.status(0).await["rewind"]["state"], "confirmed");
+}
