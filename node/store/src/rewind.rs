@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use sea_orm::QueryResult;
 use tim_core::feature::Feature;
-use tim_core::id::{DatabaseName, Slot};
+use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
 use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
 
 use crate::error::StoreError;
@@ -66,6 +66,21 @@ impl Database {
             // Every other rewind has something to scan.
             let is_restored = epoch > 0 && number(1)? == epoch && number(2)? == i64::MAX.unsigned_abs();
             Ok(Some((epoch, is_restored)))
+        })
+        .await
+    }
+
+    /// Returns whether an ID is reserved for a lost account.
+    ///
+    /// # Errors
+    /// [`StoreError::RepairPending`] while that is unknown.
+    pub async fn has_reservation(&self, epoch: Epoch, account: &AccountId) -> Result<bool, StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Write)
+                .await?;
+            transaction.check_repaired().await?;
+            transaction.is_reserved(account).await
         })
         .await
     }

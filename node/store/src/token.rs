@@ -77,6 +77,31 @@ impl Database {
         .await
     }
 
+    /// [`Self::put_token`] that also replaces an existing row, used or not.
+    pub async fn replace_token(
+        &self,
+        epoch: Epoch,
+        token: &[u8],
+        owner: &[u8],
+        expires_ms: i64,
+    ) -> Result<(), StoreError> {
+        let unused = &TokenRow {
+            owner: owner.to_vec(),
+            expires_ms,
+            used: false,
+        };
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_one(token, epoch, Access::Write).await?;
+            let version = transaction
+                .lock_token(token)
+                .await?
+                .map_or(1, |(_, held)| held + 1);
+            let row = self.token_row(token, unused, version)?;
+            transaction.upsert(&TOKEN, vec![row]).await
+        })
+        .await
+    }
+
     /// Returns the owner of a token that is unused and has not expired.
     pub async fn find_token(
         &self,

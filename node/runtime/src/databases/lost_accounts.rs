@@ -27,6 +27,7 @@ pub(super) struct Lost {
 
 forward! {
     pub fn reserve_lost(account: &AccountId) -> () => write(account.as_bytes());
+    pub fn has_reservation(account: &AccountId) -> bool => write(account.as_bytes());
     pub fn delete_lost(account: &AccountId, now_ms: i64) -> bool => write(account.as_bytes());
     pub fn reserved_accounts(name: &DatabaseName, rewind_epoch: u64, limit: usize) -> Vec<AccountId> => read_database;
     fn count_lost(name: &DatabaseName) -> u64 => read_database;
@@ -89,6 +90,14 @@ impl Databases {
         ledger.unconfirmed().any(|record| record.database == name)
     }
 
+    /// Returns whether a new account needs [`Self::put_witness`]. One without a password does not, because an issuer gives an ID to
+    /// the same person again.
+    pub fn needs_witness(&self, account: &Account) -> bool {
+        !account.password_hash.is_empty()
+            && self.is_in_doubt(account.id.as_bytes())
+            && self.witness_key(&account.id).is_some()
+    }
+
     /// Records an account's creation time in another database than its own. The row is a token that no client can present.
     #[crate::boxed]
     pub async fn put_witness(&self, account: &Account) -> Result<(), Report> {
@@ -100,7 +109,7 @@ impl Databases {
             clock::wall_ms() + WITNESS_LIFETIME_MS,
         );
         self.at(key, true, move |database, epoch| async move {
-            database.put_token(epoch, key, created, expires_ms).await
+            database.replace_token(epoch, key, created, expires_ms).await
         })
         .await
     }

@@ -12,22 +12,25 @@ use tim_core::id::{AccountId, Slot};
 use tim_core::placement;
 use tim_core::rewind::Cause;
 use tim_node_runtime::Runtime;
-use tim_store::{Account, Block, ChangedConversation, Created};
+use tim_store::{ADDRESS_CREDENTIAL, Account, Block, ChangedConversation, Created};
 
 /// The end of the block, in the year 9999. It tells the block from all others.
 const BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 1;
 
-/// Creates an account here. If its database may be a copy, another one witnesses that.
+/// Creates an account here. If its database may be a copy, another one witnesses that first.
 #[crate::boxed]
 pub(super) async fn create_witnessed(runtime: &Runtime, account: &Account) -> Result<Created, Report> {
     let databases = &runtime.databases;
-    // An issuer gives an ID to the same person again.
-    let needs_witness = !account.password_hash.is_empty() && databases.is_in_doubt(account.id.as_bytes());
-    let created = databases.create_account(account).await?;
-    if created == Created::New && needs_witness {
+    if databases.needs_witness(account) {
+        // The witness of a refused attempt would block the only owner.
+        let is_reserved =
+            account.password_hash != ADDRESS_CREDENTIAL && databases.has_reservation(&account.id).await?;
+        if is_reserved || databases.find_account(&account.id).await?.is_some() {
+            return Ok(Created::Exists);
+        }
         databases.put_witness(account).await?;
     }
-    Ok(created)
+    databases.create_account(account).await
 }
 
 /// Returns whether a repair is pending, and the ID was given out again after its present account was created.

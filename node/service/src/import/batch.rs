@@ -10,6 +10,7 @@ use crate::accounts::bulk::Wanted;
 use crate::error::Error;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_catalogue::{Report, storage};
 use tim_core::conversation::import::{Change, Late, Limits, Role, Rules, WantedRelation};
 use tim_core::conversation::{MAX_PROFILE_BYTES, RoomBody as _, RoomCreation, RoomProfile};
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -20,6 +21,7 @@ use tim_import_format::{
     Options, Outcome, Record,
 };
 use tim_node_runtime::clock;
+use tim_node_runtime::databases::Databases;
 use tim_store::import::ConversationImport;
 use tim_store::{Account, Keep, Listed, ListedConversation, Listing};
 
@@ -377,7 +379,7 @@ impl<'a> Batch<'a> {
         let runtime = &self.importer.runtime;
         let writes = self.mode == Mode::Apply;
         if writes {
-            runtime.databases.create_accounts(&self.new_accounts).await?;
+            create_accounts(&runtime.databases, &self.new_accounts).await?;
             for (id, wanted) in &self.changed_accounts {
                 let change = |account: &mut Account| wanted.apply(account).is_changed;
                 runtime.databases.change_account(id, &change).await?;
@@ -451,6 +453,17 @@ fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
         }
     }
     entries
+}
+
+/// Refuses accounts that would need a witness, because an imported creation time cannot tell two owners apart.
+async fn create_accounts(databases: &Databases, new: &[Account]) -> Result<(), Report> {
+    if new.iter().any(|account| databases.needs_witness(account)) {
+        return Err(Report::new(
+            &storage::REWIND_UNCONFIRMED,
+            "accounts cannot be imported into a database whose rewind is unconfirmed",
+        ));
+    }
+    databases.create_accounts(new).await.map(drop)
 }
 
 /// Makes the list entries durable before their conversations change.

@@ -257,3 +257,42 @@ async fn block_that_only_the_copy_has_withdraws_no_invitation() {
     }
     guest.send_text_in(&room, "joined").await;
 }
+
+#[tim_macros::scenario]
+async fn no_second_owner_is_created_without_a_fresh_witness() {
+    let site = Administered::start(1, QUICK_DELETION).await;
+    let (cluster, root) = (&site.cluster, site.cluster.directory.path());
+    let mut friend = cluster.person(0, "friend").await;
+    let (real, copy) = (real_dsn(cluster), copy_file(cluster));
+    std::fs::copy(root.join("copy.db"), root.join("next.db")).unwrap();
+    let (name, first) = person_in_d1(cluster, "twice", &friend.id).await;
+    first.close().await;
+    point_at(cluster, &copy).await;
+    let in_d0 = |sql: &str| {
+        virtual_time::settle();
+        sqlite::query(&root.join("data/d0.db"), sql);
+    };
+
+    let hash = bcrypt::hash("secret", 4).unwrap();
+    let record =
+        json!({"type": "account", "account": {"name": name, "domain": raw::DOMAIN}, "passwordHash": hash});
+    let response = site.api("POST", "/import?mode=apply", record).await;
+    assert!(response.1.to_string().contains("TIM-S175"), "{response:?}");
+
+    in_d0("CREATE TRIGGER broken BEFORE INSERT ON tim_token BEGIN SELECT RAISE(ABORT, 'broken'); END");
+    let auth = raw::auth(&name, "secret");
+    let ack = raw::post(cluster.port(0), Command::Register, Encoding::Thrift, &auth).await;
+    assert!(!ack.ok, "{ack:?}");
+    in_d0("DROP TRIGGER broken");
+    cluster.advance(Duration::from_secs(5)).await;
+    assert!(can_register(cluster, &name).await);
+
+    // A dismissed witness does not hide the owner on the next copy.
+    in_d0("UPDATE tim_token SET used = 1");
+    point_at(cluster, &copy.replace("copy.db", "next.db")).await;
+    let mut second = cluster.person(0, &name).await;
+    second.befriend(&mut friend).await;
+    friend.send_text(&second.id, "private").await;
+    point_at(cluster, &real).await;
+    assert_eq!(hit(&site).await["contested"], json!([second.id]));
+}
