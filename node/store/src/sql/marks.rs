@@ -4,7 +4,7 @@
 //! names its table. By default, its marks are all those slots, with the kinds of change that the written tables stand for.
 //! Frequent operations are more exact.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use tim_core::id::Slot;
 use tim_core::journal::{Kind, Mark, Record, Target};
@@ -12,8 +12,8 @@ use tim_core::placement;
 
 use crate::fence::Fence;
 use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, CONVERSATION, MAILBOX, MAILBOX_ENTRY, MEMBER_STATE,
-    MESSAGE, ROOM, ROOM_MEMBER, TRIMMED,
+    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ANNOTATION, ATTACHMENT, CONVERSATION, GRANT,
+    MAILBOX, MAILBOX_ENTRY, MEMBER_STATE, MESSAGE, PUSH, ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::transaction::Summary;
 
@@ -43,6 +43,19 @@ fn kinds_of(Summary { operation, table }: Summary) -> &'static [Kind] {
     }
 }
 
+/// Returns whether a statement stores users' data that has no kind. Nodes delete such rows by themselves.
+fn stores_unmarked_data(Summary { operation, table }: Summary) -> bool {
+    !matches!(operation, "SELECT" | "DELETE")
+        && [
+            ACCOUNT_KEYS.name,
+            ANNOTATION.name,
+            ATTACHMENT.name,
+            GRANT.name,
+            PUSH.name,
+        ]
+        .contains(&table)
+}
+
 fn bits(kinds: &[Kind]) -> u8 {
     kinds.iter().fold(0, |bits, kind| bits | (1 << *kind as u8))
 }
@@ -53,6 +66,7 @@ pub(crate) struct Written {
     /// The slots that it has taken, each with the hash of its ID if that is known.
     taken: Vec<(Slot, Option<u64>)>,
     kinds: AtomicU8,
+    has_unmarked_data: AtomicBool,
     /// The kinds that `record` covers completely.
     reported: u8,
     record: Record,
@@ -69,10 +83,12 @@ impl Written {
         !self.taken.is_empty()
     }
 
-    /// Returns whether it has changed a conversation, an account or a mailbox. Lists and cursors, which nodes write by
+    /// Returns whether it has changed users' data. Lists, cursors and expiring tokens, which nodes write by
     /// themselves, do not count.
     pub(crate) fn has_user_data(&self) -> bool {
         self.kinds.load(Ordering::Relaxed) & !bits(&[Kind::Membership]) != 0
+            || self.has_unmarked_data.load(Ordering::Relaxed)
+            || self.record.marks.iter().any(|mark| mark.kind == Kind::Account)
     }
 
     /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then marked.
@@ -86,6 +102,8 @@ impl Written {
 
     /// Records a statement that may have changed rows.
     pub(crate) fn statement(&self, summary: Summary) {
+        self.has_unmarked_data
+            .fetch_or(stores_unmarked_data(summary), Ordering::Relaxed);
         self.kinds.fetch_or(bits(kinds_of(summary)), Ordering::Relaxed);
     }
 
@@ -117,5 +135,27 @@ impl Written {
         record.marks.sort_unstable();
         record.marks.dedup();
         record
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uploads_and_keys_are_user_data_but_housekeeping_is_not() {
+        for (operation, table, expected) in [
+            ("INSERT", ATTACHMENT.name, true),
+            ("INSERT", ACCOUNT_KEYS.name, true),
+            ("INSERT", GRANT.name, true),
+            ("INSERT", PUSH.name, true),
+            ("SELECT", ATTACHMENT.name, false),
+            ("DELETE", PUSH.name, false),
+            ("INSERT", ACCOUNT_CONVERSATION.name, false),
+        ] {
+            let written = Written::default();
+            written.statement(Summary { operation, table });
+            assert_eq!(written.has_user_data(), expected, "{operation} {table}");
+        }
     }
 }
