@@ -1,6 +1,7 @@
 //! A node's reaction to a rewind, and the marks that the control group keeps outside the databases; see [`tim_core::rewind`].
 
 use crate::layers::Layers;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -13,6 +14,7 @@ use tim_core::slots::Slots;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
+use tokio::time::Instant;
 
 /// Starts the name of the setting that holds a database's mark.
 const MARK_SETTING: &str = "mark.";
@@ -99,23 +101,43 @@ async fn save(node: &Layers) -> Result<(), ProposeError> {
 
 /// Confirms the rewinds whose grace period has ended. Never returns.
 pub(crate) async fn confirm_after_grace(node: Arc<Layers>) {
+    tokio::time::sleep(GRACE_INTERVAL).await;
+    let (at_start, mut first_seen) = (node.databases.rewind_epoch(), BTreeMap::new());
     loop {
-        tokio::time::sleep(GRACE_INTERVAL).await;
-        if let Err(report) = confirm_due(&node.databases, node.config.storage.rewind_grace_days).await {
+        if let Err(report) = confirm_due(
+            &node.databases,
+            node.config.storage.rewind_grace_days,
+            at_start,
+            &mut first_seen,
+        )
+        .await
+        {
             tracing::debug!(%report, "a rewind cannot be confirmed yet");
         }
+        tokio::time::sleep(GRACE_INTERVAL).await;
     }
 }
 
-async fn confirm_due(databases: &Databases, grace_days: u32) -> Result<(), Report> {
+/// An epoch after `at_start` also waits from when this node first saw it, because a slow clock may have dated it.
+async fn confirm_due(
+    databases: &Databases,
+    grace_days: u32,
+    at_start: u64,
+    first_seen: &mut BTreeMap<u64, Instant>,
+) -> Result<(), Report> {
     let (map, ledger) = (databases.map(), databases.store().rewind_summary().ledger);
+    first_seen.retain(|epoch, _| ledger.unconfirmed().any(|record| record.rewind.epoch == *epoch));
     for record in ledger.records() {
         let Some(end) = record.confirms_at(grace_days) else {
             continue;
         };
+        let (code, epoch) = (REWOUND.code, record.rewind.epoch);
+        let waited = first_seen.entry(epoch).or_insert_with(Instant::now).elapsed();
+        if epoch > at_start && waited.as_secs() < end - epoch {
+            continue;
+        }
         // A wrong clock must not end the grace period.
         if databases.expiry_ms(&map.range_of(Slot(0)).database).await? / 1_000 >= end.cast_signed() {
-            let (code, epoch) = (REWOUND.code, record.rewind.epoch);
             databases.confirm_rewinds(epoch).await?;
             tracing::warn!(
                 code,

@@ -9,6 +9,7 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
 use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
 
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::read;
@@ -94,7 +95,10 @@ impl Database {
         let (before, after) = self
             .transact(Access::Write, async |transaction| {
                 let (before, server) = transaction.timeline(transaction.row_lock()).await?;
-                let known = transaction.known_with_fences(&before, &server, is_in_map).await?;
+                let mut known = transaction.known_with_fences(&before, &server, is_in_map).await?;
+                // The grace period starts at the epoch, so a slow clock must not date it.
+                let server_ms = transaction.server_clock_ms().await?;
+                known.now_ms = known.now_ms.max(server_ms);
                 let after = before.settled(&server, &known);
                 transaction.replace_timeline(&before, &after).await?;
                 Ok((before.rewind, after))
@@ -190,6 +194,18 @@ impl Database {
 }
 
 impl Transaction {
+    /// Returns the database server's Unix time in milliseconds, or 0 if it has no clock of its own.
+    async fn server_clock_ms(&self) -> Result<i64, StoreError> {
+        let text = match self.engine() {
+            Engine::Sqlite => return Ok(0),
+            Engine::Postgres => "SELECT floor(extract(epoch FROM clock_timestamp()))::bigint",
+            Engine::MySql => "SELECT CAST(UNIX_TIMESTAMP() AS SIGNED)",
+        };
+        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
+        let seconds = rows.first().map_or(Ok(0), |row| row.try_get_by_index::<i64>(0));
+        Ok(seconds.map_err(|error| self.database.error(error))? * 1_000)
+    }
+
     fn known(&self) -> Known {
         let seen = self.database.inner.shared.timelines.summary();
         Known {

@@ -305,3 +305,20 @@ async fn restored_backup_is_refused_until_every_dsn_leads_to_it() {
     assert_eq!(await_scanned(&cluster, 0).await, epoch);
     assert_eq!(cluster.status(0).await["rewind"]["state"], "confirmed");
 }
+
+#[tim_macros::scenario]
+async fn slow_clock_does_not_shorten_the_grace_period() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.storage = "rewind_grace_days = 1\n";
+    cluster
+        .extra
+        .push_str("[storage.retention]\nclock_grace_seconds = 0\n");
+    cluster.run_all().await;
+    cluster.advance(Duration::from_secs(11)).await;
+    Snapshot::take(&file(&cluster, "d0")).await.promote().await;
+    await_scanned(&cluster, 0).await;
+    // The clock was two days behind, and is corrected.
+    cluster.nodes[0].clock_step.store(48 * 3_600, Ordering::Relaxed);
+    cluster.advance(Duration::from_secs(21)).await;
+    assert_eq!(cluster.status(0).await["rewind"]["state"], "unconfirmed");
+}
