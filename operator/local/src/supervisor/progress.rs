@@ -108,17 +108,20 @@ fn databases(picture: &StartupState<'_>) -> Result<String, String> {
     if picture.wanted.is_empty() {
         return Ok(picture.databases.join(", "));
     }
-    for name in picture.databases {
-        let told: Vec<_> = told(picture, name).collect();
-        if !told.iter().any(|database| database.reachable) {
-            let cause = told.iter().find_map(|database| database.cause.as_ref());
-            return Err(cause.map_or_else(
-                || format!("no node has opened {name} yet"),
-                |cause| format!("{name}: {} {}", cause.code, cause.detail),
-            ));
+    let mut closed = picture
+        .databases
+        .iter()
+        .filter(|name| !told(picture, name).any(|database| database.reachable));
+    // An empty database waits for the others, so one with a cause comes first.
+    for name in closed.clone() {
+        if let Some(cause) = told(picture, name).find_map(|database| database.cause.as_ref()) {
+            return Err(format!("{name}: {} {}", cause.code, cause.detail));
         }
     }
-    Ok(picture.databases.join(", "))
+    match closed.next() {
+        Some(name) => Err(format!("no node has opened {name} yet")),
+        None => Ok(picture.databases.join(", ")),
+    }
 }
 
 /// Returns each node's report of a database.
