@@ -26,7 +26,10 @@ async fn answer(sandbox: &Sandbox, case: &BadSpec) -> anyhow::Result<Option<Stri
         Some(old) => {
             let made = kubectl("create", &[], &object(old)).await?;
             anyhow::ensure!(made.success, "the spec before was refused: {}", made.stderr);
-            let output = kubectl("replace", &tried, &object(&case.spec)).await?;
+            // Unlike `replace`, a patch cannot conflict with the operator's update of the status.
+            let patch = json!([{"op": "add", "path": "/spec", "value": case.spec}]).to_string();
+            let arguments = ["--dry-run=server", "--type=json", "--patch", patch.as_str()];
+            let output = kubectl("patch", &arguments, &object(old)).await?;
             sandbox
                 .kubectl(&["delete", &case.kind, &case.metadata_name])
                 .await?;
