@@ -97,7 +97,7 @@ test.describe("without a TURN server", () => {
     const [[alice, bob], tablet] = await Promise.all([friends(open), openDevice(open)]);
     await logIn(tablet, "bob");
     const frames = await recordSignals(alice);
-    expect(bob.requests.filter((url) => url.endsWith("/calls.js"))).toEqual([]);
+    expect(bob.requests.filter((url) => url.includes("/call_view-"))).toEqual([]);
 
     await call(alice, "Voice call");
     await bob.shows("#incoming-call", "alice");

@@ -74,7 +74,7 @@ test("a room is made from contacts, and has Markdown, mentions and emoji", async
   const received = record(maya, "message");
   await say(alice, "＠Maya hi");
   await expect.poll(() => received).toMatchObject([{ mentions: [maya.account] }]);
-  expect(alice.requests.filter((url) => url.includes("/vendor/"))).toEqual([]);
+  expect(alice.requests.filter((url) => /markup_view|emoji_/.test(url))).toEqual([]);
   await say(alice, "`@everyone` http://chat.example/@maya/post @Noor.");
   await expect.poll(() => received[1]).toMatchObject({ mentions: [noor.account] });
   await expect(message(alice, "@everyone").locator(".mention")).toHaveText(["@Noor"]);

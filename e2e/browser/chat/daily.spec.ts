@@ -308,7 +308,7 @@ test("over 100 unread messages, and those that arrive in a hidden tab, stay unre
 test("a Chinese browser gets Chinese, and on a touch screen Enter starts a second line", async ({ open }) => {
   const english = await open(LOGIN);
   await register(english, "alice");
-  expect(english.requests.filter((url) => /zh\.js|demo\.js/.test(url))).toEqual([]);
+  expect(english.requests.filter((url) => /\/(zh|demo)-/.test(url))).toEqual([]);
 
   const phone = { locale: "zh-CN", viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
   const tab = await open(LOGIN, phone);

@@ -31,7 +31,10 @@ const test = base.extend({
 
 base("an error with a cause of its own is not described by its context", async () => {
   const page = (name: string) => import(new URL(`../../../node/clients/web/${name}`, import.meta.url).href);
-  const [{ describe }, { TimError }] = await Promise.all([page("shared/errors.js"), page("sdk/index.js")]);
+  const [{ describe }, { TimError }] = await Promise.all([
+    page("shared/errors.js"),
+    page("../typescript/src/index.ts"),
+  ]);
   const described = (code: number, text: string, context: string) =>
     describe(new TimError("rejected", text, { code }), context);
   for (const context of ["direct", "friend", "room"]) {

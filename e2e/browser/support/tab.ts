@@ -17,7 +17,7 @@ export class Tab {
   /** Whether `verify` requires that the page has opened a WebSocket. */
   expectsWebSocket = true;
   /** The fewest requests that `verify` accepts as proof that they were recorded. */
-  requestsMin = 11;
+  requestsMin = 6;
 
   /** `base` is the only URL prefix that the page may request. */
   constructor(

@@ -8,13 +8,13 @@ import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
 import { loaded } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
-import { Code, TimError } from "./sdk/index.js";
+import { Code, TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind } from "./shared/server.js";
 import { deviceId, lastingLogin, lastName, session, theme } from "./shared/storage.js";
 import { claim, otherTab, pausedView, release, setBusy } from "./account/tabs.js";
 
 /** @import { Chat } from "./chat.js" */
-/** @import { State } from "./sdk/index.js" */
+/** @import { State } from "@timcluster/client" */
 
 /** @type {Record<State, string>} */
 const CONNECTION = { connecting: t`Connecting…`, online: t`Online`, reconnecting: t`Reconnecting…`, closed: "" };

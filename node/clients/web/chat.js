@@ -8,7 +8,7 @@ import { redraws } from "./shared/late.js";
 import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
-import { isNetworkId, mentionsAccount } from "./sdk/index.js";
+import { isNetworkId, mentionsAccount } from "@timcluster/client";
 import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
 import { CHAT_MESSAGE } from "./thread/thread.js";
 import { Threads } from "./thread/threads.js";
@@ -16,7 +16,7 @@ import { Typing } from "./thread/typing.js";
 import { Unsent } from "./thread/unsent.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
-/** @import { Client, Conversation, ConversationSummary, Events, Notice } from "./sdk/index.js" */
+/** @import { Client, Conversation, ConversationSummary, Events, Notice } from "@timcluster/client" */
 /** @import { Item } from "./thread/thread.js" */
 
 /** A stream can have 100 pieces a second, and an account 100 streams. */

@@ -10,13 +10,13 @@ import { listView } from "./conversations/list_view.js";
 import { clearHash, hashOf, parameter, select, selected } from "./shared/navigation.js";
 import { loaded, panels, privateForms } from "./on_demand.js";
 import { hasPush, subscribe } from "./account/push.js";
-import { isMeantAsAddress, isNetworkId } from "./sdk/index.js";
+import { isMeantAsAddress, isNetworkId } from "@timcluster/client";
 import { ThreadView } from "./thread/thread_view.js";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { DetailsView } from "./conversations/details_view.js" */
 /** @import { AddressSession } from "./account/network.js" */
-/** @import { Conversation, ConversationSummary } from "./sdk/index.js" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 
 /** The configured name, or the translated default. */
 const pageName = () => byId("page-name").textContent ?? "";

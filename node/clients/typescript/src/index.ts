@@ -1,5 +1,6 @@
 export { displayAddress, isMeantAsAddress, parseAddress, readAddress } from "./address.ts";
 export type { DownloadOptions, UploadOptions } from "./attachments.ts";
+export { type CallRecord, callRecord, formatDuration } from "./call_signals.ts";
 export { Client } from "./client.ts";
 export type { Credentials, DeviceCredentials, Socket, State } from "./connection.ts";
 export type { SavedList } from "./conversation_list.ts";

@@ -7,7 +7,7 @@ import { stayLoggedIn } from "./login.js";
 import { stopPush } from "./push.js";
 import { joinRequests, lastingLogin, lastName } from "../shared/storage.js";
 
-/** @import { Client } from "../sdk/index.js" */
+/** @import { Client } from "@timcluster/client" */
 
 /** The export is collected in blobs of about this many characters, which the browser can move to disk. */
 const PART_CHARACTERS = 1_000_000;

@@ -6,12 +6,12 @@ import { byId, find, input, onSubmit, setText, template, toast } from "../shared
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
-import { Client, Code, indexedDbStore, register, requestToken, TimError } from "../sdk/index.js";
+import { Client, Code, indexedDbStore, register, requestToken, TimError } from "@timcluster/client";
 import { about, showRewind, socketUrl } from "../shared/server.js";
 import { deviceId, lastingLogin, lastName, session } from "../shared/storage.js";
 import { claim } from "./tabs.js";
 
-/** @import { ClientOptions, Credentials, DeviceCredentials } from "../sdk/index.js" */
+/** @import { ClientOptions, Credentials, DeviceCredentials } from "@timcluster/client" */
 
 const TERMTYP_BROWSER = 2;
 const EVICTABLE = t`This browser may delete your keys and private chats, for example after a week without a visit.`;

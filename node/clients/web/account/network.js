@@ -10,7 +10,7 @@ import { createChat } from "./login.js";
 import { hasPush, subscribe } from "./push.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { JoinMode, NetworkStatus } from "../sdk/index.js" */
+/** @import { JoinMode, NetworkStatus } from "@timcluster/client" */
 
 const POLL_MS = 250;
 const WAIT_MS = 120_000;

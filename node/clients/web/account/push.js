@@ -2,10 +2,10 @@
 
 import { t } from "../shared/i18n.js";
 import { panels } from "../on_demand.js";
-import { isNetworkId } from "../sdk/index.js";
+import { isNetworkId } from "@timcluster/client";
 import { pushAccount } from "../shared/storage.js";
 
-/** @import { Client } from "../sdk/index.js" */
+/** @import { Client } from "@timcluster/client" */
 
 const WORKER = "chat/service_worker.js";
 const SCOPE = "chat/";

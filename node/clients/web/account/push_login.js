@@ -6,5 +6,5 @@ export async function shareLogin() {
   const credential = session.get() ? undefined : lastingLogin.get()?.credential;
   const login = credential ? { "tim.credential": credential, "tim.device": deviceId() } : null;
   const cache = await caches.open("tim.push");
-  await cache.put(new URL("login", import.meta.url), Response.json(login));
+  await cache.put("chat/login", Response.json(login));
 }

@@ -10,11 +10,11 @@ import { editProfile } from "../contacts/forms.js";
 import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
-import { displayAddress } from "../sdk/index.js";
+import { displayAddress } from "@timcluster/client";
 import { theme } from "../shared/storage.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { EncryptionStatus } from "../sdk/index.js" */
+/** @import { EncryptionStatus } from "@timcluster/client" */
 
 /** @type {Record<EncryptionStatus, string>} */
 const ENCRYPTION = {

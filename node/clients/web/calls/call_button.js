@@ -7,7 +7,7 @@ import { callRecords } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { selected } from "../shared/navigation.js";
 import { calls } from "../on_demand.js";
-import { callRecord, formatDuration } from "../sdk/call_signals.js";
+import { callRecord, formatDuration } from "@timcluster/client";
 import { about } from "../shared/server.js";
 import { isLocal } from "../conversations/summaries.js";
 

@@ -5,11 +5,11 @@ import { callName, drawing, OUTCOMES, PHONE } from "./call_button.js";
 import { button, byId, drawAvatar, element, keepFocus, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { Calls, formatDuration } from "../sdk/calls.js";
-import { TimError } from "../sdk/index.js";
+import { Calls, formatDuration } from "@timcluster/client/calls";
+import { TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Call } from "../sdk/calls.js" */
+/** @import { Call } from "@timcluster/client/calls" */
 
 const MUTED = "M9 9v3a3 3 0 0 0 5 2m1-4V6a3 3 0 0 0-5.7-1.3M5 12a7 7 0 0 0 12 5m2-5v1m-7 6v3M4 4l16 16";
 const CAMERA = "M3 7h12v10H3zm12 4 6-3v8l-6-3";
@@ -47,7 +47,7 @@ function explain(error) {
 const report = (error) => toast(explain(error));
 
 const styled = new Promise((resolve) => {
-  const { href } = new URL("./call.css", import.meta.url);
+  const { href } = new URL("chat/call.css", location.href);
   document.head.append(element("link", { rel: "stylesheet", href, onload: resolve, onerror: resolve }));
 });
 

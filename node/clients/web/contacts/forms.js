@@ -12,7 +12,7 @@ import { invitation, select } from "../shared/navigation.js";
 import { loaded } from "../on_demand.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
 import { avatarUrl } from "../media/photos.js";
-import { Code, isMeantAsAddress, readAddress } from "../sdk/index.js";
+import { Code, isMeantAsAddress, readAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Field } from "../shared/dialogs.js" */

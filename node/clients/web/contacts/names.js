@@ -1,9 +1,9 @@
 // Finds the account that a user means by a login name or an address.
 
 import { t } from "../shared/i18n.js";
-import { Code } from "../sdk/index.js";
+import { Code } from "@timcluster/client";
 
-/** @import { Client } from "../sdk/index.js" */
+/** @import { Client } from "@timcluster/client" */
 
 /** One account in a hundred thousand has a shorter address, but many short names would pass for one. */
 const ADDRESS = /^[1-9A-HJ-NP-Za-km-z]{9,11}$/;

@@ -2,10 +2,10 @@
 
 import { isShowable } from "../shared/dom.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
-import { displayAddress, isNetworkId } from "../sdk/index.js";
+import { displayAddress, isNetworkId } from "@timcluster/client";
 import { isLocal } from "../conversations/summaries.js";
 
-/** @import { Client, Profile, Room } from "../sdk/index.js" */
+/** @import { Client, Profile, Room } from "@timcluster/client" */
 
 /** @typedef {Pick<Profile, "bot"> & Pick<Room, "mentionEveryone">} Flags */
 

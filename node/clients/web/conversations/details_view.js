@@ -18,13 +18,13 @@ import { compareFingerprints, encryptChat } from "../encryption/encryption_forms
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { invitation, select } from "../shared/navigation.js";
-import { displayAddress } from "../sdk/index.js";
+import { displayAddress } from "@timcluster/client";
 import { isPrivate } from "./summaries.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
 /** @import { Forms } from "../contacts/forms.js" */
-/** @import { Conversation, ConversationSummary, Member, Room, RoomInvitation } from "../sdk/index.js" */
+/** @import { Conversation, ConversationSummary, Member, Room, RoomInvitation } from "@timcluster/client" */
 
 /** @typedef {{account: string, note: string, actions: Action[], inline?: boolean}} Person */
 /** @typedef {{label: string, checked: boolean, set: (checked: boolean) => Promise<unknown>}} Switch */

@@ -17,10 +17,10 @@ import { attempt } from "../shared/errors.js";
 import { excerpt, listTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { hashOf, selected } from "../shared/navigation.js";
-import { displayAddress } from "../sdk/index.js";
+import { displayAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { ConversationSummary } from "../sdk/index.js" */
+/** @import { ConversationSummary } from "@timcluster/client" */
 
 const ROWS_PER_PAGE = 100;
 const UNREAD_MAX = 99;

@@ -7,10 +7,10 @@ import { attempt, describe } from "../shared/errors.js";
 import { around, excerpt, listTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
-import { conversationId, TimError } from "../sdk/index.js";
+import { conversationId, TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation, ConversationSummary, HistoryMessage, SearchCursor } from "../sdk/index.js" */
+/** @import { Conversation, ConversationSummary, HistoryMessage, SearchCursor } from "@timcluster/client" */
 
 /**
  * @typedef {object} Choice

@@ -1,8 +1,8 @@
 // Keys of conversations, and the accounts and list items that the server does not have.
 
-import { conversationId } from "../sdk/index.js";
+import { conversationId } from "@timcluster/client";
 
-/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 
 /** Messages from administrators. No account ID contains `|`. */
 export const SYSTEM = "|system";

@@ -18,7 +18,7 @@ import { loggedSocket } from "./frames_view.js";
 import { t } from "../shared/i18n.js";
 import { languagesView } from "./languages.js";
 import { createChat } from "../account/login.js";
-import { register, TimError } from "../sdk/index.js";
+import { register, TimError } from "@timcluster/client";
 import { checkServer, socketUrl } from "../shared/server.js";
 import { demoAccounts, demoKeys, randomText } from "../shared/storage.js";
 import { ThreadView } from "../thread/thread_view.js";

@@ -5,7 +5,7 @@ import { decodePoints, drawable, drawStroke, encodePoints } from "./drawing.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 
-/** @import { Client } from "../sdk/index.js" */
+/** @import { Client } from "@timcluster/client" */
 
 const Data = { Text: 1, Stroke: 2 };
 const LINES_MAX = 50;

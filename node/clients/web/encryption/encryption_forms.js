@@ -6,7 +6,7 @@ import { button, element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const DEVICE_NAME = deviceName();
 export const RECOVERY_FIELD = { name: "key", label: t`Recovery key` };

@@ -1,8 +1,8 @@
 // What the page knows about end-to-end encryption: this device's status, and which conversations and contacts use it. No DOM.
 
-import { conversationId } from "../sdk/index.js";
+import { conversationId } from "@timcluster/client";
 
-/** @import { Client, Conversation, ConversationSummary, EncryptionStatus, Identity, Message } from "../sdk/index.js" */
+/** @import { Client, Conversation, ConversationSummary, EncryptionStatus, Identity, Message } from "@timcluster/client" */
 
 export class Keys {
   /** Undefined until it is needed. @type {EncryptionStatus | undefined} */

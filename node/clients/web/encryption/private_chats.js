@@ -7,8 +7,8 @@ import { contactOf, privateAccount, unlisted } from "../conversations/summaries.
 import { CHAT_MESSAGE } from "../thread/thread.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Content, Conversation, ConversationSummary, HistoryMessage } from "../sdk/index.js" */
-/** @import { PrivateContact, PrivateContacts, PrivateMessage } from "../sdk/index.js" */
+/** @import { Content, Conversation, ConversationSummary, HistoryMessage } from "@timcluster/client" */
+/** @import { PrivateContact, PrivateContacts, PrivateMessage } from "@timcluster/client" */
 
 /** More than a device keeps. */
 const ALL_MESSAGES = 1_000_000;

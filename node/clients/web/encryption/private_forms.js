@@ -8,12 +8,12 @@ import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { invitation, select } from "../shared/navigation.js";
 import { NAME_CHARACTERS_MAX } from "../contacts/people.js";
-import { displayAddress } from "../sdk/index.js";
+import { displayAddress } from "@timcluster/client";
 import { contactOf, privateAccount } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const NAME_FIELD = { name: "name", label: t`Name, which only you see`, maxLength: NAME_CHARACTERS_MAX };
 const INVITATION_CHARACTERS_MAX = 4000;

@@ -11,7 +11,7 @@ import { thumbnailOf, voiceMillisOf } from "./media.js";
 import { voicePlayer } from "./voice_player.js";
 
 /** @import { Media } from "./media.js" */
-/** @import { Attachment, Client, Conversation } from "../sdk/index.js" */
+/** @import { Attachment, Client, Conversation } from "@timcluster/client" */
 
 /** The picture types that the server serves inline. SVG is not one, because it can contain scripts. */
 export const PICTURE = /^image\/(png|jpeg|gif|webp|avif|bmp)$/;

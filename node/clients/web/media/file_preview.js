@@ -10,7 +10,7 @@ import { awaitedForMentions } from "../text/mentions.js";
 import { thumbnail, withoutLocation } from "./photos.js";
 
 /** @import { Media } from "./media.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const FILES_MAX = 20;
 

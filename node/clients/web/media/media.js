@@ -1,6 +1,6 @@
 // The fields that make an attachment a voice message, or give it a thumbnail. See docs/clients/media.md. No DOM.
 
-/** @import { Content } from "../sdk/index.js" */
+/** @import { Content } from "@timcluster/client" */
 
 /** @typedef {Pick<Content, "data" | "extend">} Media */
 

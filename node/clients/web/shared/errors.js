@@ -2,7 +2,7 @@
 
 import { toast } from "./dom.js";
 import { language, t } from "./i18n.js";
-import { TimError } from "../sdk/index.js";
+import { TimError } from "@timcluster/client";
 
 /** Keys are a code, a context and a code, or a catalogue code. Other errors show the server's own text. */
 const SENTENCES = new Map([

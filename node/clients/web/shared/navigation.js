@@ -1,6 +1,6 @@
 // The page's location after `#`: the open conversation, or an invitation.
 
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 /** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private" | "code"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;

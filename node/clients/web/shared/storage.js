@@ -1,6 +1,6 @@
 // The page's data in the browser. It never includes a user's password or sent messages. Encryption keys are in IndexedDB.
 
-/** @import { Conversation, DeviceStore } from "../sdk/index.js" */
+/** @import { Conversation, DeviceStore } from "@timcluster/client" */
 /** @import { Item } from "../thread/thread.js" */
 
 /**

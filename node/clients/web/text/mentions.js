@@ -5,7 +5,7 @@ import { awaitedParser, mentionedNames } from "./formatting.js";
 import { t } from "../shared/i18n.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 /** Every page understands both, whatever its language. */
 export const EVERYONE = ["everyone", "所有人"];

@@ -5,7 +5,7 @@ import { t } from "../shared/i18n.js";
 import { candidates, mayMentionEveryone } from "./mentions.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const SUGGESTIONS_MAX = 6;
 const TYPED = /(?<!\w)[@＠]([^\s@＠]{0,64})$/;

@@ -11,7 +11,7 @@ import { isPrivate } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Media } from "../media/media.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 /** @import { Item } from "./thread.js" */
 
 const SMILEY = "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18M8.5 14.5a4.5 4.5 0 0 0 7 0M9 10v0m6 0v0";

@@ -15,7 +15,7 @@ import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
-/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 /** @import { Item } from "./thread.js" */
 
 /**

@@ -1,14 +1,14 @@
 // The part of the SDK's timeline that the page shows, with quotes, pins, receipts and members. No I/O.
 
-import { TimelineState } from "../sdk/timeline_state.js";
+import { TimelineState } from "../../typescript/src/timeline_state.ts";
 
-/** @import { HistoryMessage } from "../sdk/index.js" */
+/** @import { HistoryMessage } from "@timcluster/client" */
 
 /**
  * @typedef {object} Extra
  * @property {boolean} queued Whether a message to a private contact is saved, but not delivered yet.
  * @property {boolean} isExpanded Whether the user has chosen to see all of a long text.
- * @property {import("../sdk/timeline_state.js").Upload & {file: File, abort: AbortController}} upload
+ * @property {import("../../typescript/src/timeline_state.ts").Upload & {file: File, abort: AbortController}} upload
  */
 
 /** @typedef {TimelineState<Extra>["items"][number]} Item */

@@ -13,7 +13,7 @@ import { about } from "../shared/server.js";
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
 /** @import { Host, Row } from "./message_view.js" */
-/** @import { Conversation, ConversationSummary } from "../sdk/index.js" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 /** @import { Item } from "./thread.js" */
 
 const AT_END_PX = 24;

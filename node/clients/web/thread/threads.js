@@ -1,11 +1,11 @@
 // The loaded threads, and the requests that fill them. No DOM.
 
-import { TimError } from "../sdk/index.js";
+import { TimError } from "@timcluster/client";
 import { isLocal, keyOf, SYSTEM } from "../conversations/summaries.js";
 import { Thread } from "./thread.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const PAGE_MESSAGES = 30;
 /** The messages before one that is jumped to. */

@@ -4,7 +4,7 @@ import { t } from "../shared/i18n.js";
 import { keyOf } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 
 const TYPING_MS = 5000;
 

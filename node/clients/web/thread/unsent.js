@@ -3,13 +3,13 @@
 import { describe } from "../shared/errors.js";
 import { excerpt } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
-import { newMessageId, TimError } from "../sdk/index.js";
-import { submit } from "../sdk/submission.js";
+import { newMessageId, TimError } from "@timcluster/client";
+import { submit } from "../../typescript/src/submission.ts";
 import { savedWork } from "../shared/storage.js";
 import { isPrivate } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation } from "../sdk/index.js" */
+/** @import { Conversation } from "@timcluster/client" */
 /** @import { Slot, Work } from "../shared/storage.js" */
 /** @import { Item } from "./thread.js" */
 

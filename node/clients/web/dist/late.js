@@ -1,1 +1,0 @@
-import{attempt as a}from"./errors.js";import{loaded as i}from"./on_demand.js";const u=new Set;function c(r){let t,e;function o(){return e??=i(r()).then(d=>{t=d;for(const f of u)f()}),e}function n(){return e||a(o()),t}return{load:o,get:n,has:()=>t!==void 0}}export{c as late,u as redraws};

@@ -1,1 +1,0 @@
-import{t as e}from"./i18n.js";const r=o=>o.catch(t=>{throw new Error(e`Part of the page could not be loaded. Check your connection and reload.`,{cause:t})}),c=()=>r(import("./panels.js")),p=()=>r(import("./private_forms.js")),a=o=>r(import("./call_view.js")).then(({callsOf:t})=>t(o));export{a as calls,r as loaded,c as panels,p as privateForms};

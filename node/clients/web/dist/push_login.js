@@ -1,1 +1,0 @@
-import{deviceId as i,lastingLogin as t,session as c}from"./storage.js";async function s(){const e=c.get()?void 0:t.get()?.credential,n=e?{"tim.credential":e,"tim.device":i()}:null;await(await caches.open("tim.push")).put(new URL("login",import.meta.url),Response.json(n))}export{s as shareLogin};

@@ -1,0 +1,1 @@
+const m=({first:e,max:n},r,t=Math.random())=>Math.min(e*2**r,n)*(1-t/2),i=(e,n,r=Math.random())=>Math.min(e*2**n,3e4)*(1-r);function a(e){const[,n]=/try again in (\d+) ms/.exec(e)??[];return n===void 0?void 0:Math.min(Number(n),6e4)}export{m as backoffMs,a as retryTimeMs,i as spreadMs};

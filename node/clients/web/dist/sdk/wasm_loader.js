@@ -1,0 +1,1 @@
+const a="node:fs/promises";async function r(){const e=await import("../wasm/e2ee.js"),o=new URL("../wasm/e2ee_bg.wasm",import.meta.url),t=o.protocol==="file:"?await(await import(a)).readFile(o):o;return await e.default({module_or_path:t}),e}export{r as load};

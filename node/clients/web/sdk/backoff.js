@@ -1,1 +1,0 @@
-const a=({first:e,max:n},t,r=Math.random())=>Math.min(e*2**t,n)*(1-r/2),i=(e,n,t=Math.random())=>Math.min(e*2**n,3e4)*(1-t);function o(e){const[,n]=/try again in (\d+) ms/.exec(e)??[];return n===void 0?void 0:Math.min(Number(n),6e4)}export{a as backoffMs,o as retryTimeMs,i as spreadMs};
