@@ -6,16 +6,16 @@
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
+use crate::static_file::{StaticFile, digest};
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock};
 use tim_node_runtime::server_mark;
 use tim_wire::Command;
 
@@ -128,12 +128,11 @@ pub(crate) fn router(branding: &Branding) -> Router<Arc<Edge>> {
 }
 
 fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> MethodRouter<Arc<Edge>> {
-    // Computed at the first request, so that a starting node hashes no file.
-    let cached_tag = Arc::new(OnceLock::<String>::new());
+    let file = Arc::new(StaticFile::new(content_type, content));
     get(
         move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
-            let etag = cached_tag.get_or_init(|| tag(&content));
-            let mut response = answer(content_type, content, etag, &asked);
+            let response = file.respond(&asked).await;
+            let mut response = (HEADERS, response).into_response();
             let data_centers = edge.runtime.data_centers.iter();
             let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
             let urls = members.map(|member| member.client_url);
@@ -193,31 +192,6 @@ fn policy_with(urls: impl Iterator<Item = String>, mailboxes: &str) -> HeaderVal
         .replace("img-src 'self'", &format!("img-src 'self'{http}"))
         .replace("media-src 'self'", &format!("media-src 'self'{http}"));
     HeaderValue::try_from(policy).unwrap_or(HeaderValue::from_static(POLICY))
-}
-
-/// Returns a file's `ETag`.
-fn tag(content: &[u8]) -> String {
-    format!("\"{}\"", digest(content))
-}
-
-fn digest(content: &[u8]) -> String {
-    let digest = Sha256::digest(content);
-    digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn answer(content_type: &'static str, content: Bytes, tag: &str, asked: &HeaderMap) -> Response {
-    let known = asked.get_all(header::IF_NONE_MATCH).iter();
-    let has_it = known
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .map(|known| known.trim().trim_start_matches("W/"))
-        .any(|known| known == tag || known == "*");
-    let entity = [(header::ETAG, tag)];
-    if has_it {
-        return (StatusCode::NOT_MODIFIED, HEADERS, entity).into_response();
-    }
-    let kind = [(header::CONTENT_TYPE, content_type)];
-    (HEADERS, entity, kind, content).into_response()
 }
 
 #[cfg(test)]

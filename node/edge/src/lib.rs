@@ -23,6 +23,7 @@ mod request_share;
 mod route;
 mod session;
 mod small_readers;
+mod static_file;
 mod transient_queue;
 mod unread;
 mod upgrade;

@@ -1,13 +1,20 @@
 //! The routes of the chat page: its files, their content security policy, and disabling the page.
 
+#![allow(clippy::unwrap_used, reason = "tests")]
+
 use crate::support;
 use crate::support::{TestCluster, http};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The files that a browser needs to show the chats, without compression.
-const START_BYTES_MAX: usize = 210_000;
-/// What it has loaded once logged in, before any feature is used: those, the panels and the translation.
-const LOGGED_IN_BYTES_MAX: usize = 280_000;
+/// The stages of start-up, each with the first file that it adds, and the uncompressed bytes that 0.4.0 had loaded by its end.
+/// The first shows the chats. The others follow without a user's action.
+const STAGES: [(&str, usize); 3] = [
+    ("/chat", 204_105),
+    ("/chat/parts/panels-", 238_322),
+    ("/chat/parts/zh-", 270_653),
+];
+/// Start-up takes at most 15 requests, of which two are for `/chat/about`.
+const START_FILES_MAX: usize = 13;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
     headers["content-security-policy"].split("; ").collect()
@@ -46,10 +53,14 @@ type Loads = (usize, Vec<String>);
 
 fn assert_within_budgets(files: &BTreeMap<String, Loads>) {
     let mut loaded: BTreeSet<&str> = BTreeSet::new();
-    for (mut wanted, bytes_max) in [
-        (vec!["/chat"], START_BYTES_MAX),
-        (vec!["/chat/panels.js", "/chat/zh.js"], LOGGED_IN_BYTES_MAX),
-    ] {
+    for (prefix, released_bytes) in STAGES {
+        let mut wanted = vec![
+            files
+                .keys()
+                .find(|path| path.starts_with(prefix))
+                .unwrap()
+                .as_str(),
+        ];
         assert!(wanted.iter().all(|path| !loaded.contains(path)), "{loaded:?}");
         while let Some(path) = wanted.pop() {
             if loaded.insert(path) {
@@ -57,9 +68,10 @@ fn assert_within_budgets(files: &BTreeMap<String, Loads>) {
             }
         }
         let total: usize = loaded.iter().map(|path| files[*path].0).sum();
-        assert!(total < bytes_max, "{total} bytes: {loaded:?}");
-        assert!(loaded.contains("/chat/sdk/wire.js"), "{loaded:?}");
+        assert!(total <= released_bytes * 5 / 4, "{total} bytes: {loaded:?}");
     }
+    assert!(loaded.iter().any(|path| path.contains("/chunk-")), "{loaded:?}");
+    assert!(loaded.len() <= START_FILES_MAX, "{loaded:?}");
 }
 
 #[tim_macros::scenario]
@@ -68,7 +80,7 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
     let port = cluster.port(0);
     let (_, start) = http::get(port, "/").await.unwrap();
     assert!(start.contains("href=\"chat\""), "{start}");
-    let mut wanted = vec!["/chat".to_owned()];
+    let mut wanted = Vec::from(["/chat", "/chat/sdk/index.js", "/chat/sdk/calls.js"].map(str::to_owned));
     let mut files: BTreeMap<String, Loads> = BTreeMap::new();
     while let Some(path) = wanted.pop() {
         if files.contains_key(&path) {
@@ -126,6 +138,9 @@ async fn page_and_linked_files_have_type_policy_and_etag() {
         files.insert(path, (text.len(), needed.collect()));
     }
     assert_within_budgets(&files);
+    let gzip = [("Accept-Encoding", "gzip")];
+    let compressed = http::exchange(port, "GET", "/chat", &gzip).await.unwrap();
+    assert_eq!(compressed.headers["content-encoding"], "gzip");
 }
 
 #[tim_macros::scenario]
