@@ -8,19 +8,25 @@ type Rgb = [u8; 3];
 /// The lowest and the highest relative luminance.
 type Range = (f64, f64);
 
-/// Each variable with its range in the light and in the dark theme.
-const VARIABLES: [(&str, Range, Range); 5] = [
-    ("accent", (0.0, 0.11), (0.47, 1.0)),
-    ("fill", (0.0, 0.135), (0.14, 0.14)),
-    ("bubble", (0.0, 0.135), (0.1, 0.1)),
-    ("deep", (0.0, 0.07), (0.06, 0.06)),
-    ("selected", (0.83, 0.83), (0.03, 0.03)),
+/// Moves a colour into a range.
+type Adjust = fn(Rgb, Range) -> Rgb;
+
+/// The light theme's range of a ground for white text.
+const FILL: Range = (0.0, 0.135);
+
+/// Each variable with its adjustment and range in the light theme, and its range in the dark theme.
+const VARIABLES: [(&str, Adjust, Range, Range); 5] = [
+    ("accent", within, (0.0, 0.11), (0.47, 1.0)),
+    ("fill", within, FILL, (0.14, 0.14)),
+    ("bubble", within, FILL, (0.1, 0.1)),
+    ("deep", within, (0.0, 0.07), (0.06, 0.06)),
+    ("selected", tint, (0.83, 1.0), (0.03, 0.03)),
 ];
 
 /// Returns a CSS rule that sets the variables.
 pub(super) fn rule([light, dark]: [Rgb; 2]) -> String {
-    let declarations = VARIABLES.map(|(name, in_light, in_dark)| {
-        let (light, dark) = (hex(within(light, in_light)), hex(within(dark, in_dark)));
+    let declarations = VARIABLES.map(|(name, adjust, in_light, in_dark)| {
+        let (light, dark) = (hex(adjust(light, in_light)), hex(within(dark, in_dark)));
         format!("--{name}:light-dark({light},{dark})")
     });
     format!(":root{{{}}}\n", declarations.join(";"))
@@ -39,6 +45,16 @@ fn within(color: Rgb, (lowest, highest): Range) -> Rgb {
     let scaled = light.map(|channel| channel * factor);
     let white = (target - luminance(scaled)) / (1.0 - luminance(scaled)).max(f64::EPSILON);
     scaled.map(|channel| from_linear(channel + (1.0 - channel) * white))
+}
+
+/// Thins the fill with white, as a translucent layer would. Brightening a dark colour that far would make it neon.
+fn tint(color: Rgb, (lowest, _): Range) -> Rgb {
+    let fill = within(color, FILL);
+    let thinned = |percent: u16| fill.map(|channel| 255 - (u16::from(255 - channel) * percent / 100) as u8);
+    let mut tints = (0..=20).rev().map(thinned);
+    tints
+        .find(|tint| luminance(tint.map(to_linear)) >= lowest)
+        .unwrap_or([255; 3])
 }
 
 fn luminance([red, green, blue]: [f64; 3]) -> f64 {
@@ -81,8 +97,8 @@ mod tests {
         for number in 0..16 * 16 * 16_u32 {
             let color = [number >> 8, (number >> 4) & 15, number & 15].map(|digit| (digit * 17) as u8);
             for (colors, (ground, quiet)) in [
-                (VARIABLES.map(|(_, range, _)| within(color, range)), light),
-                (VARIABLES.map(|(_, _, range)| within(color, range)), dark),
+                (VARIABLES.map(|(_, adjust, range, _)| adjust(color, range)), light),
+                (VARIABLES.map(|(.., range)| within(color, range)), dark),
             ] {
                 let [accent, fill, bubble, deep, selected] = colors;
                 for (text, behind) in [
@@ -96,6 +112,18 @@ mod tests {
                     assert!(contrast(text, behind) >= 4.5, "{color:?}: {text:?} on {behind:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn selection_is_a_pale_tint() {
+        for accent in [[0x0b, 0x7a, 0x5c], [0x00, 0xff, 0x00], [0xee, 0xff, 0x00]] {
+            let [.., (_, adjust, range, _)] = VARIABLES;
+            let [red, green, blue] = adjust(accent, range);
+            assert!(
+                green >= red.max(blue) && (8..=40).contains(&(green - red.min(blue))),
+                "{accent:?}"
+            );
         }
     }
 
