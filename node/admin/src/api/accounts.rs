@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
-use crate::access::{Admin, Caller, Operate, Read};
+use crate::access::{Actor, Admin, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -210,6 +210,26 @@ pub(super) async fn profile(
 ) -> Result<Json<Profile>, Problem> {
     let account = operations::account("account", &account)?;
     let work = operations::profile(&caller.service, &account);
+    let profile = caller.read("read_profile", work).await?;
+    Ok(Json(profile.into()))
+}
+
+/// Returns a profile that an account's session could read.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/profiles/{peer}", tag = "accounts",
+    operation_id = "readProfileAsAccount", params(("account" = String, Path, description = "Account ID of the reader."), ("peer" = String, Path, description = "Account ID of the profile.")),
+    responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
+pub(super) async fn peer_profile(
+    Actor { caller, principal }: Actor<Read>,
+    Path((_, peer)): Path<(String, String)>,
+) -> Result<Json<Profile>, Problem> {
+    let (service, peer) = (&caller.service, operations::account("peer", &peer)?);
+    let work = async {
+        let visible = service
+            .access
+            .accounts_for(&principal.account, vec![peer])
+            .await?;
+        operations::profile(service, visible.first().ok_or_else(Problem::no_such_account)?).await
+    };
     let profile = caller.read("read_profile", work).await?;
     Ok(Json(profile.into()))
 }

@@ -4,7 +4,7 @@
 use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
-use crate::access::{Caller, Concerned, Operate, Read};
+use crate::access::{Actor, Caller, Concerned, Operate, Read};
 use crate::operations::rooms::{self, About};
 use crate::problem::Problem;
 use axum::Json;
@@ -269,6 +269,21 @@ pub(super) async fn members(
 ) -> Result<Json<Accounts>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = rooms::members(&caller.service, &room);
+    let members = caller.read("list_room_members", work).await?;
+    accounts(&caller.visible(members).await?, page)
+}
+
+/// Lists the members of a room that an account is in.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/members", tag = "rooms",
+    operation_id = "listRoomMembersAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), Page),
+    responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
+pub(super) async fn fellow_members(
+    Actor { caller, principal }: Actor<Read>,
+    Path((_, room)): Path<(String, String)>,
+    Params(page): Params<Page>,
+) -> Result<Json<Accounts>, Problem> {
+    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let work = async { Ok(caller.service.access.members(&room, &principal.account).await?) };
     let members = caller.read("list_room_members", work).await?;
     accounts(&caller.visible(members).await?, page)
 }

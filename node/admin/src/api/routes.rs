@@ -40,6 +40,7 @@ routes! {
     accounts::bind_name:                Admin,   OwnTenant, NoBots;
     accounts::set_password:             Admin,   OwnTenant, NoBots;
     accounts::profile:                  Read,    OwnTenant, NoBots;
+    accounts::peer_profile:             Read,    OwnTenant, BotAccounts;
     accounts::change_profile:           Operate, OwnTenant, NoBots;
     accounts::make_token:               Admin,   OwnTenant, NoBots;
     deletions::delete:                  Admin,   OwnTenant, NoBots;
@@ -79,6 +80,7 @@ routes! {
     rooms::find:                        Read,    OwnTenant, NoBots;
     rooms::change:                      Operate, OwnTenant, NoBots;
     rooms::cancel:                      Operate, OwnTenant, NoBots;
+    rooms::fellow_members:              Read,    OwnTenant, BotAccounts;
     rooms::members:                     Read,    OwnTenant, NoBots;
     rooms::pull:                        Operate, OwnTenant, NoBots;
     rooms::kick:                        Operate, OwnTenant, NoBots;

@@ -182,7 +182,8 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
     let history = format!("rooms/{room}/history");
     let question = format!("{history}/{}", question["number"]);
     let attachment = format!("{question}/attachment");
-    for path in [&history, &attachment] {
+    let members = format!("rooms/{room}/members");
+    for path in [&history, &attachment, &members] {
         assert!(bot.status(&it, "GET", path).await >= 400, "{path}");
     }
     let (_, list) = bot.call(&it, "POST", "conversations", json!({})).await;
@@ -191,6 +192,15 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
     let (_, download) = bot.call(&it, "GET", &attachment, Value::Null).await;
     let downloaded = http::get(port, &text(&download["path"])).await.unwrap();
     assert_eq!(downloaded, (200, "hi".to_owned()));
+    let (_, members) = bot.call(&it, "GET", &members, Value::Null).await;
+    assert!(members["accounts"].as_array().unwrap().contains(&json!(alice)));
+    let (name, path) = (json!({"nickname": "Alice"}), format!("/accounts/{alice}/profile"));
+    done(&it, "PATCH", &path, name).await;
+    let path = format!("profiles/{alice}");
+    assert_eq!(
+        bot.call(&it, "GET", &path, Value::Null).await.1["nickname"],
+        "Alice"
+    );
 
     bot.befriend(&it, &alice).await;
     let greeting = post(&it, &alice, json!({"id": 2, "peer": bot.id, "text": "hello"})).await;
@@ -237,7 +247,8 @@ async fn bot_account_reaches_only_the_listed_routes() {
     }
     further.sort_unstable();
     let documented = "acceptInvitation addToRoster declineInvitation deleteMessage leaveRoom listConversations \
-        readAttachment readHistory readRoomAttachmentAsMember readRoomHistoryAsMember removeFromRoster revokeRoomMessage";
+        listRoomMembersAsMember readAttachment readHistory readProfileAsAccount \
+        readRoomAttachmentAsMember readRoomHistoryAsMember removeFromRoster revokeRoomMessage";
     assert_eq!(further.join(" "), documented);
 }
 
