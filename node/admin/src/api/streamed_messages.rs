@@ -49,6 +49,9 @@ pub(super) struct StreamTarget {
     mentions: Option<String>,
     /// ID of a completed upload for the same conversation.
     attachment: Option<String>,
+    /// Stores the text without its leading white space. A writer that has no text yet can then send spaces, which show the
+    /// message as growing and restart the idle timeout.
+    trim_start: Option<bool>,
 }
 
 /// The stored message.
@@ -93,7 +96,12 @@ impl StreamTarget {
             attachment: self.attachment,
         };
         let extend = references.added_to(extend.unwrap_or_default())?;
-        Ok(Start { chat, id, extend })
+        Ok(Start {
+            chat,
+            id,
+            extend,
+            trim_start: self.trim_start.unwrap_or(false),
+        })
     }
 }
 

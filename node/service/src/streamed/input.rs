@@ -17,6 +17,8 @@ pub struct Start {
     /// The `id` of the stored message. It is not 0.
     pub id: i64,
     pub extend: Option<BTreeMap<String, String>>,
+    /// Whether the stored message omits the white space at the start of the text.
+    pub trim_start: bool,
 }
 
 pub fn message_id(request: &TimRequest) -> Result<i64, Error> {
@@ -26,7 +28,12 @@ pub fn message_id(request: &TimRequest) -> Result<i64, Error> {
 
 pub fn start(ids: &IdScheme, id: i64, request: TimRequest) -> Result<Start, Error> {
     let (chat, extend) = (chat(ids, &request)?, request.extend);
-    Ok(Start { chat, id, extend })
+    Ok(Start {
+        chat,
+        id,
+        extend,
+        trim_start: false,
+    })
 }
 
 /// Returns the offset and the text of an `appendMessage` request.

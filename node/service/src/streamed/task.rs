@@ -52,6 +52,11 @@ impl Task {
             () = Box::pin(self.moderate()) => self.shared.until_ended().await,
         };
         let text = self.shared.update(|stream, _, _| stream.text().to_owned());
+        let text = if self.start.trim_start {
+            text.trim_start()
+        } else {
+            text.as_str()
+        };
         let (is_finished, interrupted) = (
             ending == Ending::Finished,
             self.shared.error(Rejection::Ended(ending)),
@@ -64,7 +69,7 @@ impl Task {
             Err(interrupted.clone())
         } else {
             let detail = "storing the streamed message timed out; check the history before sending it again";
-            let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(&text, !is_finished))).await;
+            let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(text, !is_finished))).await;
             stored.unwrap_or_else(|_| Err(Error::overloaded(detail)))
         };
         self.shared.close(stored.is_ok());

@@ -143,13 +143,17 @@ impl Scene {
         assert_eq!(sees(&mut self.bob, id, 0, text).await, self.alice_id);
     }
 
-    async fn post(&mut self, id: i64, (chunk, text): (&[u8], &str)) -> TcpStream {
+    async fn post(&mut self, id: i64, first: (&[u8], &str)) -> TcpStream {
+        self.post_with("", id, first).await
+    }
+
+    async fn post_with(&mut self, query: &str, id: i64, (chunk, text): (&[u8], &str)) -> TcpStream {
         let mut socket = TcpStream::connect(("127.0.0.1", self.admin.cluster.nodes[0].admin_port))
             .await
             .unwrap();
         socket.set_nodelay(true).unwrap();
         let head = format!(
-            "POST /api/v1/accounts/{}/streamed-messages?peer={}&id={id} HTTP/1.1\r\nHost: localhost\r\n\
+            "POST /api/v1/accounts/{}/streamed-messages?peer={}&id={id}{query} HTTP/1.1\r\nHost: localhost\r\n\
              Authorization: Bearer {}\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n",
             self.alice_id, self.bob_id, self.token
         );
@@ -224,6 +228,13 @@ impl Scene {
             )),
             "{response}"
         );
+
+        for (query, id, stored) in [("", 601, " a b "), ("&trimStart=true", 602, "a b ")] {
+            let mut socket = self.post_with(query, id, (b" ", " ")).await;
+            send_chunk(&mut socket, b"a b ").await;
+            end_body(socket).await;
+            receives(&mut self.bob, id, stored, false).await;
+        }
 
         drop(self.post(7, (b"broken", "broken")).await);
         receives(&mut self.bob, 7, "broken", true).await;
