@@ -1,6 +1,5 @@
 """Accepts friends and invitations, and streams answers to direct messages and mentions. See docs/how-to/bots.md."""
 
-import hashlib
 import hmac
 import json
 import os
@@ -13,7 +12,6 @@ from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
 
 API, TOKEN, SECRET = os.environ.get("BOT_API", "http://127.0.0.1:5082"), os.environ["BOT_TOKEN"], os.environ["BOT_SECRET"]
-Answer = Callable[[Any], Iterable[str]]
 
 
 def call(method: str, path: str, body: Iterable[bytes] | None = None) -> Any:
@@ -21,7 +19,7 @@ def call(method: str, path: str, body: Iterable[bytes] | None = None) -> Any:
     return json.loads(urlopen(request, timeout=60).read() or "null")
 
 
-def handle(account: str, event: Any, answer: Answer) -> None:
+def handle(account: str, event: Any, answer: Callable[[Any], Iterable[str]]) -> None:
     if event["type"] == "friend.requested":
         call("PUT", f"roster/{quote(event['by'], safe='')}")
     if event["type"] == "room.invited":
@@ -30,21 +28,23 @@ def handle(account: str, event: Any, answer: Answer) -> None:
     is_addressed = "to" in message or account in content.get("extend", {}).get("tim.mentions", "").split(",")
     if content.get("dataString") and is_addressed and not message.get("bot"):  # Two bots would never stop.
         target = {"room": message["room"]} if "room" in message else {"peer": message["from"]}
-        # An event can arrive twice, and an ID is stored only once.
-        query = urlencode({**target, "id": int(event["id"][-15:], 16) + 1, "replyTo": message["mid"]})
-        call("POST", f"streamed-messages?{query}", (piece.encode() for piece in answer(message)))
+        key = int(event["id"][-15:], 16) + 1  # An event can arrive twice, and an ID is stored only once.
+        query = urlencode({**target, "id": key, "replyTo": message["mid"], "trimStart": "true"})
+        try:
+            call("POST", f"streamed-messages?{query}", (piece.encode() for piece in answer(message)))
+        except OSError as error:  # A reader's Stop also breaks the connection. The text so far is stored as incomplete.
+            print(f"the answer was stopped or has failed: {error}", flush=True)
 
 
-def serve(answer: Answer) -> None:
+def serve(answer: Callable[[Any], Iterable[str]]) -> None:
     class Webhook(BaseHTTPRequestHandler):
         timeout = 10
 
         def do_POST(self) -> None:
-            length, sent = self.headers.get("Content-Length", ""), self.headers.get("Tim-Timestamp", "")
+            length, sent, signature = (self.headers.get(n, "") for n in ("Content-Length", "Tim-Timestamp", "Tim-Signature"))
             body = self.rfile.read(min(int(length), 64 << 20) if length.isdecimal() else 0)
-            wanted = "v1=" + hmac.new(SECRET.encode(), sent.encode() + b"." + body, hashlib.sha256).hexdigest()
-            is_signed = hmac.compare_digest(wanted.encode(), self.headers.get("Tim-Signature", "").encode())
-            if not is_signed or abs(time.time() - int(sent)) > 300:
+            wanted = "v1=" + hmac.new(SECRET.encode(), sent.encode() + b"." + body, "sha256").hexdigest()
+            if not hmac.compare_digest(wanted.encode(), signature.encode()) or abs(time.time() - int(sent)) > 300:
                 return self.send_error(401)
             for event in (batch := json.loads(body))["events"]:  # In threads, because the node waits only five seconds.
                 threading.Thread(target=handle, args=(batch["account"], event, answer)).start()

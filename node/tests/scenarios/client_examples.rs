@@ -17,7 +17,7 @@ use support::raw::Raw;
 use support::receiver::Receiver;
 use tim_wire::Encoding;
 use tim_wire::extension::event::PIECE;
-use tim_wire::extension::message::REPLY_TO;
+use tim_wire::extension::message::{INCOMPLETE, REPLY_TO};
 use tim_wire::structs::business;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -334,6 +334,9 @@ async fn python_assistant_answers_a_mention_with_context_and_ignores_bots() {
     let (alice, other) = (it.register("alice").await, other["account"].as_str().unwrap());
     let mut session = Raw::online(it.cluster.port(0), "alice", None, Encoding::Json).await;
     let room = session.new_room(PRIVATE, &[bot.as_str(), other]).await;
+    let profile = format!("/accounts/{alice}/profile");
+    it.api("PATCH", &profile, json!({"nickname": "Alice"})).await;
+    post(&it, &bot, json!({"id": 1, "room": room, "text": "Hello"})).await;
 
     post(
         &it,
@@ -365,7 +368,41 @@ async fn python_assistant_answers_a_mention_with_context_and_ignores_bots() {
         json!([request["model"], request["stream"]]),
         json!(["mock", true])
     );
-    let turn = |text: &str| json!({"role": "user", "content": format!("{alice}: {text}")});
-    let turns = request["messages"].as_array().unwrap();
-    assert_eq!(turns[1..], [turn("Lunch is at noon"), turn("When?")]);
+    assert_eq!(requests[0].headers["user-agent"], "timcluster-assistant");
+    let turn = json!({"role": "user", "content": "Alice: Lunch is at noon\n\nAlice: When?"});
+    assert_eq!(request["messages"].as_array().unwrap()[1..], [turn]);
+}
+
+#[tokio::test]
+#[ignore = "needs Python; run by e2e/test-all.sh processes"]
+async fn python_assistant_shows_and_logs_each_failure_of_the_model() {
+    const HALF: &str = r#"data: {"choices": [{"delta": {"content": "Half"}}]}"#;
+    const CUT: &str = r#"data: {"choices": [{"delta": {"content": "Cut"}, "finish_reason": "length"}]}"#;
+    const SORRY: &str = "Sorry, I could not get an answer from the model. Please try again later.";
+    let (it, model) = (Administered::start(1, "").await, Receiver::start().await);
+    let url = format!("http://127.0.0.1:{}/v1", model.port);
+    let (mut example, bot, _) = start_bot(&it, "assistant.py", &url).await;
+    it.register("alice").await;
+    let mut session = Raw::online(it.cluster.port(0), "alice", None, Encoding::Json).await;
+    session.add_friend(&bot).await;
+    session.notice(business::FRIEND).await;
+    for (status, body, shown, cause) in [
+        (200, HALF, "Half", "without [DONE]"),
+        (200, CUT, "Cut", "length"),
+        (200, "data: [DONE]", SORRY, "empty"),
+        (429, "quota used up", SORRY, "quota used up"),
+    ] {
+        model.answers(status);
+        model.says(body.as_bytes());
+        session.say(&bot, cause).await;
+        let answer = session.skip_to_text(shown).await;
+        assert_eq!(
+            answer.extend.unwrap().contains_key(INCOMPLETE),
+            shown != SORRY,
+            "{body}"
+        );
+        let line = example.line("the ").await.unwrap();
+        assert!(line.contains(cause), "{line}");
+    }
+    assert!(session.event(PIECE).await.text.unwrap().starts_with(' '));
 }
