@@ -29,6 +29,8 @@ test("a branded page opens on the login form, stays readable, and is a web app",
   expect(await page.evaluate(async () => (await navigator.serviceWorker.ready).scope)).toBe(url);
 
   await register(tab, "alice");
+  await tab.shows("#brand", NAME);
+  await expect(tab.at("#brand img")).toHaveJSProperty("src", `${cluster.url}chat/logo`);
   await choose(tab, "Notes to self");
   await say(tab, "a `note`");
   await hasReceipt(tab, "note", /./);

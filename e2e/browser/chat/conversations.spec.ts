@@ -174,7 +174,7 @@ test("users' text never becomes markup, and only web addresses become links", as
   await watch(bob, await openStream(mallory));
   await push(mallory, bob, hostile);
   for (const tab of [mallory, bob]) {
-    expect(await tab.at("main img, b, body script").count()).toBe(0);
+    expect(await tab.at("main img:not(#brand > img), b, body script").count()).toBe(0);
     expect(await tab.page.title()).not.toBe("owned");
     tab.verify();
   }

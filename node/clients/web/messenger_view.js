@@ -2,7 +2,7 @@
 
 import { isLocal, isPrivate, keyOf, SYSTEM } from "./conversations/summaries.js";
 import { showMenu } from "./shared/dialogs.js";
-import { announce, byId, drawAvatar, input, keepFocus, setText, template, toast } from "./shared/dom.js";
+import { announce, byId, drawAvatar, element, find, input, keepFocus, setText, template, toast } from "./shared/dom.js";
 import { attempt } from "./shared/errors.js";
 import { excerpt } from "./shared/format.js";
 import { t } from "./shared/i18n.js";
@@ -45,6 +45,8 @@ function stateText(chat, { conversation, contact, members }) {
  */
 export function messengerView(chat, login, signal, network) {
   byId("view").replaceChildren(template("messenger"));
+  const logo = find(byId("masthead"), "img", HTMLElement).cloneNode();
+  byId("brand").append(logo, element("span", { className: "name" }, pageName()));
   const drawList = listView(chat);
   /** @type {{conversation: Conversation, view: ThreadView, wasListed?: boolean} | undefined} */
   let open;
