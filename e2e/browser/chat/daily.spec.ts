@@ -144,10 +144,26 @@ const paste = (tab: Tab, text: string) =>
     return field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, cancelable: true }));
   }, text);
 
+/** Returns whether the page has left the drop to the browser. */
+const drop = (tab: Tab, selector: string) =>
+  tab.at(selector).evaluate((target) => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File(["milk"], "list.txt"));
+    const fire = (type: string) =>
+      target.dispatchEvent(new DragEvent(type, { dataTransfer, bubbles: true, cancelable: true }));
+    return fire("dragover") || fire("drop");
+  });
+
 test("a file is previewed first, a photo loses its location, and text is pasted as text", async ({ open, logIn }) => {
   const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
   const { room } = await invite(bob, alice, "the team");
+  expect(await drop(alice, "#lists")).toBe(false);
   await choose(alice, "the team");
+  for (const target of ["#peer", "#lists", ".scroller"]) {
+    expect(await drop(alice, target)).toBe(false);
+    await expect(alice.at(".previews")).toContainText("list.txt");
+    await pick(alice, "Cancel");
+  }
   expect(await paste(alice, "1\t2")).toBe(true);
   expect(await paste(alice, "")).toBe(false);
   await alice.shows(".previews", "image.png");

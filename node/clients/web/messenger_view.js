@@ -190,6 +190,19 @@ export function messengerView(chat, login, signal, network) {
   });
   byId("back").addEventListener("click", () => select());
   byId("details").addEventListener("keydown", ({ key }) => key === "Escape" && toggleDetails());
+  // The browser would open a file that is dropped beside the thread, in place of the page.
+  /** @param {DragEvent} event */
+  const isStrayFile = ({ dataTransfer, defaultPrevented, target }) =>
+    dataTransfer?.types.includes("Files") && !defaultPrevented && !(target instanceof HTMLInputElement && target.files);
+  /** @param {DragEvent} event */
+  function dropped(event) {
+    if (!isStrayFile(event)) return;
+    event.preventDefault();
+    if (!open) toast(t`Select a chat to start messaging.`);
+    else if (!document.querySelector("dialog:modal")) open.view.dropped(event);
+  }
+  addEventListener("dragover", (event) => isStrayFile(event) && event.preventDefault(), { signal });
+  addEventListener("drop", dropped, { signal });
   addEventListener("hashchange", navigate, { signal });
   addEventListener("beforeunload", (event) => chat.unsent.isSending && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });

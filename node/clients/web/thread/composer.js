@@ -185,12 +185,14 @@ export function composer(root, chat, conversation, sent) {
     (event) => event.clipboardData && offerFiles(event, pastedFiles(event.clipboardData)),
   );
   root.addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
-  root.addEventListener("drop", (event) => offerFiles(event, [...(event.dataTransfer?.files ?? [])]));
+  /** @param {DragEvent} event */
+  const dropped = (event) => offerFiles(event, [...(event.dataTransfer?.files ?? [])]);
+  root.addEventListener("drop", dropped);
   field.after(
     tool(SMILEY, t`Emoji`, () => chooseEmoji(insert)),
     voice,
   );
   fill(thread.draft);
 
-  return { form, field, draw, setTarget, dropTarget: () => target && setTarget(undefined) };
+  return { form, field, draw, dropped, setTarget, dropTarget: () => target && setTarget(undefined) };
 }

@@ -166,6 +166,11 @@ export class ThreadView {
     return this.#composer.field;
   }
 
+  /** @param {DragEvent} event */
+  dropped(event) {
+    this.#composer.dropped(event);
+  }
+
   draw() {
     const summary = this.#chat.summary(this.#conversation);
     if (this.#rewinds !== this.#thread.rewinds) this.#startOver();
