@@ -291,6 +291,67 @@ test("an owner invites, shares and revokes a link, removes a reaction and announ
   await expect(carol.at(".row .avatar img")).toHaveJSProperty("naturalWidth", 96);
 });
 
+const setHidden = (tab: Tab, value: boolean) =>
+  tab.page.evaluate((value) => {
+    Object.defineProperty(document, "hidden", { value, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, value);
+
+/** Runs in the page. The headless shell can neither display a notification nor play a sound, so both are recorded. */
+function recordAlerts() {
+  const alerts = { shown: [] as Recorded[], sounds: 0 };
+  class Recorded {
+    text: string;
+    onclick?: () => void;
+    constructor(title: string, { body }: NotificationOptions) {
+      this.text = `${title}: ${body}`;
+      alerts.shown.push(this);
+    }
+    close() {
+      this.text = "closed";
+    }
+  }
+  Object.assign(Recorded, { permission: "granted", requestPermission: async () => "granted" });
+  Object.assign(window, { Notification: Recorded });
+  const { start } = AudioScheduledSourceNode.prototype;
+  AudioScheduledSourceNode.prototype.start = function () {
+    alerts.sounds++;
+    start.call(this);
+  };
+  // Each sound ends the pause that follows it.
+  performance.now = () => alerts.sounds * 60_000;
+  return alerts;
+}
+
+test("without Web Push, a hidden page notifies of messages that are not muted", async ({ open, logIn }) => {
+  const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
+  const { room, me } = await invite(bob, alice, "the team");
+  const alerts = await alice.page.evaluateHandle(recordAlerts);
+  const shown = () => alerts.evaluate(({ shown }) => shown.map(({ text }) => text));
+  await press(alice, "Account and settings");
+  for (const name of ["Notifications", "Sound"]) await alice.page.getByRole("switch", { name }).click();
+  await pick(alice, "Close");
+  await bob.addFriend(me);
+  await press(alice, "Accept bob");
+  await choose(alice, "the team");
+  await bob.send({ room }, "while she looks");
+  await receives(alice, "while she looks");
+  await toggle(alice, "Mute notifications");
+  await alice.page.getByRole("img", { name: "Muted" }).waitFor();
+
+  await setHidden(alice, true);
+  await bob.send({ room }, "muted");
+  const { mid } = await bob.send({ room }, { text: "look", mentions: [me] });
+  await expect.poll(shown).toEqual(["bob · the team: look"]);
+  await bob.revoke({ room }, mid);
+  await bob.send({ account: me }, "lunch?");
+  await expect.poll(shown).toEqual(["closed", "bob: lunch?"]);
+  // The switch has played the first one.
+  expect(await alerts.evaluate(({ sounds }) => sounds)).toBe(3);
+  await alerts.evaluate(({ shown }) => shown[1].onclick?.());
+  await alice.shows("#peer", "bob");
+});
+
 test("over 100 unread messages, and those that arrive in a hidden tab, stay unread until seen", async ({
   open,
   logIn,
@@ -307,15 +368,10 @@ test("over 100 unread messages, and those that arrive in a hidden tab, stay unre
   }).toPass({ intervals: [100], timeout: 150_000 });
   await expect(alice.at(".text")).toHaveText(numbered(130));
 
-  const setHidden = (value: boolean) =>
-    alice.page.evaluate((value) => {
-      Object.defineProperty(document, "hidden", { value, configurable: true });
-      document.dispatchEvent(new Event("visibilitychange"));
-    }, value);
-  await setHidden(true);
+  await setHidden(alice, true);
   const later = await Promise.all(numbered(40).map((text) => bob.send({ room }, `later ${text}`)));
   await alice.shows(".badge", "40");
-  await setHidden(false);
+  await setHidden(alice, false);
   await expect(message(alice, "later message 1.").locator(".divider")).toBeInViewport();
   await expect.poll(() => unread(alice)).toBeLessThan(40);
   expect((await bob.receipts({ room })).get(me)).toBeLessThan(later[20].mid);

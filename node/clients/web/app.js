@@ -3,6 +3,7 @@
 import { announce, byId, setText, toast } from "./shared/dom.js";
 import { attempt, describe } from "./shared/errors.js";
 import { t, translateDocument } from "./shared/i18n.js";
+import { alertWhileAway } from "./account/alerts.js";
 import { createChat, loginView, savedLogin, stayLoggedIn } from "./account/login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
@@ -82,6 +83,7 @@ function showMessenger(chat, name) {
   const signal = switchTo("messenger");
   let isLoggingOut = false;
   showConnection(client.state ?? "connecting");
+  alertWhileAway(chat, client);
   chat.unsent.restore();
   chat.watchers.add(() => setBusy(name, chat.unsent.isUploading || chat.inCall));
   // Reconnecting would take the connection back.

@@ -16,7 +16,7 @@ import { Typing } from "./thread/typing.js";
 import { Unsent } from "./thread/unsent.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
-/** @import { Client, Conversation, ConversationSummary, Events, Notice } from "@timcluster/client" */
+/** @import { Client, Conversation, ConversationSummary, Events, Message, Notice } from "@timcluster/client" */
 /** @import { Item } from "./thread/thread.js" */
 
 /** A stream can have 100 pieces a second, and an account 100 streams. */
@@ -39,6 +39,8 @@ export class Chat {
     /** @param {string} _text */
     message: (_text) => {},
   };
+  /** For a user who is not looking. @type {(news: {conversation: Conversation, mid?: number, title: string, text: string}) => void} */
+  alert = () => {};
   /** Called after `on.change`. @type {Set<() => void>} */
   watchers = new Set();
   /** The friends and rooms that the list omits. Undefined until they are needed. @type {ConversationSummary[] | undefined} */
@@ -299,6 +301,23 @@ export class Chat {
     return preview && this.threads.loaded(conversation)?.find(preview.mid);
   }
 
+  /**
+   * Notifies the user of a message or a request, unless its conversation is muted.
+   * @param {Pick<Message, "conversation" | "from"> & Partial<Message>} message
+   */
+  async announce(message) {
+    const { conversation, from, mid, extend } = message;
+    // Offline messages can arrive before the list, which has the mutes.
+    await Promise.all([this.people.load(from), this.synced || this.client.syncConversations().catch(() => {})]);
+    const summary = this.summary(conversation);
+    if (this.client.state === "closed" || (summary.muted && !mentionsAccount(message, this.me))) return;
+    const [sender, text] = [this.author(from), excerpt(message)];
+    this.on.message(`${sender}: ${text}`);
+    const title = conversation.account === undefined ? `${sender} · ${this.subject(summary).name}` : sender;
+    // A call has its own alert.
+    if (!extend?.["timcluster.ring"]) this.alert({ conversation, mid, title, text });
+  }
+
   async #resync() {
     try {
       await this.client.syncConversations();
@@ -351,9 +370,7 @@ export class Chat {
     this.threads.loaded(conversation)?.add(message);
     this.typing.set(conversation, from, false);
     if (this.keys.isOutdatedBy(message)) this.checkKeys(conversation);
-    if (from === this.me || odType !== CHAT_MESSAGE) return;
-    if (this.summary(conversation).muted && !mentionsAccount(message, this.me)) return;
-    this.on.message(`${this.author(from)}: ${excerpt(message)}`);
+    if (from !== this.me && odType === CHAT_MESSAGE) this.announce(message);
   }
 
   /** @param {Events["growing"]} message */
@@ -376,6 +393,7 @@ export class Chat {
     this.thread(conversation).add(preview);
     this.#system = unlisted(conversation, { preview, unread, timestamp: message.timestamp });
     this.on.notice(t`System: ${excerpt(message)}`);
+    this.alert({ conversation, title: t`System`, text: excerpt(message) });
   }
 
   /** @param {Events["reaction"]} change */
@@ -385,10 +403,15 @@ export class Chat {
 
   /** @param {Notice} notice */
   #notice({ type, account, room, text = "" }) {
-    if (type === "joinRequest" && room && account) this.applicants.set(room, account, text);
+    if (type === "joinRequest" && room && account) {
+      this.applicants.set(room, account, text);
+      this.announce({ conversation: { room }, from: account, text: t`1 join request` });
+    }
     if (type === "joinRejected") this.on.notice(t`Your request to join a room was declined.`);
     if (type === "removedFromRoom") this.on.notice(t`You were removed from a room.`);
-    if (type === "friendRequest") this.on.message(t`You have a new friend request.`);
+    if (type === "friendRequest" && account) {
+      this.announce({ conversation: { account }, from: account, text: t`You have a new friend request.` });
+    }
     if (type === "friendRemoved" && account && this.#asked.delete(account)) {
       this.on.notice(t`${this.people.name(account)} declined your friend request.`);
     }

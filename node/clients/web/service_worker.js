@@ -5,7 +5,7 @@
  * The part of the worker's global scope that is used here. TypeScript cannot load its types beside the DOM's.
  * @typedef {object} Scope
  * @property {ServiceWorkerRegistration} registration
- * @property {{matchAll(options: object): Promise<{url: string, focus(): unknown}[]>, openWindow(url: string): unknown}} clients
+ * @property {{matchAll(options: object): Promise<{url: string, focus(): unknown, postMessage(hash: string): void}[]>, openWindow(url: string): unknown}} clients
  * @property {(type: string, listener: (event: WorkerEvent) => void) => void} addEventListener
  */
 /** @typedef {{waitUntil(work: unknown): void, notification: Notification, request: Request, respondWith(response: Promise<Response>): void}} WorkerEvent */
@@ -51,15 +51,17 @@ async function ring() {
 
 scope.addEventListener("push", (event) => event.waitUntil(ring()));
 
-async function openPage() {
+/** @param {string} hash The chat of a notification that the page has requested. */
+async function openPage(hash) {
   const windows = await scope.clients.matchAll({ type: "window", includeUncontrolled: true });
   const open = windows.find(({ url }) => new URL(url).pathname === page.pathname);
-  await (open ? open.focus() : scope.clients.openWindow(page.href));
+  if (hash) open?.postMessage(hash);
+  await (open ? open.focus() : scope.clients.openWindow(page.href + hash));
 }
 
 scope.addEventListener("notificationclick", (event) => {
   event.notification.close();
-  event.waitUntil(openPage());
+  event.waitUntil(openPage(event.notification.data ?? ""));
 });
 
 /** An installed app has no reload button, so this notice retries by itself. */

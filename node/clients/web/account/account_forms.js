@@ -4,7 +4,7 @@ import { showForm } from "../shared/dialogs.js";
 import { element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { stayLoggedIn } from "./login.js";
-import { stopPush } from "./push.js";
+import { stopNotifications } from "./push.js";
 import { joinRequests, lastingLogin, lastName } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
@@ -71,6 +71,6 @@ export function deleteAccount(client, name) {
     lastName.set(undefined);
     joinRequests(client.account).set(undefined);
     toast(t`Your account was deleted.`);
-    await stopPush(client);
+    await stopNotifications(client);
   });
 }

@@ -1,5 +1,6 @@
 // The second session of a login: the user's address, which talks to users of other clusters.
 
+import { alertWhileAway } from "./alerts.js";
 import { deviceName } from "./device_name.js";
 import { confirmed, showForm } from "../shared/dialogs.js";
 import { button, element, setText, toast } from "../shared/dom.js";
@@ -72,6 +73,7 @@ export class AddressSession {
     if (this.chat) return this.chat;
     const local = this.#local;
     const chat = createChat({ token: () => local.client.network.token() });
+    alertWhileAway(chat, local.client);
     chat.on.change = () => local.changed();
     await chat.client.connect();
     chat.unsent.restore();

@@ -1,9 +1,9 @@
-// Web Push: subscribes this browser and registers the subscription with the server.
+// The notification setting, and Web Push: subscribes this browser and registers the subscription with the server.
 
 import { t } from "../shared/i18n.js";
 import { panels } from "../on_demand.js";
 import { isNetworkId } from "@timcluster/client";
-import { pushAccount } from "../shared/storage.js";
+import { notifiedAccount, pushAccount } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
 
@@ -16,14 +16,18 @@ const { trustedTypes } = /** @type {{trustedTypes?: TrustedTypes}} */ (globalThi
 export const workerUrl =
   trustedTypes?.createPolicy("service-worker", { createScriptURL: () => WORKER }).createScriptURL("") ?? WORKER;
 
-/** Browsers offer service workers only over HTTPS and on localhost. */
-export const supportsPush = "serviceWorker" in navigator && "PushManager" in window && "Notification" in window;
+/** Browsers offer notifications and service workers only over HTTPS and on localhost. */
+export const supportsNotifications = isSecureContext && "Notification" in window;
+const supportsPush = supportsNotifications && "serviceWorker" in navigator && "PushManager" in window;
 
 /** @param {Client} client */
 export const hasPush = (client) => supportsPush && pushAccount.get() === client.account;
 
+/** @param {Client} client */
+export const hasNotifications = (client) => hasPush(client) || notifiedAccount.get() === client.account;
+
 /** @returns {Promise<ServiceWorkerRegistration>} */
-async function activeRegistration() {
+export async function activeRegistration() {
   const registration = await navigator.serviceWorker.register(workerUrl, { scope: SCOPE });
   // `navigator.serviceWorker.ready` never resolves, because the page is outside the worker's scope.
   const worker = registration.installing ?? registration.waiting;
@@ -53,10 +57,12 @@ export async function subscribe(client) {
 }
 
 /** @param {Client} client */
-export async function startPush(client) {
+export async function startNotifications(client) {
   if ((await Notification.requestPermission()) !== "granted") {
     throw new Error(t`The browser blocks notifications. Allow them in its settings for this site.`);
   }
+  notifiedAccount.set(client.account);
+  if (!supportsPush) return;
   // Another account's registration would keep waking this browser.
   if (pushAccount.get()) await unsubscribe();
   await subscribe(client);
@@ -70,7 +76,8 @@ async function unsubscribe() {
 }
 
 /** While the client is offline, the server learns of it from the push service instead. @param {Client} client */
-export async function stopPush(client) {
+export async function stopNotifications(client) {
+  if (hasNotifications(client)) notifiedAccount.set(undefined);
   if (!hasPush(client)) return;
   await unsubscribe();
   if (client.state === "online") await client.unregisterPush();

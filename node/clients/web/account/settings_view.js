@@ -1,6 +1,7 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
+import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
 import { prepareDevice, removeKeyDevice, resetIdentity } from "../encryption/encryption_forms.js";
@@ -9,9 +10,9 @@ import { dayLabel } from "../shared/format.js";
 import { editProfile } from "../contacts/forms.js";
 import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
-import { hasPush, startPush, stopPush, supportsPush } from "./push.js";
+import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
-import { theme } from "../shared/storage.js";
+import { playsSound, theme } from "../shared/storage.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { EncryptionStatus } from "@timcluster/client" */
@@ -105,17 +106,14 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   }
 
   async function refresh() {
-    const [status, devices, { vapidKey }, isPersistent] = await Promise.all([
+    const [status, devices, isPersistent] = await Promise.all([
       chat.keys.refresh(),
       client.devices(),
-      client.pushInfo(),
       navigator.storage?.persisted().catch(() => false),
     ]);
     showEncryption(status);
     byId("evictable").hidden = status !== "ready" || Boolean(isPersistent);
     if (chat.isAddress) await showHosts();
-    byId("push-setting").hidden = !supportsPush || !vapidKey || chat.isAddress;
-    input("push").checked = hasPush(client);
     const withKeys = status === "ready" ? await client.encryption.devices() : [];
     // A device keeps its keys when the server's list drops it.
     const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
@@ -160,9 +158,16 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
     theme.set(themes.value || undefined);
     document.documentElement.dataset.theme = themes.value;
   });
+  input("sound").checked = Boolean(playsSound.get());
+  input("sound").addEventListener("change", () => {
+    playsSound.set(input("sound").checked || undefined);
+    if (input("sound").checked) playSound();
+  });
+  byId("push-setting").hidden = !supportsNotifications || chat.isAddress;
+  input("push").checked = hasNotifications(client);
   input("push").addEventListener("change", async () => {
-    await update(() => (input("push").checked ? startPush(client) : stopPush(client)))();
-    input("push").checked = hasPush(client);
+    await update(() => (input("push").checked ? startNotifications(client) : stopNotifications(client)))();
+    input("push").checked = hasNotifications(client);
   });
   byId("change-password").addEventListener("click", () => changePassword(client, name));
   byId("delete-account").addEventListener("click", () => deleteAccount(client, name));
@@ -179,7 +184,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   byId("log-out").addEventListener("click", async () => {
     const question = t`Some messages are not sent yet. They are lost if you log out now.`;
     if (chat.unsent.isSending && !(await confirmed(question, t`Log out`))) return;
-    await stopPush(client).catch(() => {});
+    await stopNotifications(client).catch(() => {});
     logOut();
   });
   return () => {

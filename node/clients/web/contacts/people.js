@@ -33,6 +33,8 @@ class Cache {
   requested = new Set();
   /** @type {string[]} */
   #wanted = [];
+  /** Resolves once the requests so far have ended. */
+  fetched = Promise.resolve();
   #fetch;
   #changed;
 
@@ -49,7 +51,7 @@ class Cache {
   get(id) {
     if (id && !isLocal(id) && !this.requested.has(id)) {
       this.requested.add(id);
-      if (this.#wanted.push(id) === 1) queueMicrotask(() => this.#fetchWanted());
+      if (this.#wanted.push(id) === 1) this.fetched = this.fetched.then(() => this.#fetchWanted());
     }
     return this.entries.get(id);
   }
@@ -150,6 +152,11 @@ export class People {
   /** Returns the profile's own name and picture, once they have arrived. @param {string} account */
   profile(account) {
     return this.#profiles.get(account);
+  }
+
+  /** Resolves once `name` has the profile, or its request has failed. @param {string} account */
+  async load(account) {
+    if (!this.#profiles.get(account)) await this.#profiles.fetched;
   }
 
   /** Returns what `drawAvatar` needs. @param {string} account */

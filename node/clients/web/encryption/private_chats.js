@@ -1,6 +1,5 @@
 // Presents private contacts as direct conversations. The page never names one in a request of its login.
 
-import { excerpt } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { privateActions, privateIdentity } from "./private_forms.js";
 import { contactOf, privateAccount, unlisted } from "../conversations/summaries.js";
@@ -185,8 +184,7 @@ export class PrivateChats {
     for (const { key, conversation, unread, preview } of this.summaries) {
       const earlier = before.get(key);
       before.delete(key);
-      if (preview && earlier && unread > earlier.unread)
-        chat.on.message(`${chat.author(preview.from)}: ${excerpt(preview)}`);
+      if (preview && earlier && unread > earlier.unread) chat.announce(preview);
       if (unread >= UNREAD_MAX && !this.#logs.has(key)) Promise.resolve(this.#log(key)).catch(console.warn);
       // A thread that was opened before this device had the contact is empty.
       if (!earlier && chat.threads.loaded(conversation)?.complete)

@@ -44,6 +44,10 @@ export const lastingLogin = slot("localStorage", "tim.login");
 export const demoAccounts = slot("sessionStorage", "tim.pair");
 /** The account that this browser gets push notifications for. @type {Slot<string>} */
 export const pushAccount = slot("localStorage", "tim.push");
+/** The account for which the open page shows notifications. @type {Slot<string>} */
+export const notifiedAccount = slot("localStorage", "tim.notify");
+/** @type {Slot<boolean>} */
+export const playsSound = slot("localStorage", "tim.sound");
 
 /** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
 export const demoKeys = {

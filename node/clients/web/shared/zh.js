@@ -168,6 +168,7 @@ export default {
   "No microphone or camera was found.": "未找到麦克风或摄像头。",
   "Not connected": "未接通",
   "Ringing…": "正在呼叫…",
+  "Sound for new messages": "新消息提示音",
   "The TURN server is unreachable or refused this call. Ask an administrator to check it.":
     "TURN 服务器无法连接或拒绝了此通话，请联系管理员检查。",
   "The browser blocks the microphone or camera. Allow them in its settings for this site.":
