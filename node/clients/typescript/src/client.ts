@@ -7,7 +7,7 @@ import { type HistoryPage, required, toHistoryMessage, toTarget } from "./extens
 import { type ForwardOptions, forwardedContent } from "./forward.ts";
 import { Management } from "./management.ts";
 import { collect, MessageWriter, type StreamOptions } from "./message_writer.ts";
-import type { ClientOptions } from "./messenger.ts";
+import type { ClientOptions } from "./messaging.ts";
 import {
   asContent,
   type Content,

@@ -2,7 +2,7 @@
 
 import { KEY_EPOCH } from "./encrypted_messages.ts";
 import { Code, TimError } from "./errors.ts";
-import type { Messenger } from "./messenger.ts";
+import type { Messaging } from "./messaging.ts";
 import type { Attachment, Content, Conversation } from "./model.ts";
 
 export interface ForwardOptions {
@@ -12,7 +12,7 @@ export interface ForwardOptions {
 
 /** `copy` has the server copy the message's file as it is, and returns the copy's ID. */
 export async function forwardedContent(
-  client: Messenger,
+  client: Messaging,
   { from, mid, to, allowPlaintext }: ForwardOptions & { from: Conversation; mid: number; to: Conversation },
   copy: () => Promise<string>,
 ): Promise<Content> {

@@ -22,7 +22,7 @@ export type {
 export type { ForwardOptions } from "./forward.ts";
 export { type Account, type HttpOptions, register, requestToken } from "./http.ts";
 export type { MessageWriter, StreamOptions } from "./message_writer.ts";
-export type { ClientOptions } from "./messenger.ts";
+export type { ClientOptions } from "./messaging.ts";
 export {
   type Attachment,
   type Content,

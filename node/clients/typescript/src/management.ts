@@ -10,14 +10,14 @@ import {
   type RoomInvitation,
   required,
 } from "./extension.ts";
-import { type ClientOptions, Messenger } from "./messenger.ts";
+import { type ClientOptions, Messaging } from "./messaging.ts";
 import type { Content, Conversation, Message, Room } from "./model.ts";
 import { toMillis } from "./wire.ts";
 
 const isFinal = (error: unknown): error is TimError =>
   error instanceof TimError && (error.kind === "unsupported" || (error.kind === "rejected" && !error.temporary));
 
-export class Management extends Messenger {
+export class Management extends Messaging {
   /** The latest change of the push registration, which a rewind may undo. */
   #push?: [op: string, fields?: object];
 

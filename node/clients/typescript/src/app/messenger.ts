@@ -6,7 +6,7 @@ import type { State } from "../connection.ts";
 import { byRank } from "../conversation_list.ts";
 import { isOutage, TimError } from "../errors.ts";
 import type { ConversationSummary } from "../extension.ts";
-import type { ClientOptions } from "../messenger.ts";
+import type { ClientOptions } from "../messaging.ts";
 import type { Conversation, Event } from "../model.ts";
 import { cancellable } from "../platform.ts";
 import type { TimelineState } from "../timeline_state.ts";

@@ -8,7 +8,7 @@ import { rejection, TimError } from "../errors.ts";
 import { type ConversationSummary, type Response, toHistoryMessage, toTarget } from "../extension.ts";
 import { Failover } from "../failover.ts";
 import { httpUrl } from "../http.ts";
-import type { ClientOptions } from "../messenger.ts";
+import type { ClientOptions } from "../messaging.ts";
 import { cancellable, requireFetch } from "../platform.ts";
 import { Command, decode, encode, type Payload } from "../wire.ts";
 import { chatId } from "./chat.ts";

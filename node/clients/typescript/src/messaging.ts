@@ -56,7 +56,7 @@ export interface ClientOptions extends SessionOptions {
   encryption?: DeviceStore;
 }
 
-export class Messenger extends Session {
+export class Messaging extends Session {
   /** Whether a sync that fails because of one database still updates the conversations of the others. */
   protected readonly allowsPartialLists?: true;
   #hasExtensions: boolean;
