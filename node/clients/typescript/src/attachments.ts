@@ -46,13 +46,18 @@ export interface DownloadOptions {
 export function shortenName(name: string): string {
   const [extension = ""] = /\.[^.]{1,16}$/u.exec(name) ?? [];
   const stem = name.slice(0, name.length - extension.length);
-  let [length, bytes] = [0, toUtf8(extension).length];
-  for (const character of stem) {
+  return truncate(stem, NAME_BYTES_MAX - toUtf8(extension).length) + extension;
+}
+
+/** Returns the whole characters that fit into `bytesMax` bytes of UTF-8. */
+export function truncate(text: string, bytesMax: number): string {
+  let [length, bytes] = [0, 0];
+  for (const character of text) {
     bytes += toUtf8(character).length;
-    if (bytes > NAME_BYTES_MAX) break;
+    if (bytes > bytesMax) break;
     length += character.length;
   }
-  return stem.slice(0, length) + extension;
+  return text.slice(0, length);
 }
 
 export const sizeOf = (file: Blob | Uint8Array) => ("size" in file ? file.size : file.length);

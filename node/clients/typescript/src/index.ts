@@ -21,6 +21,7 @@ export type {
 } from "./extension.ts";
 export type { ForwardOptions } from "./forward.ts";
 export { type Account, type HttpOptions, register, requestToken } from "./http.ts";
+export type { Report, ReportReason } from "./management.ts";
 export type { MessageWriter, StreamOptions } from "./message_writer.ts";
 export type { ClientOptions } from "./messaging.ts";
 export {

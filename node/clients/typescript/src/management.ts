@@ -1,5 +1,6 @@
 // The messenger extension's requests about rooms, devices and the account.
 
+import { truncate } from "./attachments.ts";
 import { iceOf, invitationsOf, linkPreviewOf, mentionFields } from "./compat.ts";
 import { Code, TimError } from "./errors.ts";
 import {
@@ -9,10 +10,25 @@ import {
   type PushInfo,
   type RoomInvitation,
   required,
+  toTarget,
 } from "./extension.ts";
 import { type ClientOptions, Messaging } from "./messaging.ts";
 import type { Content, Conversation, Message, Room } from "./model.ts";
 import { toMillis } from "./wire.ts";
+
+export type ReportReason = "spam" | "harassment" | "violence" | "sexual" | "illegal" | "other";
+
+export interface Report {
+  reason: ReportReason;
+  /** The message. Without it, the report is about the peer or the room. */
+  mid?: number;
+  /** The reporter's own words, at most 2,000 bytes. */
+  comment?: string;
+  /** The text of an encrypted message. Its first 16 KiB reach the server unencrypted, so ask the user first. */
+  disclosedText?: string;
+}
+
+const DISCLOSED_BYTES_MAX = 16_384;
 
 const isFinal = (error: unknown): error is TimError =>
   error instanceof TimError && (error.kind === "unsupported" || (error.kind === "rejected" && !error.temporary));
@@ -31,6 +47,13 @@ export class Management extends Messaging {
         this.notify(["error", error]);
       }
     });
+  }
+
+  /** Reports a message, a peer or a room to the administrators. No other account learns of it. Safe to repeat. */
+  async report(conversation: Conversation, report: Report): Promise<void> {
+    const { reason, mid, comment } = report;
+    const disclosedText = report.disclosedText && truncate(report.disclosedText, DISCLOSED_BYTES_MAX);
+    await this.request("report", { ...toTarget(conversation), reason, mid, comment, disclosedText });
   }
 
   /** Stops a member from sending to a room that this account leads. 0 seconds ends the mute. */

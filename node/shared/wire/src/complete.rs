@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::{Encoding, WireStruct as _};
 
 pub use crate::extension::fetch::TimFetch;
-pub use crate::extension::request::TimRequest;
+pub use crate::extension::request::{TimRequest, report};
 pub use crate::extension::response::{
     TimConversation, TimEvent, TimIce, TimIceServer, TimInvitation, TimLinkPreview, TimResponse,
 };

@@ -177,6 +177,9 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: Mis
         include_hidden: _,
         allow_partial: _,
         mention_everyone: _,
+        reason: _,
+        comment: _,
+        disclosed_text: _,
     } = request;
     let mut named = Vec::new();
     for text in [room, to_room].into_iter().flatten() {

@@ -107,7 +107,24 @@ wire_struct! {
         optional 45 "mentionEveryone" mention_everyone: String,
         /// `conversations`: whether to skip the conversations of a failed database instead of failing.
         optional 46 "allowPartial" allow_partial: bool,
+        /// `report`: `spam`, `harassment`, `violence`, `sexual`, `illegal` or `other`.
+        optional 47 "reason" reason: String,
+        /// `report`: the reporter's own words, at most 2,000 bytes.
+        optional 48 "comment" comment: String,
+        /// `report`: the text of an encrypted message that the reporter discloses, at most 16,384 bytes.
+        optional 49 "disclosedText" disclosed_text: String,
     }
+}
+
+pub mod report {
+    //! The limits of the operation `report`.
+
+    /// The values of `TimRequest.reason`.
+    pub const REASONS: &[&str] = &["spam", "harassment", "violence", "sexual", "illegal", "other"];
+    /// The longest `comment`.
+    pub const COMMENT_BYTES_MAX: usize = 2_000;
+    /// The longest `disclosedText`, and the most that a report keeps of any message.
+    pub const TEXT_BYTES_MAX: usize = 16_384;
 }
 
 pub mod op {
@@ -240,6 +257,8 @@ pub mod op {
         TRIM = "trim";
         /// Deletes a mailbox, which is final.
         DELETE_MAILBOX = "deleteMailbox";
+        /// Reports the message `mid`, or without it the `peer` or the `room`, to the administrators.
+        REPORT = "report";
     }
 }
 

@@ -1,0 +1,119 @@
+//! Reports of abuse.
+
+use std::fmt;
+
+use tim_wire::complete::{TimRequest, op, report};
+
+use super::Chat;
+use crate::{Client, RequestError};
+
+/// Why something is reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReportReason {
+    /// Spam or fraud.
+    Spam,
+    /// Harassment or hate.
+    Harassment,
+    /// Violence or threats.
+    Violence,
+    /// Sexual content.
+    Sexual,
+    /// Other illegal content.
+    Illegal,
+    /// None of the others.
+    Other,
+}
+
+impl ReportReason {
+    /// Returns its name in the protocol.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Spam => "spam",
+            Self::Harassment => "harassment",
+            Self::Violence => "violence",
+            Self::Sexual => "sexual",
+            Self::Illegal => "illegal",
+            Self::Other => "other",
+        }
+    }
+}
+
+/// The argument of [`Client::report`].
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// Why it is reported.
+    pub reason: ReportReason,
+    /// The message. Without it, the report is about the peer or the room.
+    pub mid: Option<i64>,
+    /// The reporter's own words, at most 2,000 bytes.
+    pub comment: Option<String>,
+    /// The text of an encrypted message, if the user chose to disclose it. Its first 16 KiB are sent.
+    pub disclosed_text: Option<String>,
+}
+
+impl Report {
+    /// Returns a report about an account or a room.
+    #[must_use]
+    pub fn new(reason: ReportReason) -> Self {
+        Self {
+            reason,
+            mid: None,
+            comment: None,
+            disclosed_text: None,
+        }
+    }
+
+    /// Makes it a report about a message.
+    #[must_use]
+    pub fn message(mut self, mid: i64) -> Self {
+        self.mid = Some(mid);
+        self
+    }
+
+    /// Adds the reporter's own words.
+    #[must_use]
+    pub fn comment(mut self, comment: impl Into<String>) -> Self {
+        self.comment = Some(comment.into());
+        self
+    }
+
+    /// Sends an encrypted message's text to the server unencrypted. Ask the user first.
+    #[must_use]
+    pub fn disclose(mut self, text: impl Into<String>) -> Self {
+        self.disclosed_text = Some(text.into());
+        self
+    }
+}
+
+/// Omits users' text.
+impl fmt::Debug for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (formatter.debug_struct("Report"))
+            .field("reason", &self.reason)
+            .field("mid", &self.mid)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// Reports a message, a peer or a room to the administrators. No other account learns of it. Safe to repeat.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn report(&self, chat: &Chat, mut report: Report) -> Result<(), RequestError> {
+        if let Some(text) = &mut report.disclosed_text {
+            text.truncate(text.floor_char_boundary(report::TEXT_BYTES_MAX));
+        }
+        self.change(TimRequest {
+            mid: report.mid,
+            reason: Some(report.reason.as_str().to_owned()),
+            comment: report.comment,
+            disclosed_text: report.disclosed_text,
+            ..chat.request(op::REPORT)
+        })
+        .await
+    }
+}
