@@ -29,6 +29,20 @@ impl Needle {
         }
     }
 
+    /// Returns the words, in the form of [`Self::fold`]. For the index of `tim-app`; not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn words(&self) -> &[String] {
+        &self.words
+    }
+
+    /// Returns a text as it is compared. A change needs a new version of `tim-app`'s store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fold(text: &str) -> String {
+        fold(text)
+    }
+
     /// Returns whether each word is part of the message's text or of its file's name, whatever its case, accents and width.
     /// A search without words, such as one for a space, matches literally.
     #[must_use]
