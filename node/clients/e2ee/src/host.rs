@@ -64,6 +64,7 @@ pub(crate) enum Request<'a> {
         chat: &'a Chat,
         sessions: &'a [SessionName],
     },
+    Devices,
     RemoveDevice {
         device: &'a str,
     },
@@ -120,6 +121,13 @@ pub(crate) struct Response {
     pub network: Option<Network>,
     pub unavailable: Option<Vec<String>>,
     pub mailbox_tokens: Option<Tokens>,
+    pub devices: Option<Vec<Login>>,
+}
+
+/// A device that is logged in.
+#[derive(Deserialize)]
+pub(crate) struct Login {
+    pub id: String,
 }
 
 #[derive(Deserialize)]

@@ -135,7 +135,8 @@ impl<H: Host> Device<H> {
         Err(Error::Contended)
     }
 
-    /// Adds this device to the account's identity. It replaces a device with the same ID, or the oldest of 8.
+    /// Adds this device to the account's identity. It replaces a device with the same ID. If there are 8 others,
+    /// it replaces the oldest one that is logged out, or else the oldest.
     pub async fn add_device(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
         // Otherwise the new record could start from one that a rewind has brought back.
         self.restore_record().await?;
@@ -292,7 +293,7 @@ impl<H: Host> Device<H> {
                 .await?
                 .ok_or(Error::NotReady(Status::NotSetUp))?;
             let mut record = self.unlock(key, &stored)?;
-            let leaving = self.leaving_devices(&record, remove);
+            let leaving = self.leaving_devices(&record, remove).await?;
             let unlisted = self.unlisted_devices(&record, remove);
             let rotate =
                 !leaving.is_empty() || !unlisted.is_empty() || self.state.vault.is_superseded(&record);
@@ -360,7 +361,7 @@ impl<H: Host> Device<H> {
             .collect()
     }
 
-    fn leaving_devices(&self, record: &Record, remove: Option<&str>) -> Vec<Key> {
+    async fn leaving_devices(&self, record: &Record, remove: Option<&str>) -> Result<Vec<Key>, Error> {
         let vault = &self.state.vault;
         let pin = vault.contacts.get(&self.account);
         let was_removed = |key: &Key| pin.is_some_and(|pin| pin.removed.contains(key));
@@ -377,11 +378,18 @@ impl<H: Host> Device<H> {
             {
                 leaving.push(device.key);
             } else {
-                staying.push(device.key);
+                staying.push((device.key, id));
             }
         }
-        leaving.extend_from_slice(&staying[..staying.len().saturating_sub(DEVICES_MAX - 1)]);
-        leaving
+        while staying.len() >= DEVICES_MAX {
+            let response = unless_permanent(self.call(&Request::Devices).await)?;
+            let logins = response.and_then(|response| response.devices).unwrap_or_default();
+            let logged_out = staying
+                .iter()
+                .position(|(_, id)| !logins.iter().any(|login| Some(login.id.as_str()) == *id));
+            leaving.push(staying.remove(logged_out.unwrap_or(0)).0);
+        }
+        Ok(leaving)
     }
 
     /// Adds this device to the draft, signs and uploads it.

@@ -161,6 +161,17 @@ fn ninth_device_replaces_the_oldest_and_a_reinstalled_one_its_predecessor() {
         ["2", "3", "4", "6", "7", "8", "9", "5"]
     );
     assert_eq!(status(&mut devices[3]), Status::Removed);
+
+    let logins = ["2", "3", "4", "7", "9", "5", "10"].map(|id| serde_json::json!({"id": id}));
+    let server = first.device.host().server.clone();
+    server.lie("devices", move |response| {
+        response["devices"] = logins.to_vec().into()
+    });
+    assert_eq!(
+        device_ids(&mut first.add_device("10")),
+        ["2", "3", "4", "7", "8", "9", "5", "10"],
+        "a logged-out device goes first"
+    );
 }
 
 #[test]

@@ -175,7 +175,7 @@ impl Data {
                 json!({"records": records, "more": more, "unavailable": unavailable})
             }
             "grants" => self.grants(caller, request),
-            "removeDevice" => json!({}),
+            "devices" | "removeDevice" => json!({}),
             "encrypt" if !self.keys.contains_key(caller) => refusal(4104, "TIM-P120 the caller has no keys"),
             _ => {
                 if let Some(delay_ms) = self.outages.get(&chat_of(request)) {
