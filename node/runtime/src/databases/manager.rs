@@ -94,8 +94,18 @@ impl Manager {
 
     /// Migrates a database unless it lacks data that it should hold. Returns `false` while that is unknown.
     async fn prepare(&self, database: &Database) -> Result<bool, StoreError> {
-        match database.content().await? {
-            Content::Empty if !self.databases.is_new(database).await? => Ok(false),
+        let mut content = database.content().await?;
+        if content == Content::Empty {
+            let is_new = self.databases.is_new(database).await;
+            if !matches!(is_new, Ok(true)) {
+                // Only a read after the verdict proves a loss: a peer may have filled the database meanwhile.
+                content = database.content().await?;
+                if content == Content::Empty {
+                    return is_new;
+                }
+            }
+        }
+        match content {
             Content::Partial(table) => Err(database.empty(&format!(
                 "is incomplete: table {table} is missing or still being loaded"
             ))),

@@ -161,6 +161,30 @@ async fn empty_database_is_not_written_after_a_restart_of_all_nodes() {
 }
 
 #[tim_macros::scenario]
+async fn database_that_a_peer_fills_during_its_check_is_not_reported_as_empty() {
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
+    // Without d0, the second node cannot decide whether the empty d1 is new.
+    let own = cluster.nodes[1].directory.join("dsn");
+    std::fs::create_dir(&own).unwrap();
+    replace_file(
+        &own.join("d1"),
+        &format!("sqlite:{}", file(&cluster, "d1").display()),
+    );
+    cluster.spawn(1);
+    cluster.until_text(1, "/status", "cannot read the DSN").await;
+    cluster.run(0).await;
+    replace_file(
+        &own.join("d0"),
+        &format!("sqlite:{}", file(&cluster, "d0").display()),
+    );
+    cluster.see_each_other(2).await;
+    cluster
+        .until_status(1, "d1", |status| status["databases"][1]["reachable"] == true)
+        .await;
+    assert!(!cluster.log(1).contains("TIM-S173"), "{}", cluster.log(1));
+}
+
+#[tim_macros::scenario]
 async fn nodes_change_to_a_copy_and_back_only_together() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     let (real, own) = (file(&cluster, "d0"), cluster.nodes[1].directory.join("dsn"));
