@@ -34,12 +34,11 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         node: node.name.clone(),
     }));
     say(node, "waiting for databases");
-    let deadline = tokio::time::Instant::now() + PARTIAL_AFTER;
     let map = tokio::select! {
         map = map_of_fences(node) => map,
         map = map_of_peers(node) => map,
     };
-    let _ = tokio::time::timeout_at(deadline, until_checked(node)).await;
+    let _ = tokio::time::timeout(PARTIAL_AFTER, until_checked(node)).await;
     Box::pin(node.databases.refresh_level()).await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
@@ -61,13 +60,17 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     Ok(())
 }
 
-/// Waits until every database is open or has failed. Requests are refused while it is being checked.
+/// Waits until every database is open or has failed again. Requests are refused while it is being checked, and an earlier
+/// failure may be from before its server started.
 async fn until_checked(node: &Layers) {
     let (databases, mut opened) = (&node.databases, node.databases.opened());
+    let begun = tokio::time::Instant::now();
+    let retried_after = Duration::from_millis(node.config.storage.retry_interval_millis).saturating_mul(2);
+    let has_failed = |name: &_| begun.elapsed() >= retried_after && databases.error_at(name).is_some();
     while databases
         .declared()
         .iter()
-        .any(|name| !databases.is_open(name) && databases.error_at(name).is_none())
+        .any(|name| !databases.is_open(name) && !has_failed(name))
     {
         let _ = tokio::time::timeout(RETRY, opened.changed()).await;
     }
