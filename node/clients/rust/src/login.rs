@@ -13,6 +13,9 @@ use crate::connection::{self, LoggedIn, LoginKeys, Socket, message_bytes};
 use crate::network::AddressLogin;
 use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 
+/// How often a host that has ended the session is asked whether it still hosts the address.
+const MOVE_CHECKS_MAX: u32 = 5;
+
 /// The login settings that are not part of the options.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
@@ -121,13 +124,21 @@ impl Login {
 
     /// Whether the host at `index` has stopped hosting the address, and there is another one.
     pub(crate) async fn has_moved(&self, options: &Options, index: usize) -> bool {
-        match (&self.hosts, options.server.addresses.get(index)) {
-            (Some(hosts), Some(place)) if hosts.hosts.len() > 1 => {
-                let token = Box::pin(hosts.hosts[self.host_of(index)].request_token(options, place)).await;
-                token.is_err_and(|error| !error.may_heal())
+        let hosts = self.hosts.as_ref().filter(|hosts| hosts.hosts.len() > 1);
+        let (Some(hosts), Some(place)) = (hosts, options.server.addresses.get(index)) else {
+            return false;
+        };
+        let policy = options.reconnect.unwrap_or_default();
+        for failures in 0..MOVE_CHECKS_MAX {
+            match Box::pin(hosts.hosts[self.host_of(index)].request_token(options, place)).await {
+                // The program that moves the address also logs in as its owner, and can evict this request.
+                Err(error) if error.may_heal() => {}
+                outcome => return outcome.is_err(),
             }
-            _ => false,
+            let delay = crate::backoff::delay(policy.wait_min, policy.wait_max, failures, rand::random());
+            tokio::time::sleep(delay).await;
         }
+        false
     }
 }
 

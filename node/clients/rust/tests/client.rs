@@ -11,6 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fake_server::{FakeServer, NODE, Session, options};
+use tim_client::messenger::MessengerOptions;
+use tim_client::network::AddressLogin;
+use tim_client::wire::extension::TimResponse;
 use tim_client::wire::structs::{business, operation};
 use tim_client::wire::{
     ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, TimMessage, TimMessageList, Token,
@@ -385,6 +388,34 @@ async fn a_forced_logout_is_final() {
         events.next().await,
         Some(Event::Closed(CloseReason::ForcedLogout))
     );
+}
+
+#[tokio::test]
+async fn address_follows_its_move_although_the_first_check_is_evicted() {
+    let (old, new) = (FakeServer::start().await, FakeServer::start().await);
+    let standby = options(&[&new]);
+    let login = AddressLogin::new(NODE)
+        .token("first".to_owned())
+        .standby(standby.server, standby.credentials);
+    let connecting = Client::connect_messenger(options(&[&old]), MessengerOptions::default().address(login));
+    let (connected, mut session) = tokio::join!(Box::pin(connecting), old.accept_logged_in());
+    let (_client, mut events) = connected.unwrap();
+    assert!(matches!(events.next().await, Some(Event::Connected { .. })));
+    session
+        .send(Command::Ack, None, &TimAck::success(Command::Logout))
+        .await;
+    tokio::spawn(async move {
+        old.accept_logged_in().await.close(1000, "evicted").await;
+        let refusal = TimResponse {
+            error: Some(ErrorCode::Account.error()),
+            ..TimResponse::default()
+        };
+        let mut check = old.accept_logged_in().await;
+        check.answer(refusal).await;
+        while check.frame().await.is_some() {}
+    });
+    let event = events.next().await;
+    assert!(matches!(event, Some(Event::Reconnecting { .. })), "{event:?}");
 }
 
 #[tokio::test]
