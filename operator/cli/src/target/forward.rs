@@ -50,7 +50,7 @@ struct Route {
 }
 
 impl Forward {
-    /// Listens on `local`. Each connection selects its pod anew, and ends if it is idle for the read timeout of `client`.
+    /// Listens on `local`. Each connection selects its pod again, and ends if it is idle for the read timeout of `client`.
     ///
     /// # Errors
     /// The local port is taken, no pod is running, or the API server refuses.
