@@ -7,7 +7,7 @@ use crate::error_codes::{Source, capitalised_words, has_word, sources};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
-const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
+const READ_THROUGH_METHODS: [(&str, &str, &str); 12] = [
     ("ChatPage", "accent_color", "accents"),
     ("ChatPage", "dark_accent_color", "accents"),
     ("S3", "endpoint", "endpoint_url"),
@@ -19,6 +19,7 @@ const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
     ("ServerApi", "certificate_file", "certificate"),
     ("ServerApi", "key_file", "certificate"),
     ("Partitioning", "layout", "ranges"),
+    ("SignOn", "extra_origins", "origins"),
 ];
 
 /// A public field of a configuration struct.

@@ -1,11 +1,12 @@
 //! The chat page at `/chat`: a browser client made of static files that are embedded in the binary.
 //!
 //! It speaks the JSON form of the protocol to this port, to another data centre after a failover, and to the mailboxes
-//! of private contacts. The content security policy allows nothing else. The page shows untrusted names and messages,
+//! of private contacts. The content security policy allows only those and a sign-on provider. The page shows untrusted text,
 //! so `require-trusted-types-for` makes the browser refuse to parse any text as markup.
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
+use crate::sign_on::{self, Provider};
 use crate::static_file::{StaticFile, digest};
 use axum::body::Bytes;
 use axum::extract::State;
@@ -64,7 +65,7 @@ fn version(files: &[File]) -> String {
 /// The server settings that the page needs before login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct About {
+struct About<'a> {
     /// Whether registration is open.
     registration: bool,
     /// Whether clients can register, but only with an invitation code.
@@ -77,6 +78,8 @@ struct About {
     nodes: Vec<NamedNode>,
     /// The version of the page.
     page: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sign_on: Option<Provider<'a>>,
 }
 
 /// A node, and the number that identifies it in login responses.
@@ -86,7 +89,7 @@ struct NamedNode {
     mark: i32,
 }
 
-async fn about(State(edge): State<Arc<Edge>>) -> Response {
+async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
     let is_off = edge.throttle.is_off(Command::Register.number());
     let needs_code = edge.service.accounts.needs_invitation_code("").ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
@@ -101,6 +104,7 @@ async fn about(State(edge): State<Arc<Edge>>) -> Response {
         non_friend_messages: edge.runtime.config.accounts.strangers_may_write,
         nodes: nodes.collect(),
         page: VERSION.as_str(),
+        sign_on: Provider::of(&edge.runtime.config, &uri),
     };
     (HEADERS, Json(about)).into_response()
 }
@@ -130,16 +134,18 @@ pub(crate) fn router(branding: &Branding) -> Router<Arc<Edge>> {
 fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> MethodRouter<Arc<Edge>> {
     let file = Arc::new(StaticFile::new(content_type, content));
     get(
-        move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
+        move |State(edge): State<Arc<Edge>>, uri: Uri, asked: HeaderMap| async move {
             let response = file.respond(&asked).await;
             let mut response = (HEADERS, response).into_response();
             let data_centers = edge.runtime.data_centers.iter();
             let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
             let urls = members.map(|member| member.client_url);
             let has_mailboxes = edge.runtime.config.mailboxes.enabled;
+            let sources = sign_on::sources(&edge.runtime.config, &uri)
+                + mailbox_sources(content_type, &asked, has_mailboxes);
             let policy = match path {
                 LOGO_PATH => HeaderValue::from_static(LOGO_POLICY),
-                _ => policy_with(urls, mailbox_sources(content_type, &asked, has_mailboxes)),
+                _ => policy_with(urls, &sources),
             };
             let headers = response.headers_mut();
             headers.insert(header::CONTENT_SECURITY_POLICY, policy);
@@ -169,7 +175,7 @@ fn mailbox_sources(content_type: &str, asked: &HeaderMap, has_mailboxes: bool) -
 }
 
 /// Returns the policy for a page that may fail over to these WebSocket URLs. It uses their HTTP origins for attachments.
-fn policy_with(urls: impl Iterator<Item = String>, mailboxes: &str) -> HeaderValue {
+fn policy_with(urls: impl Iterator<Item = String>, other_sources: &str) -> HeaderValue {
     let origins = |url: String| {
         let url: Uri = url.parse().ok()?;
         let scheme = url.scheme_str().filter(|scheme| ["ws", "wss"].contains(scheme))?;
@@ -187,7 +193,7 @@ fn policy_with(urls: impl Iterator<Item = String>, mailboxes: &str) -> HeaderVal
     let policy = POLICY
         .replace(
             "connect-src 'self'",
-            &format!("connect-src 'self'{sockets}{http}{mailboxes}"),
+            &format!("connect-src 'self'{sockets}{http}{other_sources}"),
         )
         .replace("img-src 'self'", &format!("img-src 'self'{http}"))
         .replace("media-src 'self'", &format!("media-src 'self'{http}"));

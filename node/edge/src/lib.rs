@@ -22,6 +22,7 @@ mod registration;
 mod request_share;
 mod route;
 mod session;
+mod sign_on;
 mod small_readers;
 mod static_file;
 mod transient_queue;

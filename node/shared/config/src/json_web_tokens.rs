@@ -1,6 +1,6 @@
 //! Login with JSON Web Tokens from an external issuer.
 
-use crate::{AccountIds, LoadError};
+use crate::{AccountIds, LoadError, SignOn};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -75,6 +75,8 @@ pub struct JsonWebTokens {
     pub refresh_seconds: u64,
     /// Time for which cached keys stay valid when refreshes fail, in seconds.
     pub keys_max_age_seconds: u64,
+    /// Single sign-on on the chat page.
+    pub sign_on: SignOn,
 }
 
 impl Default for JsonWebTokens {
@@ -94,6 +96,7 @@ impl Default for JsonWebTokens {
             leeway_seconds: 30,
             refresh_seconds: 600,
             keys_max_age_seconds: 86_400,
+            sign_on: SignOn::default(),
         }
     }
 }
@@ -142,6 +145,11 @@ impl JsonWebTokens {
                 &format!("{sources} of them"),
                 valid,
             ));
+        }
+        if secret && self.sign_on.is_enabled() {
+            let valid =
+                "\"\" with single sign-on, whose provider publishes its keys; set accounts.jwt.jwks_url";
+            return Err(LoadError::invalid("accounts.jwt.secret_file", "…", valid));
         }
         let url = &self.jwks_url;
         if published[0] && !crate::webhooks::is_address(url) {

@@ -1,0 +1,244 @@
+//! Single sign-on on the chat page, which gets its JSON Web Tokens through OpenID Connect.
+
+use crate::LoadError;
+use serde::{Deserialize, Serialize};
+
+const LABEL_CHARACTERS_MAX: usize = 60;
+/// Each one lengthens the page's content security policy.
+const ORIGINS_MAX: u64 = 8;
+const SECURE: &str = "http:// only for localhost and 127.0.0.1";
+/// The parameters of an authorization request that the page sets.
+const OWN_PARAMETERS: [&str; 9] = [
+    "client_id",
+    "code_challenge",
+    "code_challenge_method",
+    "nonce",
+    "redirect_uri",
+    "response_mode",
+    "response_type",
+    "scope",
+    "state",
+];
+
+/// Section `[accounts.jwt.sign_on]`: the chat page logs users in at the issuer, with OpenID Connect. All values are public.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct SignOn {
+    /// ID of the chat page's public OpenID Connect client at the issuer. Empty disables single sign-on.
+    pub client_id: String,
+    /// URL of the chat page, as registered at the provider for redirects after login and logout. It ends in `/chat`, or for
+    /// a tenant in `/chat?tenant=DOMAIN`.
+    pub redirect_url: String,
+    /// Name of the provider on the login button, of up to 60 characters.
+    pub label: String,
+    /// Requested scopes, separated by spaces. Must include `openid`.
+    pub scope: String,
+    /// Claim with the display name, in the ID token or the user info.
+    pub name_claim: String,
+    /// Further parameters of the authorization request, as a query string such as `prompt=consent&audience=chat`.
+    pub parameters: String,
+    /// Origins of the provider's token, user info and revocation endpoints, if they differ from the issuer's. At most 8.
+    pub extra_origins: Vec<String>,
+}
+
+impl Default for SignOn {
+    fn default() -> Self {
+        Self {
+            client_id: String::new(),
+            redirect_url: String::new(),
+            label: String::new(),
+            scope: "openid profile offline_access".to_owned(),
+            name_claim: "name".to_owned(),
+            parameters: String::new(),
+            extra_origins: Vec::new(),
+        }
+    }
+}
+
+impl SignOn {
+    /// Whether the chat page offers it.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        !self.client_id.is_empty()
+    }
+
+    /// Returns the origins that the page may call. They are safe to put into a header.
+    #[must_use]
+    pub fn origins<'a>(&'a self, issuer: &'a str) -> Vec<&'a str> {
+        let urls = std::iter::once(issuer).chain(self.extra_origins.iter().map(String::as_str));
+        urls.filter_map(secure_origin).collect()
+    }
+
+    /// `domain` is empty for the cluster's issuer.
+    pub(crate) fn validate(&self, issuer: &str, domain: &str) -> Result<(), LoadError> {
+        if *self == Self::default() {
+            return Ok(());
+        }
+        for (key, value) in [
+            ("accounts.jwt.issuer", issuer),
+            ("accounts.jwt.sign_on.client_id", self.client_id.as_str()),
+            ("accounts.jwt.sign_on.redirect_url", self.redirect_url.as_str()),
+            ("accounts.jwt.sign_on.name_claim", self.name_claim.as_str()),
+        ] {
+            if value.is_empty() {
+                return Err(LoadError::missing(key));
+            }
+            if value.trim() != value {
+                return Err(LoadError::invalid(
+                    key,
+                    value,
+                    "a value without spaces at its ends",
+                ));
+            }
+        }
+        if secure_origin(issuer).is_none() || issuer.contains('?') || issuer.contains("/.well-known/") {
+            let valid =
+                format!("for single sign-on, the provider's https:// URL without /.well-known/…; {SECURE}");
+            return Err(LoadError::invalid("accounts.jwt.issuer", issuer, &valid));
+        }
+        // With one URL for two providers, one of them could obtain the other's authorization codes (RFC 9700, section 4.4).
+        let page = page_path(domain);
+        let prefix = self.redirect_url.strip_suffix(page.as_str());
+        if !prefix.is_some_and(|prefix| secure_origin(prefix).is_some() && !prefix.contains('?')) {
+            let valid = format!("the chat page's URL, https://HOST{page}; {SECURE}");
+            return Err(invalid("redirect_url", &self.redirect_url, &valid));
+        }
+        let count = self.extra_origins.len() as u64;
+        LoadError::in_range(
+            "the length of accounts.jwt.sign_on.extra_origins",
+            count,
+            0..=ORIGINS_MAX,
+        )?;
+        for origin in &self.extra_origins {
+            if secure_origin(origin) != Some(origin.trim_end_matches('/')) {
+                return Err(invalid(
+                    "extra_origins",
+                    origin,
+                    &format!("https://HOST without a path; {SECURE}"),
+                ));
+            }
+        }
+        self.validate_texts()
+    }
+
+    fn validate_texts(&self) -> Result<(), LoadError> {
+        if self.label.chars().count() > LABEL_CHARACTERS_MAX || self.label.contains(char::is_control) {
+            let valid = format!("one line of up to {LABEL_CHARACTERS_MAX} characters");
+            return Err(invalid("label", &self.label.escape_debug().to_string(), &valid));
+        }
+        if !self.scope.split(' ').any(|scope| scope == "openid") {
+            return Err(invalid(
+                "scope",
+                &self.scope,
+                "scopes separated by spaces, including openid",
+            ));
+        }
+        let is_free = |pair: &str| {
+            let name = pair.split_once('=').map_or("", |(name, _)| name);
+            !name.is_empty() && name.bytes().all(is_unreserved) && !OWN_PARAMETERS.contains(&name)
+        };
+        if !self.parameters.split_terminator('&').all(is_free) {
+            let valid = format!("NAME=VALUE&…, without {}", OWN_PARAMETERS.join(", "));
+            return Err(invalid("parameters", &self.parameters, &valid));
+        }
+        Ok(())
+    }
+}
+
+fn invalid(key: &str, value: &str, valid: &str) -> LoadError {
+    LoadError::invalid(&format!("accounts.jwt.sign_on.{key}"), value, valid)
+}
+
+fn is_unreserved(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
+}
+
+/// Returns the path and query of a tenant's chat page.
+fn page_path(domain: &str) -> String {
+    if domain.is_empty() {
+        return "/chat".to_owned();
+    }
+    let encoded = domain.bytes().map(|byte| match is_unreserved(byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    });
+    format!("/chat?tenant={}", encoded.collect::<String>())
+}
+
+/// Returns a URL's origin if it has TLS or is on loopback. Browsers offer the hash for PKCE only to such pages.
+fn secure_origin(url: &str) -> Option<&str> {
+    let (scheme, rest) = url.split_once("://")?;
+    let authority = rest.split('/').next()?;
+    let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));
+    let is_plain = host.bytes().all(is_unreserved) && port.parse::<u16>().is_ok();
+    let is_secure = scheme == "https" || ["localhost", "127.0.0.1"].contains(&host);
+    let origin = url.get(..url.len() - rest.len() + authority.len())?;
+    (crate::webhooks::is_address(url) && is_plain && is_secure).then_some(origin)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ISSUER: &str = "https://id.example.org/realms/staff";
+
+    fn with(line: &str) -> SignOn {
+        let valid = "client_id = 'chat'\nredirect_url = 'https://example.org/im/chat'";
+        let mut table: toml::Table = toml::from_str(valid).unwrap();
+        table.extend(toml::from_str::<toml::Table>(line).unwrap());
+        toml::Value::Table(table).try_into().unwrap()
+    }
+
+    #[test]
+    fn invalid_values_are_refused_with_their_key() {
+        with("parameters = 'prompt=consent&a=b'")
+            .validate(ISSUER, "")
+            .unwrap();
+        for line in [
+            "client_id = ''",
+            "client_id = 'chat '",
+            "redirect_url = ''",
+            "redirect_url = 'https://example.org/callback'",
+            "redirect_url = 'http://example.org/chat'",
+            "redirect_url = 'https://chat'",
+            "scope = 'openid,profile'",
+            "label = \"a\\nb\"",
+            "parameters = 'state=1'",
+            "parameters = '?prompt=consent'",
+            "extra_origins = ['https://a.example/token']",
+            "extra_origins = ['https://a;script-src']",
+        ] {
+            let error = with(line).validate(ISSUER, "").unwrap_err().to_string();
+            let key = format!("accounts.jwt.sign_on.{}", line.split(' ').next().unwrap());
+            assert!(error.contains(&key), "{line}: {error}");
+        }
+        for issuer in [
+            "",
+            "staff",
+            "http://id.example.org",
+            "https://a.example/.well-known/openid-configuration",
+        ] {
+            let error = with("").validate(issuer, "").unwrap_err().to_string();
+            assert!(error.contains("accounts.jwt.issuer"), "{issuer}: {error}");
+        }
+    }
+
+    #[test]
+    fn each_tenant_has_its_own_redirect_url() {
+        let own = with("redirect_url = 'http://localhost:5080/chat?tenant=r%26d'");
+        own.validate(ISSUER, "r&d").unwrap();
+        assert!(own.validate(ISSUER, "").is_err());
+        let error = with("").validate(ISSUER, "r&d").unwrap_err().to_string();
+        assert!(error.contains("/chat?tenant=r%26d"), "{error}");
+    }
+
+    #[test]
+    fn origins_have_no_path() {
+        let config = with("extra_origins = ['https://a.example:8443/']");
+        assert_eq!(
+            config.origins(ISSUER),
+            ["https://id.example.org", "https://a.example:8443"]
+        );
+    }
+}
