@@ -189,6 +189,14 @@ impl<N> Caller<N> {
         }
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn role(&self) -> Role {
+        self.role
+    }
+
     /// Returns the tenant that it is confined to. The IDs that its request names have been checked by the extractors.
     pub(crate) fn tenant(&self) -> Option<&Tenant> {
         self.tenant.as_ref()

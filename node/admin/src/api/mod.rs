@@ -37,6 +37,8 @@ pub(crate) mod messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod moderation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod permissions;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod pins;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod push;
@@ -70,7 +72,7 @@ use crate::problem::{self, Problem};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Router, middleware};
+use axum::{Extension, Router, middleware};
 use std::collections::BTreeMap;
 use tim_catalogue::administration as causes;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
@@ -135,10 +137,13 @@ pub fn document() -> String {
 
 /// The routes below `/api/v1`.
 pub(super) fn router(state: AdminState) -> Router<AdminState> {
-    let (streaming, limited): (Vec<_>, Vec<_>) = routes().into_iter().partition(|route| route.is_streaming);
+    let all = routes();
+    let policy = permissions::Policy::of(&all);
+    let (streaming, limited): (Vec<_>, Vec<_>) = all.into_iter().partition(|route| route.is_streaming);
     let serve =
         |routes: Vec<Route>| (routes.into_iter()).fold(Router::new(), |router, route| route.add_to(router));
     serve(limited)
+        .route_layer(Extension(policy))
         .route("/openapi.json", get(described))
         .fallback(nothing)
         .method_not_allowed_fallback(no_such_method)

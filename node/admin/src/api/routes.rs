@@ -3,8 +3,8 @@
 use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
-    devices, federation, history, import, invitation_codes, invitations, messages, moderation, pins, push,
-    rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
+    devices, federation, history, import, invitation_codes, invitations, messages, moderation, permissions,
+    pins, push, rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -130,6 +130,7 @@ routes! {
     federation::storage:                Read,    NoTenants, NoBots;
     tenants::crossings:                 Read,    NoTenants, NoBots;
     tenants::infer:                     Admin,   NoTenants, NoBots;
+    permissions::of_token:              Read,    OwnTenant, NoBots;
     cluster::overview:                  Read,    NoTenants, NoBots;
     cluster::rebalance_progress:        Read,    NoTenants, NoBots;
     cluster::rebalance:                 Operate, NoTenants, NoBots;

@@ -37,3 +37,25 @@ async fn scope_applies_only_to_the_matched_path_and_its_declared_method() {
         assert_eq!(found, statuses, "{method} {path}");
     }
 }
+
+#[tim_macros::scenario]
+async fn permissions_list_exactly_the_routes_that_accept_a_token() {
+    let tenant = tim_node_admin::new_token("backend", Role::Operate).of_tenant(Some("shop"));
+    let entry = tenant.lines.replace("[[tokens]]", "[[admin.tokens]]");
+    let it = Administered::start(1, &format!("{entry}[tenants]\nenabled = true\n")).await;
+    for (token, expected) in [
+        (&it.read, json!(["read", null])),
+        (&tenant.token, json!(["operate", "shop"])),
+    ] {
+        let (_, own) = it.call(0, token, ("GET", "/permissions"), Value::Null).await;
+        assert_eq!(json!([own["role"], own["tenant"]]), expected, "{own}");
+        for route in tim_node_admin::routes() {
+            let (method, template) = (route.method.as_str(), route.path.trim_start_matches("/api/v1"));
+            let path = template.replace("{domain}", "shop").replace(['{', '}'], "");
+            let (status, body) = it.call(0, token, (method, &path), Value::Null).await;
+            let name = json!(format!("{method} {template}"));
+            let is_listed = own["routes"].as_array().unwrap().contains(&name);
+            assert_eq!(is_listed, status != 403, "{expected}: {name}: {body}");
+        }
+    }
+}
