@@ -8,22 +8,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_catalogue::storage::REWOUND;
 use tim_cluster::membership::MemberState;
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
     ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
-    PartitionOverview, RebalanceOverview, RepartitionOverview,
+    PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview,
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
-use tim_proto::control::v1::{DataCenterPeer, RebalanceRequest, RebalanceStatus};
+use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
     DatabaseUseReply, DatabaseUseRequest, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
     SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest,
 };
+use tim_proto::rewind;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Request, Response};
@@ -112,6 +114,8 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         messages_per_second: status.messages_per_second,
         problems: problems.collect(),
         protections: protections(&node.config),
+        capacity: status.capacity.into_iter().map(Into::into).collect(),
+        rewind: status.rewind.map(status::Rewind::reply),
     }
 }
 
@@ -177,7 +181,13 @@ async fn collect(node: &Layers) -> ClusterOverview {
         let leader = control.leader.as_ref().is_some_and(|(_, leader)| leader == name);
         node_overview(node, name, state, leader)
     });
-    let (nodes, peers): (_, Vec<_>) = join_all(nodes).await.into_iter().unzip();
+    let (nodes, replies): (_, Vec<NodeSummaryReply>) = join_all(nodes).await.into_iter().unzip();
+    let peers = Vec::from_iter(replies.iter().flat_map(|reply| reply.data_centers.clone()));
+    let latest_rewind = rewind::latest(replies.iter().filter_map(|reply| reply.rewind.as_ref()));
+    let (advice, advice_if_exposed) = match node.config.exposed_by() {
+        Some(_) => (advice(&node.config), Vec::new()),
+        None => (Vec::new(), advice(&node.config)),
+    };
     let data_center = node.data_centers.as_deref();
 
     let status = Status::of(node);
@@ -201,15 +211,28 @@ async fn collect(node: &Layers) -> ClusterOverview {
         partitions: partitions.collect(),
         databases: databases.collect(),
         repartition: latest_repartition(node),
-        data_center: data_center.map(|handle| data_centers::overview(handle, peers.concat())),
-        advice: advice(&node.config),
+        data_center: data_center.map(|handle| data_centers::overview(handle, peers)),
+        advice,
+        advice_if_exposed,
+        rewind: latest_rewind.and_then(rewind_overview),
     }
 }
 
+fn rewind_overview(latest: &RewindStatus) -> Option<RewindOverview> {
+    let is_unconfirmed = rewind::is_unconfirmed(latest);
+    let is_recent = rewind::is_recent(latest.epoch, clock::wall_ms() / 1_000);
+    (is_recent || is_unconfirmed || !latest.repaired).then(|| RewindOverview {
+        epoch: latest.epoch,
+        closed: rewind::is_closed(latest),
+        cause: Diagnosis {
+            code: REWOUND.code.to_owned(),
+            detail: rewind::summary(latest),
+            remedy: is_unconfirmed.then(|| rewind::advice(latest.diverged)),
+        },
+    })
+}
+
 fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
-    if config.exposed_by().is_none() {
-        return Vec::new();
-    }
     let diagnoses = config.advice().into_iter().map(|advice| Diagnosis {
         code: advice.cause.code.to_owned(),
         detail: advice.detail,
@@ -218,13 +241,13 @@ fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
     diagnoses.collect()
 }
 
-/// Also returns the data centres as that node sees them. `state` is `None` for a node that is not a gossip member.
+/// Also returns that node's reply, which is empty if it failed. `state` is `None` for a node that is not a gossip member.
 async fn node_overview(
     node: &Layers,
     name: &NodeName,
     state: Option<MemberState>,
     leader: bool,
-) -> (NodeOverview, Vec<DataCenterPeer>) {
+) -> (NodeOverview, NodeSummaryReply) {
     let reply = match state {
         _ if *name == node.name => Ok(own_summary(node)),
         Some(_) => {
@@ -239,20 +262,20 @@ async fn node_overview(
         (Err(_), _) => "unreachable",
     };
     let diagnose = |problem: NodeProblem| Diagnosis::new(problem.code, problem.detail);
-    let peers = reply.as_ref().map(|reply| reply.data_centers.clone());
-    let peers = peers.unwrap_or_default();
+    let advise = |notice: Advice| Diagnosis::new(notice.code, notice.detail);
     let overview = NodeOverview {
         name: name.to_string(),
         state,
         leader,
-        summary: reply.ok().map(|reply| NodeSummary {
+        summary: reply.clone().ok().map(|reply| NodeSummary {
             version: reply.version,
             sessions: reply.n_sessions,
             messages_per_second: reply.messages_per_second,
             problems: reply.problems.into_iter().map(diagnose).collect(),
+            capacity: reply.capacity.into_iter().map(advise).collect(),
         }),
     };
-    (overview, peers)
+    (overview, reply.unwrap_or_default())
 }
 
 pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {

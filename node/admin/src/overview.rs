@@ -44,6 +44,21 @@ pub struct ClusterOverview {
     pub data_center: Option<DataCenterOverview>,
     /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows that it is exposed.
     pub advice: Vec<Diagnosis>,
+    /// The same settings while its configuration does not show that. A node cannot see a load balancer in front of it.
+    pub advice_if_exposed: Vec<Diagnosis>,
+    /// The latest rewind that any node knows. Null after a week, if it is repaired and confirmed.
+    pub rewind: Option<RewindOverview>,
+}
+
+/// A restore, or a failover that may have lost commits.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct RewindOverview {
+    /// The Unix time in seconds at which it was declared.
+    pub epoch: u64,
+    /// Whether it is acknowledged or undone.
+    pub closed: bool,
+    /// Its events and the state of the repair, as in `tim status`. It has a remedy while it is unconfirmed.
+    pub cause: Diagnosis,
 }
 
 /// This data centre.
@@ -109,6 +124,8 @@ pub struct NodeSummary {
     pub messages_per_second: f64,
     /// Current errors and warnings.
     pub problems: Vec<Diagnosis>,
+    /// The limits that have refused clients, or are lower than configured.
+    pub capacity: Vec<Diagnosis>,
 }
 
 /// An ongoing error or warning.

@@ -36,10 +36,10 @@ pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
 pub mod replace_request;
-pub mod rewind;
 pub mod steps;
 pub mod trust;
 
 pub use action::{Action, SecretKind};
 pub use cluster::{Plan, plan};
 pub use observed::Observed;
+pub use tim_proto::rewind;

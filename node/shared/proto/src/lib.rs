@@ -8,6 +8,7 @@
 //! negotiates is the highest feature level that both nodes support.
 
 pub mod bounded;
+pub mod rewind;
 
 /// Node to node.
 pub mod peer {

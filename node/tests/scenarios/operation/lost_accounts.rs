@@ -221,6 +221,13 @@ async fn diverged_copy_is_reported_and_no_owner_reads_the_messages_of_another() 
     second.closed().await;
     assert!(cluster.try_login(0, &raw::auth(&twice, "secret")).await.is_err());
 
+    let shown = site.get(0, "/cluster").await.1["rewind"].take();
+    assert!(
+        shown["epoch"] == rewind["epoch"] && shown["closed"] == false,
+        "{shown}"
+    );
+    assert_eq!(shown["cause"]["remedy"], tim_proto::rewind::advice(true));
+
     for (epoch, status, open) in [(&outdated, 400, "1"), (&rewind["epoch"], 204, "0")] {
         assert!(!can_register(cluster, &name).await);
         let response = site

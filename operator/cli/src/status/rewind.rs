@@ -2,15 +2,12 @@
 
 use super::Observation;
 use crate::table::{WIDTH_MAX, wrap};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tim_catalogue::storage::REWOUND;
 use tim_plan::rewind;
 use tim_proto::control::v1::RewindStatus;
-
-/// How long a repaired rewind is shown without `--verbose`.
-const SHOWN_FOR: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// A restore, or a failover that may have lost commits.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
@@ -78,7 +75,6 @@ pub(super) fn row(observation: &Observation) -> Option<RewindRow> {
         epoch: database.epoch,
         intact_until: rewind::intact_until(database).map(|time| time.to_string()),
     });
-    let (time, events) = (rewind::time(latest), rewind::events(latest));
     Some(RewindRow {
         epoch: latest.epoch,
         repaired: latest.repaired,
@@ -88,21 +84,19 @@ pub(super) fn row(observation: &Observation) -> Option<RewindRow> {
         diverged: latest.diverged,
         lost_accounts: latest.n_lost_accounts,
         confirms_at: rewind::confirms_at(latest).map(|time| time.to_string()),
-        message: format!("at {time}, {events}; {}", rewind::outcome(latest)),
+        message: rewind::summary(latest),
     })
 }
 
 /// Returns the `Rewind:` line, wrapped.
 pub(super) fn lines(row: &RewindRow, verbose: bool, now: Timestamp) -> Vec<String> {
-    let age = now.as_second().saturating_sub_unsigned(row.epoch);
     let is_unconfirmed = row.state.as_deref() == Some("unconfirmed");
-    if row.repaired && !is_unconfirmed && !verbose && age >= SHOWN_FOR.as_secs() {
+    if row.repaired && !is_unconfirmed && !verbose && !rewind::is_recent(row.epoch, now.as_second()) {
         return Vec::new();
     }
-    let advice = match (is_unconfirmed, row.diverged) {
-        (false, _) => "",
-        (true, false) => " If a DSN is wrong, correct it. To accept the loss, run tim acknowledge.",
-        (true, true) => " To go on without what only the copy has, run tim acknowledge.",
+    let advice = match is_unconfirmed {
+        true => format!(" {}", rewind::advice(row.diverged)),
+        false => String::new(),
     };
     wrap(
         &format!("Rewind: {} [{}].{advice}", row.message, REWOUND.code),
@@ -198,7 +192,7 @@ mod tests {
     #[test]
     fn line_is_shown_for_a_week_or_while_pending_or_when_verbose() {
         let line = |repaired: bool, days: i64, verbose: bool| {
-            let now = rewound_at() + SignedDuration::from_hours(days * 24);
+            let now = rewound_at() + jiff::SignedDuration::from_hours(days * 24);
             let shown = screen::lines(&rewound(repaired), Detail { wide: false, verbose }, now);
             shown.into_iter().find(|line| line.starts_with("Rewind:"))
         };

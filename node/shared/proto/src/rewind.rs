@@ -1,7 +1,10 @@
 //! Combines and words the nodes' reports of a rewind: a restore, or a failover that may have lost commits.
 
+use crate::control::v1::{RewindStatus, RewoundDatabase};
 use jiff::Timestamp;
-use tim_proto::control::v1::{RewindStatus, RewoundDatabase};
+
+/// How long a repaired and confirmed rewind is shown.
+const SHOWN_SECONDS: i64 = 7 * 86_400;
 
 /// Returns the report of the node that knows most. The others catch up within seconds, unless they cannot reach a database.
 pub fn latest<'a>(reports: impl IntoIterator<Item = &'a RewindStatus>) -> Option<&'a RewindStatus> {
@@ -94,6 +97,24 @@ pub fn outcome(rewind: &RewindStatus) -> String {
         parts.push("confirmed".to_owned());
     }
     parts.join(", ")
+}
+
+/// Returns the time, events and outcome in one sentence.
+pub fn summary(rewind: &RewindStatus) -> String {
+    format!("at {}, {}; {}", time(rewind), events(rewind), outcome(rewind))
+}
+
+/// Returns whether a rewind is shown even if it is repaired and confirmed.
+pub fn is_recent(epoch: u64, now_seconds: i64) -> bool {
+    now_seconds.saturating_sub_unsigned(epoch) < SHOWN_SECONDS
+}
+
+/// Returns the administrator's choices for an unconfirmed rewind.
+pub fn advice(diverged: bool) -> &'static str {
+    match diverged {
+        false => "If a DSN is wrong, correct it. To accept the loss, run tim acknowledge.",
+        true => "To go on without what only the copy has, run tim acknowledge.",
+    }
 }
 
 fn percent(rewind: &RewindStatus) -> u32 {
