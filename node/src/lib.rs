@@ -35,6 +35,7 @@ mod saturation;
 mod start;
 mod status;
 mod storage_key;
+mod traffic;
 mod watchers;
 
 pub use capacity::SystemLimits;

@@ -2,7 +2,7 @@
 
 use crate::layers::Layers;
 use crate::status::{self, Status};
-use crate::{data_centers, repartition};
+use crate::{data_centers, repartition, traffic};
 use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
     ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
-    PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview,
+    PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview, Traffic,
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
@@ -23,7 +23,7 @@ use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindSt
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
     DatabaseUseReply, DatabaseUseRequest, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
-    SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest,
+    SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest, TrafficReply, TrafficRequest,
 };
 use tim_proto::rewind;
 use tokio::sync::Mutex;
@@ -50,6 +50,14 @@ impl Overview for PeerService {
     ) -> Result<Response<NodeSummaryReply>, tonic::Status> {
         caller(&request)?;
         Ok(Response::new(own_summary(&self.0)))
+    }
+
+    async fn traffic(
+        &self,
+        request: Request<TrafficRequest>,
+    ) -> Result<Response<TrafficReply>, tonic::Status> {
+        caller(&request)?;
+        Ok(Response::new(traffic::own(&self.0)))
     }
 
     async fn session_load(
@@ -122,14 +130,32 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
 /// Collects and caches the overview.
 pub(crate) struct Collector {
     node: Arc<Layers>,
-    /// Locked while collecting, so that concurrent requests share the result.
-    cache: Mutex<Option<(Instant, ClusterOverview)>>,
+    overview: Cache<ClusterOverview>,
+    traffic: Cache<Traffic>,
+}
+
+/// Locked while collecting, so that concurrent requests share the result.
+type Cache<T> = Mutex<Option<(Instant, T)>>;
+
+async fn cached<T: Clone>(cache: &Cache<T>, fresh: BoxFuture<'_, T>) -> T {
+    let mut cache = cache.lock().await;
+    match &*cache {
+        Some((collected, value)) if collected.elapsed() < CACHE_TTL => value.clone(),
+        _ => {
+            let value = fresh.await;
+            *cache = Some((Instant::now(), value.clone()));
+            value
+        }
+    }
 }
 
 impl Collector {
     pub(crate) fn new(node: Arc<Layers>) -> Self {
-        let cache = Mutex::default();
-        Self { node, cache }
+        Self {
+            node,
+            overview: Mutex::default(),
+            traffic: Mutex::default(),
+        }
     }
 }
 
@@ -152,17 +178,12 @@ impl OverviewSource for Collector {
     }
 
     fn overview(&self) -> BoxFuture<'_, ClusterOverview> {
-        Box::pin(async {
-            let mut cache = self.cache.lock().await;
-            match &*cache {
-                Some((collected, overview)) if collected.elapsed() < CACHE_TTL => overview.clone(),
-                _ => {
-                    let overview = collect(&self.node).await;
-                    *cache = Some((Instant::now(), overview.clone()));
-                    overview
-                }
-            }
-        })
+        Box::pin(cached(&self.overview, Box::pin(collect(&self.node))))
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Traffic> {
+        let fresh = Box::pin(traffic::collect(&self.node, PEER_TIMEOUT));
+        Box::pin(cached(&self.traffic, fresh))
     }
 }
 

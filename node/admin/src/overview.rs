@@ -8,8 +8,35 @@ use utoipa::ToSchema;
 /// Collects the overview. The node implements it, because this crate cannot see the control group.
 pub trait OverviewSource: std::fmt::Debug + Send + Sync {
     fn overview(&self) -> BoxFuture<'_, ClusterOverview>;
+    fn traffic(&self) -> BoxFuture<'_, Traffic>;
     /// Returns the progress of session rebalancing, after requesting a run if `start` is set.
     fn rebalance(&self, start: bool) -> BoxFuture<'_, Result<RebalanceOverview, Report>>;
+}
+
+/// The acknowledged messages of the last hour.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Traffic {
+    /// Length of each point's interval.
+    pub interval_seconds: i64,
+    /// Oldest first, from the start of the oldest running node.
+    pub points: Vec<TrafficPoint>,
+    /// Nodes that did not respond, or are older than 0.5.0.
+    pub missing_nodes: Vec<String>,
+}
+
+/// The acknowledged messages of one interval.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficPoint {
+    /// Start of the interval.
+    pub unix_seconds: i64,
+    /// The sum over all nodes.
+    pub messages_per_second: f64,
+    /// The highest median acknowledgement latency of any node; null without messages.
+    pub median_millis: Option<f64>,
+    /// The highest p99 acknowledgement latency of any node; null without messages.
+    pub p99_millis: Option<f64>,
 }
 
 /// The progress of session rebalancing.

@@ -18,6 +18,7 @@ pub mod foreign_sessions;
 pub mod health;
 pub mod journal;
 mod keyed_queues;
+pub mod last_hour;
 pub mod listener;
 pub mod log_limit;
 pub mod metrics;

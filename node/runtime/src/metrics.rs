@@ -3,8 +3,10 @@
 mod tally;
 mod unconfirmed;
 
+use crate::clock;
+use crate::last_hour::LastHour;
 use crate::recent::{Recent, RecentStats};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,6 +56,7 @@ pub struct Metrics {
     pub repair_duration: Histogram,
     /// Recently acknowledged messages, with the latency from frame to acknowledgement.
     pub recent: Recent,
+    pub last_hour: Mutex<LastHour>,
     /// The number of those messages since the start.
     pub stored: AtomicU64,
     /// Messages rejected since the start with a server error.
@@ -114,6 +117,7 @@ impl Default for Metrics {
             lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
             repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
             recent: Recent::new(Instant::now()),
+            last_hour: Mutex::default(),
             stored: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             logins: tally::Tally::default(),
@@ -149,6 +153,8 @@ impl Metrics {
         let took = now.saturating_duration_since(since);
         self.ack_duration.record(took.as_secs_f64(), &[]);
         self.recent.record(took, now);
+        let wall_ms = clock::wall_ms();
+        self.last_hour.lock().record(took, wall_ms);
         self.stored.fetch_add(1, Ordering::Relaxed);
     }
 

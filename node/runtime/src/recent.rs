@@ -59,10 +59,7 @@ impl Recent {
             second.number = number;
             second.micros.reset();
         }
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        second
-            .micros
-            .saturating_record(micros.clamp(SHORTEST_MICROS, LONGEST_MICROS));
+        second.micros.saturating_record(clamped_micros(took));
     }
 
     /// Returns the statistics of the last complete seconds. The window is shorter just after startup.
@@ -90,9 +87,14 @@ impl Recent {
     }
 }
 
+pub(crate) fn clamped_micros(took: Duration) -> u64 {
+    let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+    micros.clamp(SHORTEST_MICROS, LONGEST_MICROS)
+}
+
 /// Returns a histogram of fixed size, 1.5 KB, whose quantiles are at most 1/16 too high.
 #[expect(clippy::expect_used, reason = "the arguments are constants")]
-fn histogram() -> Histogram<u32> {
+pub(crate) fn histogram() -> Histogram<u32> {
     Histogram::new_with_max(LONGEST_MICROS, 1).expect("valid bounds")
 }
 

@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use crate::access::{AdminState, Caller, Concerned, Operate, Read};
-use crate::overview::{ClusterOverview, OverviewSource, RebalanceOverview};
+use crate::overview::{ClusterOverview, OverviewSource, RebalanceOverview, Traffic};
 use crate::problem::Problem;
 use axum::Json;
 use axum::extract::State;
@@ -22,6 +22,19 @@ pub(super) async fn overview(
     let work = async { Ok(source(&state)?.overview().await) };
     let overview = caller.read("get_cluster", work).await?;
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(overview)))
+}
+
+/// Returns the last hour's message rate and latency.
+///
+/// Each node keeps its own part in memory, and loses it when it stops.
+#[utoipa::path(get, path = "/api/v1/cluster/traffic", tag = "cluster", operation_id = "getTraffic",
+    responses((status = 200, description = "Up to 360 points.", body = Traffic), OrProblem))]
+pub(super) async fn traffic(
+    caller: Caller<Read>,
+    State(state): State<AdminState>,
+) -> Result<Json<Traffic>, Problem> {
+    let work = async { Ok(source(&state)?.traffic().await) };
+    Ok(Json(caller.read("get_traffic", work).await?))
 }
 
 /// Returns the progress of session rebalancing.

@@ -132,6 +132,7 @@ routes! {
     tenants::infer:                     Admin,   NoTenants, NoBots;
     permissions::of_token:              Read,    OwnTenant, NoBots;
     cluster::overview:                  Read,    NoTenants, NoBots;
+    cluster::traffic:                   Read,    NoTenants, NoBots;
     cluster::rebalance_progress:        Read,    NoTenants, NoBots;
     cluster::rebalance:                 Operate, NoTenants, NoBots;
     rewinds::accounts:                  Read,    NoTenants, NoBots;
