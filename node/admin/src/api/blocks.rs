@@ -155,3 +155,44 @@ pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Re
     let next = blocks.last().filter(|_| more).map(|last| last.account.clone());
     Ok(Json(Blocks { blocks, next }))
 }
+
+/// The state of an account.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AccountState {
+    /// Its login domain; empty for the default one.
+    domain: String,
+    /// Null for an external user who has never logged in.
+    created_unix_millis: Option<i64>,
+    /// Null unless it is blocked.
+    blocked_until_unix_millis: Option<i64>,
+}
+
+/// Returns an account's domain, creation time and block.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}", tag = "accounts",
+    operation_id = "readAccount", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account.", body = AccountState), OrProblem))]
+pub(super) async fn state(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<AccountState>, Problem> {
+    let account = operations::account("account", &account)?;
+    let databases = &caller.service.runtime.databases;
+    let work = async {
+        caller.service.accounts.require(&account).await?;
+        let found = databases
+            .find_account(&account)
+            .await
+            .map_err(Problem::database)?;
+        let blocked_until = databases
+            .blocked_until(&account)
+            .await
+            .map_err(Problem::database)?;
+        Ok(AccountState {
+            created_unix_millis: found.as_ref().map(|found| found.created_ns / 1_000_000),
+            domain: found.and_then(|found| found.domain).unwrap_or_default(),
+            blocked_until_unix_millis: blocked_until,
+        })
+    };
+    Ok(Json(caller.read("read_account", work).await?))
+}

@@ -45,6 +45,7 @@ routes! {
     accounts::make_token:               Admin,   OwnTenant, NoBots;
     deletions::delete:                  Admin,   OwnTenant, NoBots;
     deletions::list:                    Read,    OwnTenant, NoBots;
+    blocks::state:                      Read,    OwnTenant, NoBots;
     blocks::block:                      Operate, OwnTenant, NoBots;
     blocks::unblock:                    Operate, OwnTenant, NoBots;
     blocks::list:                       Read,    OwnTenant, NoBots;
