@@ -79,6 +79,7 @@ export class Connection {
   ) => Socket;
   #socket?: Socket;
   #timer?: ReturnType<typeof setTimeout>;
+  #probeTimer?: ReturnType<typeof setTimeout>;
   #token?: string;
   #tokenIsNew = false;
   #isInBackoff = false;
@@ -118,6 +119,16 @@ export class Connection {
 
   skipBackoff(): void {
     if (this.#isInBackoff && this.state === "reconnecting") void this.#open();
+  }
+
+  /** Replaces the socket unless the server sends something within `limitMs`. A first login keeps its own time limit. */
+  probe(limitMs: number): void {
+    if (!this.#socket || this.state === "connecting" || this.#probeTimer !== undefined) return;
+    this.#probeTimer = setTimeout(() => {
+      this.reconnect(new TimError("timeout", `the server did not respond within ${limitMs} ms`));
+      this.skipBackoff();
+    }, limitMs);
+    if (this.state === "online") this.send(encode(Command.Ping));
   }
 
   /** Like a backoff that only `skipBackoff` ends. */
@@ -196,6 +207,7 @@ export class Connection {
 
   #receive(data: ArrayBuffer): void {
     this.#unansweredPings = 0;
+    this.#endProbe();
     let frame: Frame;
     try {
       frame = decode(new Uint8Array(data));
@@ -273,9 +285,15 @@ export class Connection {
     this.#socket = undefined;
     this.#largestFrame = 0;
     clearTimeout(this.#timer);
+    this.#endProbe();
     if (logOut) socket?.close();
     else if (socket?.terminate) socket.terminate();
     else socket?.close(CLOSE_RECONNECTING);
+  }
+
+  #endProbe(): void {
+    clearTimeout(this.#probeTimer);
+    this.#probeTimer = undefined;
   }
 
   #after(milliseconds: number, action: () => void): void {

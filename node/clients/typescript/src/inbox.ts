@@ -43,6 +43,10 @@ export class Inbox {
     this.#report = report;
   }
 
+  get drained(): Promise<void> {
+    return this.#tail;
+  }
+
   markSeen(key: string | undefined, timestamp?: Int64): void {
     if (key !== undefined) this.#seen.set(key, { timestamp, rewinds: this.#rewinds });
     if (this.#seen.size > SEEN_MAX) this.#seen.delete(this.#seen.keys().next().value as string);

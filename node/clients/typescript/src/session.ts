@@ -145,6 +145,16 @@ export abstract class Session {
     this.#connection.start();
   }
 
+  /** Reconnects unless the open socket shows within `limitMs` that it still works. */
+  protected probe(limitMs: number): void {
+    this.#connection.probe(limitMs);
+  }
+
+  /** Resolves once the deliveries so far are handled. */
+  protected drained(): Promise<void> {
+    return this.#inbox.drained;
+  }
+
   /** Runs before a delivery's handlers. Returns the event to dispatch, if any. A failure leaves it unconfirmed. */
   protected abstract complete(event: Event): Promise<Event | undefined>;
 
