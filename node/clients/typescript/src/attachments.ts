@@ -34,6 +34,14 @@ export interface UploadOptions {
   signal?: AbortSignal;
 }
 
+/** For a caller that continues an upload after `put` has given up. */
+export interface Resumption {
+  /** Whether the server may have a part already. */
+  isResumed?: boolean;
+  /** Whether a failure keeps the reservation. */
+  isWanted?(): boolean;
+}
+
 export interface DownloadOptions {
   /** The offset of the first byte. Default: 0. */
   start?: number;
@@ -69,7 +77,7 @@ export const sizeOf = (file: Blob | Uint8Array) => ("size" in file ? file.size :
 export async function put(
   url: string,
   file: Blob | Bytes,
-  options: UploadOptions & HttpOptions,
+  options: UploadOptions & HttpOptions & Resumption,
   stallMs: number,
   currentUrl?: () => string,
 ): Promise<void> {
@@ -78,7 +86,7 @@ export async function put(
   const send = streamed ?? sendWhole(fetch);
   let [target, offset, furthest, failures] = [url, 0, 0, 0];
   let requestBytes = streamed || !currentUrl ? Number.POSITIVE_INFINITY : UNSTREAMED_BYTES_MAX;
-  let [isOffsetStale, isUnanswered] = [false, false];
+  let [isOffsetStale, isUnanswered] = [options.isResumed, false];
   const shrink = () => {
     requestBytes = Math.max(Math.min(requestBytes / 2, SHRUNK_BYTES_MAX), SHRUNK_BYTES_MIN);
   };
@@ -116,6 +124,7 @@ export async function put(
       // Another URL may belong to another data centre, which does not know the upload.
       const isFinal = target === url && !mayResume(error);
       if (!currentUrl || options.signal?.aborted || isFinal || ++failures === ATTEMPTS_MAX) {
+        if (!isFinal && options.isWanted?.()) throw error;
         // If this fails too, the reservation expires.
         transfer(undefined, stallMs, (signal) => fetch(url, { method: "DELETE", redirect: "error", signal })).catch(
           () => {},
@@ -128,7 +137,7 @@ export async function put(
   }
 }
 
-function mayResume(error: unknown): boolean {
+export function mayResume(error: unknown): boolean {
   const status = (error as TimError | undefined)?.status ?? 500;
   return status >= 500 || [408, 409, 429].includes(status);
 }

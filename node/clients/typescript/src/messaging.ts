@@ -1,6 +1,15 @@
 // The messenger extension's conversation list, history, edits, reactions and files: docs/clients/messenger.md.
 
-import { type DownloadOptions, get, put, rangeOf, shortenName, sizeOf, type UploadOptions } from "./attachments.ts";
+import {
+  type DownloadOptions,
+  get,
+  put,
+  type Resumption,
+  rangeOf,
+  shortenName,
+  sizeOf,
+  type UploadOptions,
+} from "./attachments.ts";
 import type { SavedList } from "./conversation_list.ts";
 import { DeviceKeys } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
@@ -54,6 +63,15 @@ export interface ClientOptions extends SessionOptions {
   sync?: boolean | SavedList;
   /** Turns end-to-end encryption on, with this store for the device's keys. Needs `device.id`. Implies `extensions`. */
   encryption?: DeviceStore;
+}
+
+/** An upload that the server has granted. */
+export interface Reservation {
+  attachment: Attachment;
+  path: string;
+  resumable?: boolean;
+  /** The file, or its ciphertext. */
+  content: Blob | Bytes;
 }
 
 export class Messaging extends Session {
@@ -234,6 +252,15 @@ export class Messaging extends Session {
 
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
   async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
+    return this.transfer(await this.reserve(conversation, file, options), options);
+  }
+
+  /** Encrypts the file if the conversation is encrypted, and requests its upload. */
+  protected async reserve(
+    conversation: Conversation,
+    file: Blob | Uint8Array,
+    options: UploadOptions,
+  ): Promise<Reservation> {
     if (options.signal?.aborted) throw abortReason(options.signal);
     requireFetch(this.#fetch);
     // React Native cannot make a `Blob` from bytes. They are copied, because the caller may reuse its buffer.
@@ -242,11 +269,17 @@ export class Messaging extends Session {
     // The server accepts no parameters, such as a charset.
     const { mediaType = type.replace(/\s*;.*/, "") } = options;
     const name = shortenName(options.name ?? (fileName || "file"));
-    if (!(await this.isEncrypted(conversation)))
-      return this.#put(conversation, content, { ...options, name, mediaType });
+    if (!(await this.isEncrypted(conversation))) return this.#grant(conversation, content, name, mediaType);
     const encrypted = await encryptFile(new Blob([content]), name, mediaType || BINARY, options.signal);
-    const { id } = await this.#put(conversation, encrypted.blob, { ...options, name: "encrypted", mediaType: BINARY });
-    return { ...encrypted.description, id };
+    const reservation = await this.#grant(conversation, encrypted.blob, "encrypted", BINARY);
+    return { ...reservation, attachment: { ...encrypted.description, id: reservation.attachment.id } };
+  }
+
+  protected async transfer(reservation: Reservation, options: UploadOptions & Resumption): Promise<Attachment> {
+    const { attachment, path, resumable, content } = reservation;
+    const url = () => this.#urlOf(path);
+    await put(url(), content, { ...options, fetch: this.#fetch }, this.timeoutMs, resumable ? url : undefined);
+    return attachment;
   }
 
   /**
@@ -353,13 +386,16 @@ export class Messaging extends Session {
     return { messages: (await this.e2ee?.messages.decryptPage(conversation, page)) ?? page, more };
   }
 
-  async #put(conversation: Conversation, file: Blob | Bytes, options: UploadOptions): Promise<Attachment> {
-    const fields = { ...toTarget(conversation), name: options.name, mediaType: options.mediaType, size: sizeOf(file) };
+  async #grant(
+    conversation: Conversation,
+    content: Blob | Bytes,
+    name: string,
+    mediaType: string,
+  ): Promise<Reservation> {
+    const fields = { ...toTarget(conversation), name, mediaType, size: sizeOf(content) };
     const granted = required((await this.request("upload", fields)).attachment, "attachment");
     const { path, resumable, expiresAt: _, ...attachment } = granted;
-    const url = () => this.#urlOf(path);
-    await put(url(), file, { ...options, fetch: this.#fetch }, this.timeoutMs, resumable ? url : undefined);
-    return attachment;
+    return { attachment, path, resumable, content };
   }
 
   #setUpEncryption(store: DeviceStore, deviceId: string | undefined, isSyncing: boolean) {
