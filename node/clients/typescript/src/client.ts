@@ -12,6 +12,7 @@ import {
   asContent,
   type Content,
   type Conversation,
+  checkMessageId,
   type GrowingMessage,
   type Message,
   newMessageId,
@@ -85,9 +86,7 @@ export class Client extends Management {
    * With an `id`, such as `newMessageId()` returns, the same holds if you repeat the call with the same content.
    */
   async send(to: Conversation, content: string | Content, { id }: { id?: string | number } = {}): Promise<Message> {
-    if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
-      throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
-    }
+    checkMessageId(id);
     return this.submit(to, { odType: OdType.Message, content: asContent(content), id: id ? Number(id) : undefined });
   }
 

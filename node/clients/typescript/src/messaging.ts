@@ -77,6 +77,7 @@ export interface Reservation {
 export class Messaging extends Session {
   /** Whether a sync that fails because of one database still updates the conversations of the others. */
   protected readonly allowsPartialLists?: true;
+  protected onListSynced = () => {};
   #hasExtensions: boolean;
   #fetch?: Fetch;
   #synchronizer: Synchronizer;
@@ -96,6 +97,7 @@ export class Messaging extends Session {
         fetch: (token) =>
           this.request("conversations", { token, limit: PAGE_SIZE, allowPartial: this.allowsPartialLists }),
         changed: (items) => this.notify(["conversations", items]),
+        completed: () => this.onListSynced(),
         failed: (error) => this.notify(["error", error]),
       },
       saved,

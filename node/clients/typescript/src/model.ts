@@ -265,6 +265,12 @@ export function fromExtend(keys: Content["extend"] = {}): Pick<Content, "extend"
 /** Returns an ID for `send`. It has to be unique, not secret, and stays below 2^53. */
 export const newMessageId = (): string => String(1 + Math.floor(Math.random() * 2 ** 52));
 
+export function checkMessageId(id?: string | number): void {
+  if (id !== undefined && !(/^[1-9]\d*$/.test(String(id)) && Number.isSafeInteger(Number(id)))) {
+    throw new RangeError(`id must be an integer from 1 to ${Number.MAX_SAFE_INTEGER}; got ${id}`);
+  }
+}
+
 export const asContent = (content: string | Content): Content =>
   typeof content === "string" ? { text: content } : content;
 

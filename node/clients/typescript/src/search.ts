@@ -55,7 +55,7 @@ const IGNORED =
 const LETTERS: Record<string, string> = { ß: "ss", æ: "ae", œ: "oe", ς: "σ", ı: "i", ø: "o", ł: "l", đ: "d" };
 
 /** Decomposes each character by itself, except two ligatures that are whole phrases. */
-const fold = (text: string) =>
+const foldUnicode = (text: string) =>
   text
     .replace(/[\xa0-\ufdf9\ufdfc-\u{10ffff}]/gu, (character) => character.normalize("NFKD"))
     .toLowerCase()
@@ -65,17 +65,26 @@ const fold = (text: string) =>
     .replace(/[\u2010-\u2015\u2212]/g, "-")
     .replace(/[ßæœςıøłđ]/g, (letter) => LETTERS[letter] ?? letter);
 
+const fold = (text: string) => (/[\x80-\uffff]/.test(text) ? foldUnicode(text) : text.toLowerCase());
+
+type Searched = { text?: string; attachment?: { name: string } };
+
+export const wordsOf = (query: string) => (fold(query).match(/[^ \t\n\f\r]+/g) ?? []).slice(0, WORDS_MAX);
+
+/** No word can span the line break. */
+export const foldedText = ({ text = "", attachment }: Searched) =>
+  fold(attachment ? `${text}\n${attachment.name}` : text);
+
 /**
  * Returns whether a message has each word of `query` in its text or its file's name. Without words, it matches literally.
  * The server has the same rule, and both must pass node/clients/vectors/search.json.
  */
-function matcher(query: string): (message: { text?: string; attachment?: { name: string } }) => boolean {
-  const words = (fold(query).match(/[^ \t\n\f\r]+/g) ?? []).slice(0, WORDS_MAX);
-  return ({ text = "", attachment }) => {
-    const texts = [text, attachment?.name ?? ""];
-    if (words.length === 0) return texts.some((one) => one.includes(query));
-    const folded = texts.map(fold);
-    return words.every((word) => folded.some((one) => one.includes(word)));
+export function matcher(query: string): (message: Searched) => boolean {
+  const words = wordsOf(query);
+  return (message) => {
+    if (words.length === 0) return [message.text, message.attachment?.name].some((one) => one?.includes(query));
+    const folded = foldedText(message);
+    return words.every((word) => folded.includes(word));
   };
 }
 

@@ -21,6 +21,7 @@ const PARTIAL = "a database is unavailable, so some conversations were not synce
 interface Host {
   fetch(token: string | undefined): Promise<Response>;
   changed(items: readonly ConversationSummary[]): void;
+  completed?(): void;
   failed(error: TimError): void;
 }
 
@@ -126,6 +127,7 @@ export class Synchronizer {
       }
       this.#failures = this.#backoffUntil = 0;
       this.#schedule(DELAY_MS[this.list.accuracy]);
+      this.#host.completed?.();
     } catch (error) {
       const backoff = spreadMs(BACKOFF_FIRST_MS, this.#failures++);
       if (error instanceof TimError && error.kind === "unsupported") this.stop();

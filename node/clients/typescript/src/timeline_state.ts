@@ -2,6 +2,7 @@
 //
 // The Rust app layer has the same state machine. Both must pass node/clients/vectors/timeline.json.
 
+import type { TimError } from "./errors.ts";
 import type { HistoryMessage } from "./extension.ts";
 import { type Attachment, type Content, type Edit, type Message, OdType, type Reaction } from "./model.ts";
 
@@ -9,7 +10,15 @@ import { type Attachment, type Content, type Edit, type Message, OdType, type Re
 export interface Upload {
   name: string;
   percent: number;
+  size?: number;
   attachment?: Attachment;
+}
+
+export interface Failure {
+  /** For translation: the server's catalogue code, an encryption reason, `targetLost`, `fileLost`, `interrupted` or `other`. */
+  failureCode: string;
+  /** The fields of the `TimError`, if it was one. */
+  cause?: Pick<TimError, "kind" | "code" | "status" | "reason" | "account">;
 }
 
 export type StoredMessage = Omit<Message, "conversation"> & Partial<Omit<HistoryMessage, keyof Message>>;
@@ -32,6 +41,7 @@ export interface Item extends Partial<Omit<StoredMessage, "reactions">> {
   reactions: Map<string, Pick<Reaction, "text"> & Stamp>;
   /** Why it failed. */
   note?: string;
+  failure?: Failure;
   upload?: Upload;
 }
 
@@ -205,9 +215,9 @@ export class TimelineState<Extra extends object = object> {
     return this.insert({ timestamp: Date.now(), ...content, state: "sending", position: UNSENT });
   }
 
-  fail(item: Item, note: string): void {
+  fail(item: Item, note: string, failure?: Failure): void {
     if (!isUnsent(item)) return;
-    Object.assign(item, { state: "failed", note, position: this.newest + 0.5 }).version++;
+    Object.assign(item, { state: "failed", note, failure, position: this.newest + 0.5 }).version++;
     this.#sort();
   }
 

@@ -82,7 +82,7 @@ async function used(context) {
 test("it opens without a network, with its list, messages, draft and outbox", async (context) => {
   const { messenger, timeline, socket, frame } = await open(context, await used(context));
   const [{ preview, unread }] = messenger.conversations.getSnapshot();
-  assert.deepEqual([preview.text, unread, messenger.status.getSnapshot().account], ["text 3", 2, "me"]);
+  assert.deepEqual([preview.text, unread, messenger.status.getSnapshot().account], ["unsent", 2, "me"]);
   await timeline.send("offline");
   const snapshot = await until(timeline, ({ items }) => items.length === 5);
   assert.deepEqual(texts(snapshot), ["text 1", "text 2", "text 3", "unsent", "offline"]);
@@ -422,7 +422,7 @@ async function checkReleased(context, storage, facts) {
   };
   const { messenger, socket, frame, respond, sent } = await open(context, storage, { fetch });
   const [{ conversation, preview }] = messenger.conversations.getSnapshot();
-  assert.deepEqual([conversation, preview.text], [{ account: facts.uwe }, "question"]);
+  assert.deepEqual([conversation, preview.text], [{ account: facts.uwe }, "with a file"]);
   const { items, draft } = await until(messenger.timeline(conversation), ({ items }) => items[0]?.mid);
   assert.deepEqual(texts({ items }), ["edited", undefined, "question", "refused", "queued", "with a file"]);
   assert.deepEqual([draft, messenger.status.getSnapshot().error], ["draft", undefined]);

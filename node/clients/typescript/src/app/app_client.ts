@@ -14,6 +14,7 @@ import {
   toReactionChange,
 } from "../model.ts";
 import { cancellable } from "../platform.ts";
+import { closed } from "./retry.ts";
 
 const KEY_SYNC_MS = 2000;
 
@@ -23,6 +24,12 @@ export type Change = "edit" | "reaction" | "revocation";
 export class AppClient extends Client {
   onOwnChange: (event: Event) => Promise<void> = async () => {};
   protected override readonly allowsPartialLists = true;
+  override onListSynced = () => {};
+  // The layer's other parts need these protected methods.
+  override probe = super.probe;
+  override drained = super.drained;
+  override reserve = super.reserve;
+  override transfer = super.transfer;
   #isSuspended = false;
 
   get isSuspended(): boolean {
@@ -37,6 +44,21 @@ export class AppClient extends Client {
 
   override reconnectNow(): void {
     if (!this.#isSuspended) super.reconnectNow();
+  }
+
+  /** Fails at once during an outage. Only the first attempt to log in is awaited. */
+  async ifOnline<Result>(call: () => Promise<Result>): Promise<Result> {
+    if (this.state === "closed") throw closed();
+    if (this.state === "reconnecting") throw new TimError("disconnected", "there is no connection; retry once online");
+    return call();
+  }
+
+  /** Like `ifOnline`, and then waits for the list that shows the change. */
+  async andSync<Result>(change: () => Promise<Result>): Promise<Result> {
+    const result = await this.ifOnline(change);
+    // The change has succeeded, and the client retries a sync.
+    await this.syncConversations().catch(() => {});
+    return result;
   }
 
   /** Saves the changes of this device's encryption keys on the server, if that is quick. The next login also does. */

@@ -1,14 +1,19 @@
 // One conversation on this device: its timeline's state, kept in step with the storage and the server's list.
 
-import type { Client } from "../client.ts";
 import { TimError } from "../errors.ts";
 import type { ConversationSummary } from "../extension.ts";
-import { type Conversation, conversationId } from "../model.ts";
-import { type Item, isPending, type Page, type StoredMessage, TimelineState } from "../timeline_state.ts";
+import type { Conversation } from "../model.ts";
+import { type Item, isPending, type Page, type StoredMessage, type TimelineState } from "../timeline_state.ts";
+import { ChatState } from "./chat_state.ts";
+import type { Context } from "./context.ts";
+import { toStoredMessage } from "./items.ts";
 import { StorageError } from "./storage.ts";
-import { Key, type Store } from "./store.ts";
+import { chatId, Key } from "./store.ts";
 
-export const PAGE_MESSAGES = 50;
+const RELOADED_MESSAGES = 50;
+
+/** The conversation of administrators' messages and of requests to join a room. Only this device has it. */
+export const SYSTEM = { account: "tim:system" } as const;
 
 /** What the conversation's stored messages are valid for. */
 export interface ChatRecord {
@@ -18,31 +23,19 @@ export interface ChatRecord {
   revision?: string;
   /** Its entry in the list, if it has one. */
   summary?: ConversationSummary;
+  /** Set until the messages that this entry invalidates are replaced. */
+  isUnverified?: boolean;
 }
 
-export interface ChatHost {
-  readonly store: Store;
-  readonly client: Client;
-  /** The number of messages that each conversation keeps. */
-  readonly messagesMax: number;
+export interface ChatHost extends Context {
   changed(chat: Chat): void;
-  failed(error: StorageError): void;
   /** Runs `work` after that of other conversations. */
   inTurn(work: () => Promise<void>): void;
 }
 
-export const chatId = (conversation: Conversation) => encodeURIComponent(conversationId(conversation));
-
-export function toStoredMessage(item: Item): StoredMessage {
-  const { key, state, position, version, note, upload, reactions, ...fields } = item;
-  const { conversation, excluded, ...message } = fields as StoredMessage & { conversation?: Conversation };
-  const shown = [...reactions].filter(([, { text }]) => text !== "");
-  return { ...message, reactions: shown.map(([account, reaction]) => ({ account, timestampNs: "", ...reaction })) };
-}
-
 export class Chat {
   readonly id: string;
-  readonly state = new TimelineState();
+  readonly state = new ChatState();
   /** The number of messages that a view shows, which stay loaded beyond `messagesMax`. */
   shown = 0;
   #host: ChatHost;
@@ -78,6 +71,10 @@ export class Chat {
     return this.#record.rewindEpoch;
   }
 
+  get isSystem(): boolean {
+    return this.conversation.account === SYSTEM.account;
+  }
+
   get isLoaded(): boolean {
     return this.#stored !== undefined;
   }
@@ -108,7 +105,7 @@ export class Chat {
   }
 
   /** Merges a history page, after those that were requested earlier. */
-  fetch(range: { before?: number; limit: number }, place?: (page: Page) => void): Promise<void> {
+  fetch(range: { before?: number; after?: number; limit: number }, place?: (page: Page) => void): Promise<void> {
     const request = async () => {
       const page = await this.#host.client.historyPage(this.conversation, range);
       // Otherwise a view would request the same page without end.
@@ -138,11 +135,15 @@ export class Chat {
       summary: summary && this.#decrypted(summary),
     };
     const isSame = next.summary === this.#wanted.summary && rewindEpoch === this.#wanted.rewindEpoch;
-    if (isSame && this.#wanted === this.#record) return;
+    if (isSame && this.#wanted === this.#record && !this.#record.isUnverified) return;
     this.#wanted = next;
     const deletes = isOutdated(this.#record, next) || floorOf(next) > floorOf(this.#record);
-    if (this.mayHaveMessages && isReloadable(this.#record, next)) this.#reloadSoon();
-    else if (this.mayHaveMessages && deletes) await this.update(() => this.#adopt());
+    if (this.mayHaveMessages && isReloadable(this.#record, next)) {
+      // The list's token is stored now, so no later sync repeats this entry.
+      this.#record = { ...this.#record, summary: next.summary, isUnverified: true };
+      this.#host.store.set(Key.chat(this.id), this.#record);
+      this.#reloadSoon();
+    } else if (this.mayHaveMessages && deletes) await this.update(() => this.#adopt());
     else this.#adopt();
   }
 
@@ -150,6 +151,10 @@ export class Chat {
   showPreview(listed: ConversationSummary): void {
     const summary = this.#decrypted(listed);
     if (!listed.encrypted || summary === this.summary || this.#wanted !== this.#record) return;
+    this.setSummary(summary);
+  }
+
+  setSummary(summary: ConversationSummary): void {
     this.#record = this.#wanted = { ...this.#record, summary };
     this.#host.store.set(Key.chat(this.id), this.#record);
   }
@@ -165,23 +170,44 @@ export class Chat {
     this.#isReloading = true;
   }
 
-  /** Replaces the messages with the newest page, so that a view does not go blank. If that fails, it deletes them. */
+  /** Replaces the messages from the history, so that a view does not go blank. If the server fails, it deletes them. */
   async #reload(): Promise<void> {
-    const { revision, summary } = this.#wanted;
-    let isReplaced = false;
-    const replace = ({ messages, more }: Page) => {
-      if (more) this.state.unload((messages.at(-1)?.mid ?? 1) - 1);
-      this.#record = { ...this.#record, revision, summary };
-      isReplaced = true;
-    };
+    let hasFailed = false;
     try {
-      const hasMessages = await this.update(() => this.messages.length > 0);
-      if (hasMessages) await this.fetch({ limit: PAGE_MESSAGES }, replace).catch(() => {});
+      const oldest = await this.update((state) => {
+        state.clearUpTo(floorOf(this.#record));
+        if (this.messages.length === 0) this.#adopt();
+        return this.messages[0]?.mid;
+      });
+      if (oldest && this.#host.login()) await this.#replace(oldest);
+    } catch {
+      hasFailed = true;
     } finally {
       this.#isReloading = false;
     }
-    if (isReplaced && isReloadable(this.#record, this.#wanted)) this.#reloadSoon();
+    // The next login repeats it.
+    if (!this.#host.login() || this.#record === this.#wanted) return;
+    if (!hasFailed && isReloadable(this.#record, this.#wanted)) this.#reloadSoon();
     else await this.update(() => this.#adopt());
+  }
+
+  /** A changed revision keeps one page. The first one keeps all that the server still has, because it shows no change. */
+  async #replace(oldest: number): Promise<void> {
+    const { revision, summary } = this.#wanted;
+    const [keptFrom, { rewindEpoch }] = [this.#record.revision === undefined ? oldest : Infinity, this.#record];
+    let next: { before?: number } | undefined = {};
+    while (next) {
+      const range: { before?: number; limit: number } = { ...next, limit: RELOADED_MESSAGES };
+      next = undefined;
+      await this.fetch(range, ({ messages, more }) => {
+        const before = messages.at(-1)?.mid ?? 1;
+        if (more && before > keptFrom && before < (range.before ?? Infinity)) next = { before };
+        if (next || rewindEpoch !== this.rewindEpoch) return;
+        if (more) this.state.unload(before - 1);
+        this.state.dropQuoted();
+        this.#record = { ...this.#record, revision, summary, isUnverified: undefined };
+      });
+    }
   }
 
   #adopt(): void {
@@ -221,8 +247,8 @@ export class Chat {
   }
 
   #commit(): void {
-    const [{ store, messagesMax }, prefix, stored] = [this.#host, Key.messages(this.id), this.#stored ?? new Map()];
-    const excess = this.messages.at(-1 - Math.max(messagesMax, this.shown));
+    const [{ store, settings }, prefix, stored] = [this.#host, Key.messages(this.id), this.#stored ?? new Map()];
+    const excess = this.messages.at(-1 - Math.max(settings.messagesMax, this.shown));
     if (excess) this.state.unload(excess.mid);
     const current = new Map(this.messages.filter(({ state }) => state === "sent").map((item) => [item.mid, item]));
     for (const mid of stored.keys()) {
@@ -245,7 +271,7 @@ const isReloadable = (before: ChatRecord, now: ChatRecord) =>
 
 /** Whether any stored message may be gone from the server's history. */
 function isOutdated(before: ChatRecord, now: ChatRecord): boolean {
-  if (before.rewindEpoch !== now.rewindEpoch) return true;
+  if (before.rewindEpoch !== now.rewindEpoch || before.isUnverified) return true;
   if (!now.summary) return before.summary !== undefined;
   // Without a preview, it has no readable message.
   if (!now.summary.preview) return !before.summary || before.summary.preview !== undefined;

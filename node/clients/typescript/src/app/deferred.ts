@@ -1,12 +1,12 @@
 // The stored requests of which only the latest matters: each conversation's read position, and the push registration.
 
 import { backoffMs } from "../backoff.ts";
-import type { Client } from "../client.ts";
 import type { ConversationSummary, PushInfo } from "../extension.ts";
 import type { Conversation } from "../model.ts";
 import type { Chat } from "./chat.ts";
+import type { Context } from "./context.ts";
 import { BACKOFF_MS, isTransient } from "./retry.ts";
-import { Key, type Store } from "./store.ts";
+import { Key } from "./store.ts";
 
 export interface ReadRecord {
   conversation: Conversation;
@@ -19,13 +19,8 @@ export interface PushRecord {
   address: string;
 }
 
-interface Host {
-  readonly store: Store;
-  readonly client: Client;
-  /** The number of logins so far, or 0 while offline. */
-  login(): number;
+interface Host extends Context {
   changed(chat: Chat): void;
-  failed(error: Error): void;
 }
 
 interface Task {
@@ -45,6 +40,10 @@ export class Deferred {
   constructor(host: Host, push?: PushRecord) {
     this.#host = host;
     this.#push = push;
+  }
+
+  get hasPush(): boolean {
+    return this.#push !== undefined;
   }
 
   restore(chat: Chat, record: ReadRecord): void {

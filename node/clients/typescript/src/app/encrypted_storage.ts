@@ -51,6 +51,7 @@ export async function encryptedStorage(storage: AppStorage, key: Uint8Array | Cr
   }
 
   return {
+    sharedAs: storage.sharedAs,
     read: async (prefix) => Promise.all((await storage.read(prefix)).map(fromStored)),
     write: async (changes) => storage.write(await Promise.all(changes.map(toStored))),
   };

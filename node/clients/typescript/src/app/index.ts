@@ -1,8 +1,18 @@
 export type { Change } from "./app_client.ts";
+export { SYSTEM } from "./chat.ts";
+export type { UnsentMessage } from "./chats.ts";
+export type { Stored } from "./directory.ts";
+export type { Draft, DraftTargets } from "./drafts.ts";
 export { encryptedStorage } from "./encrypted_storage.ts";
-export { Messenger, type MessengerOptions, type Status, type UnsentMessage } from "./messenger.ts";
+export type { AppEvent } from "./events.ts";
+export type { TimelineItem } from "./items.ts";
+export type { ConversationEntry } from "./list.ts";
+export type { LocalSearchOptions } from "./local_search.ts";
+export { type Media, THUMBNAIL_BYTES_MAX } from "./media.ts";
+export { type LogoutOptions, Messenger, type Status } from "./messenger.ts";
 export type { Observable } from "./observable.ts";
-export type { OutgoingContent } from "./outbox.ts";
+export type { LogLevel, MessengerOptions } from "./options.ts";
+export type { OutgoingContent, SendOptions } from "./outbox.ts";
 export { type PeekOptions, peek } from "./peek.ts";
 export {
   type AppStorage,
@@ -11,5 +21,7 @@ export {
   type StorageChange,
   StorageError,
   type StorageFailure,
+  webStorage,
 } from "./storage.ts";
-export type { Timeline, TimelineItem, TimelineSnapshot } from "./timeline.ts";
+export { tabTurn } from "./tabs.ts";
+export type { Timeline, TimelineSnapshot } from "./timeline.ts";

@@ -1,143 +1,165 @@
-// The app layer's entry point. It connects the client's events to the conversations, the outbox and the storage.
+// The app layer's entry point: one account on one device, from `open` to `close` or `logout`.
 
 import { toAccount } from "../address.ts";
 import type { Client } from "../client.ts";
 import type { State } from "../connection.ts";
-import { byRank } from "../conversation_list.ts";
-import { isOutage, TimError } from "../errors.ts";
-import type { ConversationSummary } from "../extension.ts";
-import type { ClientOptions } from "../messaging.ts";
-import type { Conversation, Event } from "../model.ts";
+import { Code, isOutage, TimError } from "../errors.ts";
+import type { HistoryMessage } from "../extension.ts";
+import type { Conversation, Profile, Room } from "../model.ts";
 import { cancellable } from "../platform.ts";
-import type { TimelineState } from "../timeline_state.ts";
 import { AppClient } from "./app_client.ts";
-import { Chat, type ChatHost, chatId } from "./chat.ts";
-import { Deferred, type PushRecord } from "./deferred.ts";
-import { Computed, type Observable } from "./observable.ts";
-import { Outbox } from "./outbox.ts";
-import { checkTimeout } from "./peek.ts";
+import { Chats, type UnsentMessage } from "./chats.ts";
+import type { Context } from "./context.ts";
+import type { PushRecord } from "./deferred.ts";
+import { Directory, type Stored } from "./directory.ts";
+import type { Draft } from "./drafts.ts";
+import type { AppEvent } from "./events.ts";
+import type { ConversationEntry } from "./list.ts";
+import { LocalSearch, type LocalSearchOptions } from "./local_search.ts";
+import { Computed, type Observable, until } from "./observable.ts";
+import { accountCalls, contactCalls, roomCalls } from "./operations.ts";
+import { checkTimeout, type MessengerOptions, type Settings, toSettings } from "./options.ts";
+import { Presences } from "./presence.ts";
+import { closed } from "./retry.ts";
 import { readSaved, type Saved } from "./saved.ts";
-import { type AppStorage, StorageError } from "./storage.ts";
-import { Key, Store } from "./store.ts";
-import { type Timeline, type TimelineHost, type TimelineItem, TimelineView, toTimelineItem } from "./timeline.ts";
+import { StorageError } from "./storage.ts";
+import { draftsOnly, Key, Store } from "./store.ts";
+import { Tab } from "./tabs.ts";
+import type { Timeline } from "./timeline.ts";
 
-/** The conversations whose messages stay in memory without a subscriber. */
-const LOADED_MAX = 20;
-/** The nodes notice a rewind one by one, so lost entries can still be delivered for this long after its announcement. */
-const REWIND_SETTLING_MS = 10_000;
-
-export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensions" | "localStore"> {
-  storage: AppStorage;
-  /** The number of messages that each conversation keeps in the storage. Default: 1,000. */
-  messagesMax?: number;
-  /** In rooms of over 100 members, a timeline fetches receipts only on `refresh`. Default: also when it opens. */
-  receiptsOnDemand?: boolean;
-}
+/** How long an open socket may take to show that it still works. */
+const PROBE_MS = 3000;
+const UNREGISTER_MS = 2000;
 
 export interface Status {
   state: State | "suspended";
   /** Empty until the device's first login. */
   account: string;
+  /** Why it is closed. `loginRequired`: the server has refused or ended the login. `loggedOut`: the application has. */
+  ended?: "otherTab" | "loginRequired" | "loggedOut" | "otherAccount" | "closed";
+  /** Whether the list has been synced since `open`. */
+  isSynced?: boolean;
   /** The cause of `reconnecting` or `closed`. */
   cause?: Error;
   /** A failure of the storage or of background work. It stays until `dismissError`. */
   error?: Error;
 }
 
-export interface UnsentMessage {
-  conversation: Conversation;
-  item: TimelineItem;
+export interface LogoutOptions {
+  /** Without it, the logout fails while messages are unsent. */
+  discardUnsent?: boolean;
+  /** Leaves this device's encryption keys in their store. */
+  keepKeys?: boolean;
+  /** How long it waits for the server. Default: 5,000. */
+  timeoutMs?: number;
 }
 
 export class Messenger {
   #client: AppClient;
-  #host: ChatHost & TimelineHost;
+  #context: Context;
+  #chats: Chats;
   #saved: Pick<Saved, "device" | "lostKeys">;
-  /** By `chatId`. */
-  #chats = new Map<string, Chat>();
-  #views = new Map<Chat, TimelineView>();
-  /** The least recently changed comes first. */
-  #loaded = new Set<Chat>();
-  /** The client's entries by `chatId`, once it has synced or predicted any. */
-  #listed?: Map<string, ConversationSummary>;
-  #listVersion = "";
-  #lastReload = Promise.resolve();
+  #profiles: Directory<Profile>;
+  #rooms: Directory<Room>;
+  #members: Directory<readonly string[]>;
+  #presences: Presences;
+  #search: LocalSearch;
+  #tab?: Tab;
   #logins = 0;
   /** The latest login whose offline messages are stored. */
   #syncedLogin = 0;
+  #isSynced = false;
+  #isBusy = false;
   #wantsSuspension = false;
-  /** The calls of `fetch` in progress, which keep the connection. */
-  #fetches = 0;
-  #settling?: ReturnType<typeof setTimeout>;
+  /** The calls in progress that keep the connection of a suspended messenger. */
+  #holds = 0;
+  #ended?: Status["ended"];
   #cause?: Error;
   #error?: Error;
 
-  #conversations = new Computed<readonly ConversationSummary[]>(() =>
-    [...this.#chats.values()].flatMap((chat) => this.#host.deferred.summaryOf(chat) ?? []).sort(byRank),
-  );
-  #unsent = new Computed<readonly UnsentMessage[]>((previous) => {
-    const known = new Map(previous?.map((each) => [each.item, each]));
-    return this.#host.outbox.entries.map(({ chat: { conversation }, item: source }) => {
-      const item = toTimelineItem(source);
-      return known.get(item) ?? { conversation, item };
-    });
-  });
   #status = new Computed<Status>(() => {
     const { state: current = "connecting", isSuspended } = this.#client;
-    const state = isSuspended && current !== "closed" ? "suspended" : current;
-    return { state, account: this.#saved.device.account, cause: this.#cause, error: this.#error };
+    const [state, ended] =
+      current === "closed" ? [current, this.#ended] : [isSuspended ? ("suspended" as const) : current];
+    const { account } = this.#saved.device;
+    return { state, ended, account, isSynced: this.#isSynced, cause: this.#cause, error: this.#error };
   });
 
-  /** Pinned first, then by latest activity. */
-  readonly conversations: Observable<readonly ConversationSummary[]> = this.#conversations;
-  /** The messages and changes of all conversations that are queued or have failed. */
-  readonly unsent: Observable<readonly UnsentMessage[]> = this.#unsent;
   readonly status: Observable<Status> = this.#status;
+  /** Pinned first, then by latest activity. */
+  readonly conversations: Observable<readonly ConversationEntry[]>;
+  /** The messages and changes of all conversations that are queued or have failed. */
+  readonly unsent: Observable<readonly UnsentMessage[]>;
+  readonly drafts: Observable<readonly Draft[]>;
+  /** The accounts that are typing, by `conversationId`. */
+  readonly typing: Observable<Readonly<Record<string, readonly string[]>>>;
+  /** The status texts of the friends that are online, by account. It needs the option `presence`. */
+  readonly presence: Observable<Readonly<Record<string, string>>>;
+  /** Like `rooms` and `account`, it has calls of the client. Offline, they fail at once. */
+  readonly contacts: ReturnType<typeof contactCalls>;
+  readonly rooms: ReturnType<typeof roomCalls>;
+  readonly account: ReturnType<typeof accountCalls>;
 
   /** Resolves once it has read the storage, without waiting for the network. It then connects until it is closed. */
-  static async open({
-    storage,
-    messagesMax = 1000,
-    receiptsOnDemand = false,
-    ...options
-  }: MessengerOptions): Promise<Messenger> {
-    if (!storage?.read || !storage.write) throw new TypeError("the option storage needs the methods read and write");
-    if (!(Number.isInteger(messagesMax) && messagesMax >= 1)) throw new RangeError("messagesMax must be at least 1");
-    let report = (_: StorageError) => {};
-    const store = new Store(storage, (error) => report(error));
-    const saved = await readSaved(store, options.device?.id);
-    const device = { ...options.device, id: saved.device.id };
-    const client = new AppClient({ ...options, device, localStore: true, sync: saved.list ?? true });
-    const messenger = new Messenger(client, store, { messagesMax, receiptsOnDemand }, saved);
-    report = (error) => messenger.#failed(error);
-    return messenger;
+  static async open(options: MessengerOptions): Promise<Messenger> {
+    const settings = toSettings(options);
+    const { storage, keep, tabs, durableEvents } = settings;
+    const tab = tabs ? await Tab.claim(tabs) : undefined;
+    try {
+      let report = (_: StorageError) => {};
+      const store = new Store(keep === "all" ? storage : draftsOnly(storage), (error) => report(error));
+      if (tab?.isLost) await store.close();
+      const saved = await readSaved(store, options.device?.id, durableEvents);
+      const device = { ...options.device, id: saved.device.id };
+      const client = new AppClient({ ...options, device, localStore: true, sync: saved.list ?? true });
+      const messenger = new Messenger(client, store, settings, saved);
+      report = (error) => messenger.#failed(error);
+      if (tab) messenger.#hold(tab);
+      return messenger;
+    } catch (error) {
+      tab?.release();
+      throw error;
+    }
   }
 
-  private constructor(
-    client: AppClient,
-    store: Store,
-    options: Pick<TimelineHost, "messagesMax" | "receiptsOnDemand">,
-    saved: Saved,
-  ) {
-    const login = () => (client.state === "online" ? this.#logins : 0);
-    const [changed, failed] = [(chat: Chat) => this.#changed(chat), (error: Error) => this.#failed(error)];
-    const host = { ...options, client, store, login, changed, failed };
-    this.#client = client;
-    this.#host = {
-      ...host,
-      outbox: new Outbox(host),
-      deferred: new Deferred(host, saved.push),
-      inTurn: (work) => {
-        // The store has reported a failure, and the next sync repeats the work.
-        this.#lastReload = this.#lastReload.then(work).catch(() => {});
-      },
+  private constructor(client: AppClient, store: Store, settings: Settings, saved: Saved) {
+    const context: Context = {
+      client,
+      store,
+      settings,
+      login: () => (client.state === "online" ? this.#logins : 0),
+      failed: (error) => this.#failed(error),
+      log: (level, text) => void (async () => settings.log?.(level, text))().catch(console.error),
     };
+    this.#client = client;
+    this.#context = context;
     this.#saved = { device: saved.device, lostKeys: saved.lostKeys };
     this.#error = saved.error;
-    for (const record of saved.chats) this.#chats.set(chatId(record.conversation), new Chat(this.#host, record, true));
-    // Without a record, the epoch of a reply target is unknown.
-    for (const record of saved.unsent) this.#host.outbox.restore(this.#chat(record.conversation, -1), record);
-    for (const record of saved.reads) this.#host.deferred.restore(this.#chat(record.conversation, -1), record);
+    // First, so that no part acts on another account's login.
+    client.on("state", ({ state, error }) => this.#stateChanged(state, error));
+    this.#chats = new Chats(context, saved);
+    this.#search = new LocalSearch(store);
+    this.#presences = new Presences(client, () => Boolean(settings.presence) && !this.#wantsSuspension);
+    const members = async ([room = ""]: string[]) => new Map([[room, await client.members(room)]]);
+    this.#profiles = new Directory(context, {
+      key: Key.profile,
+      fetch: (ids) => client.profiles(ids),
+      idsPerRequest: 100,
+    });
+    this.#rooms = new Directory(context, {
+      key: Key.room,
+      fetch: (ids) => client.roomDetails(ids),
+      idsPerRequest: 100,
+    });
+    this.#members = new Directory<readonly string[]>(context, { key: Key.members, fetch: members, idsPerRequest: 1 });
+    this.conversations = this.#chats.list;
+    this.unsent = this.#chats.unsent;
+    this.drafts = this.#chats.parts.drafts.all;
+    this.typing = this.#chats.typing;
+    this.presence = this.#presences.online;
+    this.contacts = contactCalls(client);
+    this.rooms = roomCalls(client, (room) => this.#roomChanged(room));
+    this.account = accountCalls(client, () => this.#profiles.refresh(client.account));
     this.#listen();
     client.start(saved.device.account);
   }
@@ -147,27 +169,79 @@ export class Messenger {
     return this.#client;
   }
 
+  get encryption(): Client["encryption"] {
+    return this.#client.encryption;
+  }
+
+  get network(): Client["network"] {
+    return this.#client.network;
+  }
+
   /** Returns the same object for the same conversation. It loads its messages while it has a subscriber. */
   timeline(conversation: Conversation): Timeline {
-    const chat = this.#chat(conversation);
-    const view = this.#views.get(chat) ?? new TimelineView(this.#host, chat);
-    this.#views.set(chat, view);
-    return view;
+    return this.#chats.view(conversation);
+  }
+
+  /** Like the next two, it is stored, and kept current while it has a subscriber. */
+  profile(account: string): Observable<Stored<Profile>> {
+    return this.#profiles.get(toAccount(account));
+  }
+
+  room(room: string): Observable<Stored<Room>> {
+    return this.#rooms.get(room);
+  }
+
+  members(room: string): Observable<Stored<readonly string[]>> {
+    return this.#members.get(room);
+  }
+
+  /** Finds the stored messages, also encrypted ones, that have each word in their text or file name. Newest first. */
+  search(text: string, options?: LocalSearchOptions): Promise<HistoryMessage[]> {
+    return this.#search.find(text, options);
+  }
+
+  /** Sets the status text that friends see, until the messenger closes. */
+  setPresence(status: string): void {
+    if (!this.#context.settings.presence) throw new TypeError("setPresence needs the option presence");
+    this.#presences.setStatus(status);
+  }
+
+  /** Waits for the next stored event. After a restart, that is the one after the acknowledged position. */
+  nextEvent(): Promise<AppEvent> {
+    return this.#chats.events.next();
+  }
+
+  /** Stores that the application has handled the events up to this position. */
+  acknowledge(position: number): Promise<void> {
+    return this.#chats.events.acknowledge(position);
+  }
+
+  /** Resolves once it is logged in, and fails with `status.cause` if it closes first. */
+  online(): Promise<void> {
+    return this.#until(() => this.#client.state === "online");
+  }
+
+  /** While it is set, as during a call, `tabTurn` makes other tabs wait. So does an upload. */
+  setBusy(isBusy: boolean): void {
+    this.#isBusy = isBusy;
   }
 
   /** Disconnects until `resume`, so that the server sends push notifications. Call it when the app enters the background. */
   async suspend(): Promise<void> {
     this.#wantsSuspension = true;
+    this.#search.unload();
     await this.#client.saveKeys();
     this.#applySuspension();
     // `status` shows a failure.
-    await this.#host.store.flush().catch(() => {});
+    await this.#context.store.flush().catch(() => {});
   }
 
-  /** Connects at once, unless there is a connection. Call it in the foreground, and when the network returns. */
+  /** Connects at once, or tests the open connection. Call it in the foreground, and when the network changes. */
   resume(): void {
     this.#wantsSuspension = false;
+    this.#client.probe(PROBE_MS);
     this.#applySuspension();
+    this.#presences.announce();
   }
 
   /**
@@ -176,90 +250,180 @@ export class Messenger {
    */
   async fetch(timeoutMs: number): Promise<boolean> {
     checkTimeout(timeoutMs);
-    let stopWaiting = () => {};
-    const synced = new Promise<void>((resolve, reject) => {
-      const check = () => {
-        const { state } = this.#client;
-        if (state === "closed")
-          reject(this.#cause ?? new TimError("closed", "the messenger is closed; open a new one"));
-        else if (state === "online" && this.#syncedLogin === this.#logins) resolve();
-      };
-      stopWaiting = this.#status.subscribe(check);
-      check();
-    });
-    this.#fetches++;
-    this.#applySuspension();
     try {
-      await cancellable(undefined, timeoutMs, async () => {
-        await synced;
-        // Its response also shows that a connection from before the app was frozen still works.
-        await this.#client.syncConversations();
-        await this.#followList();
-        await this.#host.store.flush();
+      await this.#connected(timeoutMs, async (isOver) => {
+        // A login in between means that the socket was dead, and brings the missed messages.
+        for (let login = -1; login !== this.#logins; ) {
+          await this.#until(() => isOver() || (this.#client.state === "online" && this.#syncedLogin === this.#logins));
+          if (isOver()) return;
+          login = this.#logins;
+          await this.#chats.sync();
+          await this.#client.drained();
+        }
+        await this.#chats.reloaded;
+        await this.#context.store.flush();
       });
       return true;
     } catch (error) {
       if (error instanceof TimError && isOutage(error)) return false;
       throw error;
-    } finally {
-      stopWaiting();
-      this.#fetches--;
-      if (this.#wantsSuspension) this.#applySuspension();
     }
   }
 
   /** Registers this device for push notifications, now and after each login. Offline, it only stores the registration. */
   registerPush(provider: PushRecord["provider"], address: string): Promise<void> {
-    return this.#host.deferred.registerPush({ provider, address });
+    return this.#chats.parts.deferred.registerPush({ provider, address });
   }
 
   /** Deletes this device's push registration. It needs a connection. */
   unregisterPush(): Promise<void> {
-    return this.#host.deferred.unregisterPush();
+    return this.#chats.parts.deferred.unregisterPush();
+  }
+
+  /** Yields the lines of the account's export, from the server. `name` is the login name. */
+  exportAccount(name?: string): AsyncGenerator<string> {
+    return this.#client.exportAccount(name);
   }
 
   /** Clears `status.error`, and deletes the damaged unsent messages that it has reported. */
   dismissError(): void {
-    for (const key of this.#saved.lostKeys.splice(0)) this.#host.store.set(key, undefined);
+    for (const key of this.#saved.lostKeys.splice(0)) this.#context.store.set(key, undefined);
     this.#error = undefined;
     this.#status.changed();
   }
 
   /** Disconnects. Unsent messages stay in the storage. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    const tab = this.#takeTab();
     this.#client.close();
-    return this.#host.store.close();
+    await this.#context.store.close();
+    tab?.release();
   }
 
-  /** Disconnects and empties the storage, including unsent messages. Call it at logout. */
-  erase(): Promise<void> {
+  /**
+   * Removes this device from the account, with its credential and push registration, and erases its storage and keys.
+   * It erases them also if the server has not confirmed the removal.
+   */
+  async logout(options: LogoutOptions = {}): Promise<{ deviceRemoved: boolean }> {
+    const { discardUnsent, keepKeys, timeoutMs = 5000 } = options;
+    const [{ outbox, settings }, ended] = [this.#chats.parts, this.#ended];
+    checkTimeout(timeoutMs);
+    if (ended === "otherTab" || ended === "closed") return this.#reopenForLogout(options);
+    if (outbox.entries.length > 0 && !discardUnsent) {
+      const text = `${outbox.entries.length} message(s) are unsent; wait for the network, or pass discardUnsent`;
+      throw new TimError("rejected", text, { reason: "unsent" });
+    }
+    this.#ended = "loggedOut";
+    for (const { record } of outbox.entries) outbox.cancel(record.content.id).catch(() => {});
+    const deviceRemoved = await this.#connected(timeoutMs, () => this.#removeDevice()).catch(() => false);
+    if (!deviceRemoved) this.#context.log("warn", "the server has not confirmed this device's removal");
+    await this.#erase();
+    const hasKeys = settings.encryption && this.#client.account && ended !== "otherAccount";
+    if (hasKeys && !keepKeys) await this.encryption.deleteLocalKeys();
+    return { deviceRemoved };
+  }
+
+  /** Deletes the account on the server, as the client's call does, and then erases the storage. */
+  async deleteAccount(password: string, name?: string): Promise<void> {
+    await this.#client.ifOnline(() => this.#client.deleteAccount(password, name));
+    this.#ended = "loggedOut";
+    await this.#erase();
+  }
+
+  /** Disconnects and empties the storage. Unlike `logout`, it leaves the device's credential and keys valid. */
+  async erase(): Promise<void> {
+    if (this.#chats.parts.deferred.hasPush)
+      await this.#connected(UNREGISTER_MS, () => this.unregisterPush()).catch(() => {});
+    await this.#erase();
+  }
+
+  async #erase(): Promise<void> {
+    const [{ settings, store }, held] = [this.#context, this.#takeTab()];
     this.#client.close();
-    return this.#host.store.erase();
+    this.#search.unload();
+    this.#status.changed();
+    // Another tab would go on writing.
+    const tab = held ?? (settings.tabs ? await Tab.claim(settings.tabs) : undefined);
+    await store.erase().finally(() => tab?.release());
+  }
+
+  async #reopenForLogout(options: LogoutOptions): Promise<{ deviceRemoved: boolean }> {
+    await this.close();
+    const reopened = await Messenger.open(this.#context.settings);
+    const result = await reopened.logout(options).finally(() => reopened.close());
+    this.#ended = "loggedOut";
+    this.#status.changed();
+    return result;
+  }
+
+  async #removeDevice(): Promise<true> {
+    await this.online();
+    await this.#client.removeDevice(this.#saved.device.id).catch((error) => {
+      // The server may end the session before it responds, and a repetition finds no device.
+      if (error.kind !== "loggedOut" && error.code !== Code.Invalid) throw error;
+    });
+    return true;
+  }
+
+  /** Runs `work` with a tested connection, also while suspended. */
+  async #connected<Result>(timeoutMs: number, work: (isOver: () => boolean) => Promise<Result>): Promise<Result> {
+    let isOver = false;
+    this.#holds++;
+    this.#client.probe(Math.min(PROBE_MS, timeoutMs / 2));
+    this.#applySuspension();
+    try {
+      return await cancellable(undefined, timeoutMs, () => work(() => isOver));
+    } finally {
+      isOver = true;
+      this.#holds--;
+      if (this.#wantsSuspension) this.#applySuspension();
+    }
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    await until(this.#status, () => this.#client.state === "closed" || holds());
+    if (this.#client.state === "closed") throw this.#cause ?? closed();
+  }
+
+  #hold(tab: Tab): void {
+    this.#tab = tab;
+    tab.isBusy = () => this.#isBusy || this.#chats.parts.outbox.isUploading;
+    tab.onLost = () => {
+      this.#ended ??= "otherTab";
+      // Closing an open socket would end a login token.
+      this.#client.disconnect();
+      void this.close();
+    };
+    if (tab.isLost) tab.onLost();
+  }
+
+  /** The caller has to release it. */
+  #takeTab(): Tab | undefined {
+    const tab = this.#tab;
+    this.#tab = undefined;
+    return tab;
   }
 
   #listen(): void {
     const client = this.#client;
-    client.onOwnChange = (event) => this.#apply(event);
-    for (const name of ["message", "edited", "reaction", "revoked", "burned"] as const) {
-      client.on(name, (value) => this.#apply([name, value] as Event));
-    }
-    client.on("growing", ({ conversation, from, id, text, hasGap }) => {
-      this.#show(conversation, (state) => state.grow(from, id, hasGap ? `…${text}` : text));
-      this.#viewOf(conversation)?.setTyping(from, false);
-    });
-    client.on("discarded", ({ conversation, from, id }) => this.#show(conversation, (it) => it.stopGrowing(from, id)));
-    client.on("typing", ({ conversation, account }) => this.#viewOf(conversation)?.setTyping(account, true));
-    client.on("read", ({ conversation, account, mid }) => this.#viewOf(conversation)?.setReceipt(account, mid));
-    client.on("conversations", () => this.#followList().catch(() => {}));
-    client.on("rewind", () => {
-      this.#verifyOnceSettled();
-      return this.#followList();
-    });
+    this.#chats.onRoomUnlisted = (room) => {
+      this.#rooms.delete(room);
+      this.#members.delete(room);
+    };
+    client.on("profile", ({ account }) => this.#profiles.refresh(account));
+    client.on("changed", ({ conversation }) => conversation?.room && this.#roomChanged(conversation.room));
+    client.on("notice", ({ room }) => room && this.#roomChanged(room));
+    client.on("conversations", () => this.#presences.followFriends(!this.#isSynced));
+    client.onListSynced = () => {
+      this.#presences.followFriends(!this.#isSynced);
+      if (!this.#isSynced) this.#status.changed();
+      this.#isSynced = true;
+    };
     client.on("synced", () => {
       this.#syncedLogin = this.#logins;
+      this.#context.log("debug", "the missed messages are stored");
       this.#status.changed();
     });
-    client.on("state", ({ state, error }) => this.#stateChanged(state, error));
     client.on("error", (error) => {
       // Background work that waits for a connection times out. `status.state` explains that.
       if (error.kind === "timeout" && client.state !== "online") return;
@@ -267,124 +431,49 @@ export class Messenger {
     });
   }
 
+  #roomChanged(room: string): void {
+    this.#rooms.refresh(room);
+    this.#members.refresh(room);
+  }
+
   #applySuspension(): void {
-    this.#client.setSuspended(this.#wantsSuspension && this.#fetches === 0);
+    this.#client.setSuspended(this.#wantsSuspension && this.#holds === 0);
     this.#status.changed();
   }
 
-  #verifyOnceSettled(): void {
-    clearTimeout(this.#settling);
-    this.#settling = setTimeout(() => this.#verify(), REWIND_SETTLING_MS);
-  }
-
-  /** Makes the timelines compare what they show with the server's history. */
-  #verify(): void {
-    for (const chat of this.#chats.values()) chat.state.stale();
-    for (const view of this.#views.values()) view.verify();
-  }
-
-  /** The client confirms a delivery once this has resolved. */
-  async #apply([name, value]: Event): Promise<void> {
-    let change: (state: TimelineState) => void;
-    if (name === "message") change = (state) => state.add(value);
-    else if (name === "edited") change = (state) => state.edit(value);
-    else if (name === "reaction") change = (state) => state.react(value);
-    else if (name === "revoked" || name === "burned") change = (state) => state.erase(value.mid);
-    else return;
-    if (name === "message") this.#viewOf(value.conversation)?.setTyping(value.from, false);
-    await this.#chat(value.conversation).update(change);
-    await this.#host.store.flush();
-  }
-
-  #show(conversation: Conversation, change: (state: TimelineState) => void): void {
-    const chat = this.#chat(conversation);
-    change(chat.state);
-    this.#views.get(chat)?.changed();
-  }
-
-  #stateChanged(state: State, cause?: Error): void {
+  #stateChanged(state: State, cause?: TimError): void {
     const [client, { device }] = [this.#client, this.#saved];
     if (state === "online" && device.account && device.account !== client.account) {
       const text = "the storage belongs to another account; use one storage per account, or erase it first";
+      this.#ended = "otherAccount";
       client.close();
       this.#cause = new StorageError("otherAccount", text);
       return;
     }
     this.#cause = cause;
     if (state === "online") {
-      if (!device.account) this.#host.store.set(Key.device, Object.assign(device, { account: client.account }));
+      if (!device.account) this.#context.store.set(Key.device, Object.assign(device, { account: client.account }));
       this.#logins++;
-      // The client reports a failure, and retries.
-      this.#syncAfterLogin().catch(() => {});
-      // A change may have been missed, for example the echo of an edit.
-      this.#verify();
-    } else for (const view of this.#views.values()) view.connectionChanged();
-    if (state === "closed") clearTimeout(this.#settling);
-    this.#host.outbox.connectionChanged();
-    this.#host.deferred.connectionChanged();
+    } else if (state === "closed") this.#closed(cause);
+    this.#context.log(cause ? "warn" : "info", this.#cause ? `${state}: ${this.#cause.message}` : state);
+    this.#chats.connectionChanged();
+    // The client reports a failure, and retries.
+    if (state === "online") this.#chats.sync().catch(() => {});
     this.#status.changed();
   }
 
-  async #syncAfterLogin(): Promise<void> {
-    const unlisted = [...this.#chats.values()].filter((chat) => chat.mayHaveMessages && !chat.summary);
-    await Promise.all([this.#followEpoch(), this.#client.syncConversations()]);
-    await this.#followList();
-    // These left the list before it showed them.
-    for (const chat of unlisted) if (!chat.summary) await chat.update((state) => state.reset());
-  }
-
-  /** The client announces no rewind if its saved list was damaged. */
-  #followEpoch(): Promise<unknown> {
-    const [chats, { rewindEpoch }] = [[...this.#chats.values()], this.#client];
-    if (chats.some((chat) => chat.rewindEpoch !== rewindEpoch)) this.#verifyOnceSettled();
-    return Promise.all(chats.map((chat) => chat.follow(chat.summary, rewindEpoch)));
-  }
-
-  async #followList(): Promise<void> {
-    const [client, { store }] = [this.#client, this.#host];
-    // Before the state event, the client has cleared the list of another account.
-    if (client.state === "closed" || client.account !== this.#saved.device.account) return;
-    const listed = new Map(client.conversations.map((each) => [this.#chat(each.conversation).id, each]));
-    const list = client.exportConversations();
-    const version = `${list.rewindEpoch} ${list.token}`;
-    if (version !== this.#listVersion) store.set(Key.list, list);
-    [this.#listed, this.#listVersion] = [listed, version];
-    this.#conversations.changed();
-    await Promise.all([...this.#chats.values()].map((chat) => chat.follow(listed.get(chat.id), client.rewindEpoch)));
-  }
-
-  #chat(conversation: Conversation, rewindEpoch = this.#client.rewindEpoch): Chat {
-    const { account, room } = conversation;
-    const known = this.#chats.get(chatId(conversation));
-    if (known) return known;
-    const own = account === undefined ? { room } : { account: toAccount(account) };
-    const chat = new Chat(this.#host, { conversation: own, rewindEpoch }, false);
-    this.#chats.set(chat.id, chat);
-    return chat;
-  }
-
-  #viewOf(conversation: Conversation): TimelineView | undefined {
-    const chat = this.#chats.get(chatId(conversation));
-    return chat && this.#views.get(chat);
-  }
-
-  #changed(chat: Chat): void {
-    this.#host.outbox.follow(chat);
-    this.#views.get(chat)?.changed();
-    this.#unsent.changed();
-    this.#conversations.changed();
-    const summary = this.#listed?.get(chat.id);
-    if (summary) chat.showPreview(summary);
-    this.#loaded.delete(chat);
-    if (chat.isLoaded) this.#loaded.add(chat);
-    for (const other of [...this.#loaded].slice(0, -LOADED_MAX)) {
-      other.unload();
-      if (!other.isLoaded) this.#loaded.delete(other);
+  #closed(cause?: TimError): void {
+    this.#ended ??= cause && cause.kind !== "timeout" ? "loginRequired" : "closed";
+    if (this.#ended === "otherTab") {
+      this.#cause = new TimError("closed", "another tab has taken over; open the messenger again to take it back");
     }
+    if (this.#ended === "loggedOut") this.#cause = undefined;
+    else if (this.#tab) void this.close();
   }
 
   /** The loss of unsent messages stays until it is dismissed. */
   #failed(error: Error): void {
+    this.#context.log("error", error.message);
     if (this.#saved.lostKeys.length === 0) this.#error = error;
     this.#status.changed();
   }

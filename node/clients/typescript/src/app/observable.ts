@@ -63,3 +63,16 @@ export class Computed<Snapshot extends object> implements Observable<Snapshot> {
     });
   }
 }
+
+/** Resolves once `holds`, which it checks now and after each change. */
+export function until({ subscribe }: Observable<unknown>, holds: () => boolean): Promise<void> {
+  return new Promise((resolve) => {
+    const check = () => {
+      if (!holds()) return;
+      stop();
+      resolve();
+    };
+    const stop = subscribe(check);
+    check();
+  });
+}

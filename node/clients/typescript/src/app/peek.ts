@@ -11,10 +11,10 @@ import { httpUrl } from "../http.ts";
 import type { ClientOptions } from "../messaging.ts";
 import { cancellable, requireFetch } from "../platform.ts";
 import { Command, decode, encode, type Payload } from "../wire.ts";
-import { chatId } from "./chat.ts";
+import { checkTimeout } from "./options.ts";
 import { readSaved } from "./saved.ts";
 import type { AppStorage } from "./storage.ts";
-import { Store } from "./store.ts";
+import { chatId, Store } from "./store.ts";
 
 /** The number of recent conversations that are checked, beside the pinned ones. */
 const CONVERSATIONS_MAX = 10;
@@ -23,10 +23,6 @@ const LIST_PAGES_MAX = 5;
 
 export interface PeekOptions extends Pick<ClientOptions, "url" | "credentials" | "device" | "encryption" | "fetch"> {
   storage: AppStorage;
-}
-
-export function checkTimeout(timeoutMs: number): void {
-  if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) throw new RangeError("timeoutMs must be positive and below 2^31");
 }
 
 /**

@@ -1,7 +1,7 @@
 // Shows queued edits, reactions and revocations as if the server had accepted them. No I/O.
 
+import type { TimelineItem } from "./items.ts";
 import { isShallowEqual } from "./observable.ts";
-import type { TimelineItem } from "./timeline.ts";
 
 /** By the unchanged item, so that the result stays the same object. */
 const results = new WeakMap<TimelineItem, { changes: TimelineItem[]; item: TimelineItem }>();

@@ -4,9 +4,12 @@ import type { SavedList } from "../conversation_list.ts";
 import { newMessageId } from "../model.ts";
 import type { ChatRecord } from "./chat.ts";
 import type { PushRecord, ReadRecord } from "./deferred.ts";
+import type { DraftRecord } from "./drafts.ts";
+import type { EventRecord, SavedEvents } from "./events.ts";
+import type { CacheRecord } from "./media_cache.ts";
 import type { UnsentRecord } from "./outbox.ts";
 import { StorageError } from "./storage.ts";
-import { Key, type Store } from "./store.ts";
+import { conversationOf, Key, type Store } from "./store.ts";
 
 const VERSION = 1;
 
@@ -23,6 +26,9 @@ export interface Saved {
   chats: ChatRecord[];
   reads: ReadRecord[];
   push?: PushRecord;
+  drafts: DraftRecord[];
+  events: SavedEvents;
+  cache: CacheRecord;
   /** In queue order. */
   unsent: UnsentRecord[];
   /** The keys of the damaged unsent messages and their files. They stay until the user has seen the error. */
@@ -34,7 +40,7 @@ const intact = <Value>(records: [string, Value | undefined][]) =>
   records.flatMap(([, record]) => (record ? [record] : []));
 const damaged = (records: [string, unknown][]) => records.flatMap(([key, record]) => (record ? [] : key));
 
-export async function readSaved(store: Store, deviceId?: string): Promise<Saved> {
+export async function readSaved(store: Store, deviceId?: string, hasEvents = false): Promise<Saved> {
   const [devices, lists, chats, outbox, reads, pushes] = await Promise.all([
     store.read<DeviceRecord>(Key.device),
     store.read<SavedList>(Key.list),
@@ -50,7 +56,7 @@ export async function readSaved(store: Store, deviceId?: string): Promise<Saved>
   const unsent = intact(outbox).sort((one, other) => one.order - other.order);
   const account = known?.account || list?.account || unsent[0]?.content.from || "";
   const device = { version: VERSION, account, id: deviceId ?? known?.id ?? `app-${newMessageId()}` };
-  if (device.id !== known?.id) await store.put([[Key.device, device]]);
+  if (device.id !== known?.id && !store.isClosed) await store.put([[Key.device, device]]);
 
   // Without its record, nothing shows whether a conversation's messages are still valid.
   for (const key of damaged(chats)) {
@@ -59,10 +65,56 @@ export async function readSaved(store: Store, deviceId?: string): Promise<Saved>
   }
   for (const key of damaged([...lists, ...reads, ...pushes])) store.set(key, undefined);
   const lost = damaged(outbox);
-  const lostKeys = lost.flatMap((key) => [key, Key.file(key.slice(Key.unsent().length))]);
+  const lostKeys = lost.flatMap((key) => [
+    key,
+    ...[Key.file, Key.grant].map((of) => of(key.slice(Key.unsent().length))),
+  ]);
   const isDamaged = damaged([...devices, ...lists, ...chats, ...outbox, ...reads, ...pushes]).length > 0;
   const loss = lost.length > 0 ? `${lost.length} unsent message(s) cannot be read and will not be sent; ` : "";
   const text = `the storage is damaged: ${loss}conversations and messages are fetched again`;
   const error = isDamaged ? new StorageError("damaged", text) : undefined;
-  return { device, list, chats: intact(chats), reads: intact(reads), push, unsent, lostKeys, error };
+  const [drafts, cache] = await Promise.all([readDrafts(store), readCache(store, damaged(chats).length > 0)]);
+  const events = hasEvents ? await readEvents(store) : { acknowledged: 0, records: new Map() };
+  return {
+    device,
+    list,
+    chats: intact(chats),
+    reads: intact(reads),
+    push,
+    drafts,
+    events,
+    cache,
+    unsent,
+    lostKeys,
+    error,
+  };
+}
+
+async function readDrafts(store: Store): Promise<DraftRecord[]> {
+  const drafts = new Map<string | undefined, DraftRecord>();
+  const add = (key: string, fields: Partial<DraftRecord>) => {
+    const [, id] = key.split("/");
+    drafts.set(id, { conversation: conversationOf(key), text: "", ...drafts.get(id), ...fields });
+  };
+  for (const [key, text] of await store.read<string>(Key.draft())) if (text) add(key, { text });
+  for (const [key, targets] of await store.read<Partial<DraftRecord>>(Key.targets())) if (targets) add(key, targets);
+  return [...drafts.values()];
+}
+
+/** Empties the cache if its files could otherwise outlive their messages. */
+async function readCache(store: Store, hasLostMessages: boolean): Promise<CacheRecord> {
+  const records = await store.read<CacheRecord>(Key.cache);
+  if (!hasLostMessages && damaged(records).length === 0) return records[0]?.[1] ?? [];
+  for (const [key] of [...records, ...(await store.readEncoded(Key.media()))]) store.set(key, undefined);
+  return [];
+}
+
+async function readEvents(store: Store): Promise<SavedEvents> {
+  const records = (await store.read<EventRecord>(Key.event()))
+    .map(([key, record]): [number, EventRecord] => [
+      Number(key.slice(Key.event().length)),
+      record ?? { type: "overflow" },
+    ])
+    .sort(([one], [other]) => one - other);
+  return { acknowledged: (await store.get<number>(Key.acknowledged)) ?? 0, records: new Map(records) };
 }

@@ -5,6 +5,8 @@ export type StorageChange = [key: string, value: string | undefined];
 
 /** A map of strings for one account on one device. It holds messages in plain text. */
 export interface AppStorage {
+  /** Set if tabs share it: the default of the option `tabs`. */
+  readonly sharedAs?: string;
   /** Returns the entries whose key starts with `prefix`, in any order. Keys are ASCII. */
   read(prefix: string): Promise<[key: string, value: string][]>;
   /** Applies all changes or none, and resolves once they are durable. */
@@ -32,6 +34,34 @@ export function memoryStorage(): AppStorage {
       for (const [key, value] of changes) value === undefined ? entries.delete(key) : entries.set(key, value);
     },
   };
+}
+
+/** Returns a storage in one key of `localStorage` or `sessionStorage`. Each write replaces it, so use `keep: "drafts"`. */
+export function webStorage(area: WebArea | (() => WebArea), key: string): AppStorage {
+  const open = () => (typeof area === "function" ? area() : area);
+  const all = (): [string, string][] => {
+    const text = open().getItem(key) ?? "[]";
+    try {
+      return [...new Map<string, string>(JSON.parse(text))];
+    } catch {
+      // The messenger reports an empty value as damaged.
+      return [["device", ""]];
+    }
+  };
+  return {
+    read: async (prefix) => all().filter(([name]) => name.startsWith(prefix)),
+    async write(changes) {
+      const entries = [...new Map([...all(), ...changes])].filter(([, value]) => value !== undefined);
+      if (entries.length > 0) open().setItem(key, JSON.stringify(entries));
+      else open().removeItem(key);
+    },
+  };
+}
+
+interface WebArea {
+  getItem(key: string): string | null;
+  setItem(key: string, value: string): void;
+  removeItem(key: string): void;
 }
 
 const ENTRIES = "entries";
@@ -81,6 +111,7 @@ export function indexedDbStorage(name: string): AppStorage {
   }
 
   return {
+    sharedAs: name,
     read: (prefix) =>
       transact("readonly", (entries) => {
         const range = IDBKeyRange.bound(prefix, `${prefix}\uffff`);

@@ -1,20 +1,65 @@
 // Reads and writes JSON records in an `AppStorage`: one write at a time, with a checksum, and kept until it succeeds.
 
+import { type Conversation, conversationId } from "../model.ts";
 import { fromBase64, toBase64 } from "../platform.ts";
-import { type AppStorage, type StorageChange, StorageError } from "./storage.ts";
+import { type AppStorage, memoryStorage, type StorageChange, StorageError } from "./storage.ts";
 
-/** The layout of the storage. `chat` is an encoded `conversationId`. */
+export const chatId = (conversation: Conversation) => encodeURIComponent(conversationId(conversation));
+
+/** Returns the conversation of a key whose second part is a `chatId`. */
+export function conversationOf(key: string): Conversation {
+  const [, kind, id = ""] = /^(\w+):(.*)/s.exec(decodeURIComponent(key.split("/")[1] ?? "")) ?? [];
+  return kind === "room" ? { room: id } : { account: id };
+}
+
+/** Without an ID, the result is the prefix of all. */
+const directory = (name: string) => (id?: string) => (id === undefined ? `${name}/` : `${name}/${id}/`);
+const byId = (name: string) => (id: string) => `${name}/${encodeURIComponent(id)}/`;
+
+/** The layout of the storage. `chat` is a `chatId`. */
 export const Key = {
   device: "device",
   list: "list",
   push: "push",
   read: (chat = "") => `read/${chat}`,
   chat: (chat = "") => `chat/${chat}`,
-  messages: (chat: string) => `message/${chat}/`,
-  draft: (chat: string) => `draft/${chat}/`,
+  messages: directory("message"),
+  draft: directory("draft"),
+  targets: directory("targets"),
   unsent: (id = "") => `outbox/${id}`,
-  file: (id: string) => `file/${id}/`,
+  /** An unsent message whose file is in memory only. No start reads it. */
+  held: directory("held"),
+  file: directory("file"),
+  grant: directory("grant"),
+  event: (position: number | "" = "") => `event/${position}`,
+  acknowledged: "acknowledged",
+  cache: "cache",
+  media: directory("media"),
+  profile: byId("profile"),
+  room: byId("room"),
+  members: byId("members"),
 } as const;
+
+/** Returns a storage that passes on the device's record, drafts and the outbox, and keeps the rest in memory. */
+export function draftsOnly(storage: AppStorage): AppStorage {
+  const memory = memoryStorage();
+  const isKept = (key: string) =>
+    [Key.device, Key.draft(), Key.targets(), Key.unsent()].some((it) => key.startsWith(it));
+  // A deletion also reaches what an earlier run has stored with `keep: "all"`.
+  const stored = new Set<string>();
+  return {
+    async read(prefix) {
+      const entries = !prefix || isKept(prefix) ? await storage.read(prefix) : [];
+      for (const [key] of entries) stored.add(key);
+      return [...entries, ...(await memory.read(prefix))];
+    },
+    async write(changes) {
+      const kept = changes.filter(([key, value]) => isKept(key) || (value === undefined && stored.has(key)));
+      if (kept.length > 0) await storage.write(kept);
+      await memory.write(changes.filter(([key]) => !isKept(key)));
+    },
+  };
+}
 
 /** Marks bytes in JSON. No other array in a record starts with a number. */
 const BYTES = 64;
@@ -36,8 +81,10 @@ function encode(record: unknown): string | undefined {
   return checksum(json) + json;
 }
 
-function decode(text: unknown): unknown {
+export function decode(text: unknown): unknown {
   if (typeof text !== "string" || checksum(text.slice(8)) !== text.slice(0, 8)) return undefined;
+  // A reviver makes parsing several times slower.
+  if (!text.includes(`[${BYTES},"`)) return JSON.parse(text.slice(8));
   return JSON.parse(text.slice(8), (_, value) =>
     Array.isArray(value) && value[0] === BYTES ? fromBase64(value[1]) : value,
   );
@@ -58,6 +105,7 @@ export class Store {
   /** The changes that are not durable yet. */
   #pending = new Map<string, string | undefined>();
   #tail: Promise<unknown> = Promise.resolve();
+  #watchers: [prefix: string, watcher: (key: string, encoded?: string) => void][] = [];
   #isFlushDue = false;
   #isClosed = false;
 
@@ -66,22 +114,44 @@ export class Store {
     this.#report = report;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Calls `watcher` within each `set` of a key with this prefix. */
+  watch(prefix: string, watcher: (key: string, encoded?: string) => void): void {
+    this.#watchers.push([prefix, watcher]);
+  }
+
   /** Includes pending changes. A damaged record is undefined. */
-  read<Value>(prefix: string): Promise<[key: string, record: Value | undefined][]> {
+  async read<Value>(prefix: string): Promise<[key: string, record: Value | undefined][]> {
+    return (await this.readEncoded(prefix)).map(([key, text]) => [key, decode(text) as Value | undefined]);
+  }
+
+  /** Returns one record. No other key may start with its key. */
+  async get<Value>(key: string): Promise<Value | undefined> {
+    return (await this.read<Value>(key))[0]?.[1];
+  }
+
+  readEncoded(prefix: string): Promise<[key: string, encoded: string][]> {
     return this.#inTurn(async () => {
-      const entries = new Map(await this.#storage.read(prefix));
+      const stored = await this.#storage.read(prefix);
+      if (this.#pending.size === 0) return stored;
+      const entries = new Map(stored);
       for (const [key, value] of this.#pending) {
         if (value === undefined) entries.delete(key);
         else if (key.startsWith(prefix)) entries.set(key, value);
       }
-      return [...entries].map(([key, text]) => [key, decode(text) as Value | undefined]);
+      return [...entries];
     });
   }
 
   /** Writes a record soon, together with the other changes of this tick. Undefined deletes it. */
   set(key: string, record: unknown): void {
     if (this.#isClosed) return;
-    this.#pending.set(key, encode(record));
+    const encoded = encode(record);
+    this.#pending.set(key, encoded);
+    for (const [prefix, watcher] of this.#watchers) if (key.startsWith(prefix)) watcher(key, encoded);
     this.#flushSoon();
   }
 
@@ -123,6 +193,7 @@ export class Store {
   /** Deletes every record. */
   erase(): Promise<void> {
     this.#isClosed = true;
+    this.#pending.clear();
     return this.#inTurn(async () => {
       await this.#storage.write((await this.#storage.read("")).map(([key]) => [key, undefined]));
     });
