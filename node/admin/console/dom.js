@@ -38,3 +38,52 @@ export function update(id, children) {
   }
   for (const extra of [...parent.children].slice(children.length)) extra.remove();
 }
+
+/**
+ * @param {string} text
+ * @param {"good" | "busy" | "bad"} tone
+ */
+export const badge = (text, tone) => element("span", `badge ${tone}`, text);
+
+/**
+ * A term and its value, for a description list.
+ * @param {string} term
+ * @param {Node | string} value
+ * @param {string} [note]
+ */
+export function fact(term, value, note) {
+  const notes = note ? [element("dd", "note", note)] : [];
+  return element("div", "", element("dt", "", term), element("dd", "", value), ...notes);
+}
+
+/**
+ * Isolates a user's text, so that its direction cannot reorder the words around it.
+ * @param {string} text
+ */
+export const isolated = (text) => element("bdi", "", text);
+
+/** @param {string} text */
+export const errorNote = (text) => Object.assign(element("p", "cause", text), { role: "alert" });
+
+/** @type {(label: string, onclick: () => unknown, className?: string) => HTMLButtonElement} */
+export const button = (label, onclick, className = "") =>
+  Object.assign(element("button", className, label), { type: "button", onclick });
+
+/** @type {(...buttons: (Node | string)[]) => HTMLElement} */
+export const actions = (...buttons) => element("div", "actions", ...buttons);
+
+/** @type {(title: Node | string, buttons: (Node | string)[], ...content: (Node | string)[]) => HTMLElement} */
+export const card = (title, buttons, ...content) =>
+  element("section", "card stack", element("div", "title", element("h2", "", title), actions(...buttons)), ...content);
+
+/** @type {(page: string, parameters: Record<string, string | undefined>) => string} */
+export function hashOf(page, parameters) {
+  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [[name, value]] : []));
+  return `#${page}?${new URLSearchParams(given)}`;
+}
+
+/** @type {(href: string, label: Node | string) => HTMLAnchorElement} */
+export const link = (href, label) => Object.assign(element("a", "", label), { href });
+
+/** @param {string} text */
+export const setAlert = (text) => update("alert", text ? [element("p", "", text)] : []);

@@ -1,105 +1,96 @@
-// Signs in and polls the cluster overview.
+// Signs in, and shows the page that the URL's fragment names.
 
-/** @import { Cluster } from "./types.d.ts" */
-import { byId, element, update } from "./dom.js";
-import { clear, render } from "./view.js";
+/** @import { Routes, View } from "./types.d.ts" */
+import { accountView } from "./account.js";
+import { accountsView } from "./accounts.js";
+import { closeSession, describe, may, openSession } from "./api.js";
+import { botsView } from "./bots.js";
+import { codesView } from "./codes.js";
+import { byId, errorNote, link, setAlert, update } from "./dom.js";
+import { showOverview } from "./overview.js";
+import { reportsView } from "./reports.js";
+import { roomView } from "./room.js";
+import { roomsView } from "./rooms.js";
 
-const POLL_INTERVAL_MS = 2000;
-/** Longer than the 2 s that the node waits for its peers. */
-const REQUEST_TIMEOUT_MS = 5000;
+/** @type {{ name: string, title: string, needs: keyof Routes, list?: View, item?: View }[]} */
+const PAGES = [
+  { name: "overview", title: "Overview", needs: "GET /cluster" },
+  { name: "accounts", title: "Accounts", needs: "GET /accounts", list: accountsView, item: accountView },
+  { name: "rooms", title: "Rooms", needs: "GET /rooms", list: roomsView, item: roomView },
+  { name: "bots", title: "Bots", needs: "GET /bots", list: botsView, item: accountView },
+  { name: "codes", title: "Invitation codes", needs: "GET /invitation-codes", list: codesView },
+  { name: "reports", title: "Reports", needs: "GET /reports", list: reportsView },
+];
 
 const tokenField = /** @type {HTMLInputElement} */ (byId("token"));
+/** The lifetime of the current page. A response for an earlier one is dropped. */
+let shown = new AbortController();
 
-/**
- * The signed-in state. A response that belongs to an earlier session is dropped.
- * @typedef {{ token: string, updated: Date | null }} Session
- * @type {Session | null}
- */
-let session = null;
-
-/**
- * @param {string} token
- * @returns {Promise<{ cluster: Cluster } | { error: string, rejected: boolean }>}
- */
-async function fetchCluster(token) {
-  try {
-    const response = await fetch("api/v1/cluster", {
-      headers: { Authorization: `Bearer ${token}` },
-      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-    });
-    if (response.ok) return { cluster: await response.json() };
-    // A proxy's error page is not JSON.
-    /** @type {{ code?: string, detail?: string, remedy?: string } | null} */
-    const problem = await response.json().catch(() => null);
-    // The API's own remedy for this status is about the request header.
-    const remedy = response.status === 401 ? "enter a current admin token of this cluster" : problem?.remedy;
-    return {
-      error: problem?.code ? `${problem.code} ${problem.detail}. Fix: ${remedy}.` : `HTTP ${response.status}.`,
-      // Polling with a wrong token would use up this address's rate limit.
-      rejected: [401, 403, 429].includes(response.status),
-    };
-  } catch {
-    return { error: "The node is not responding. Check the connection or open another node.", rejected: false };
-  }
+function leavePage() {
+  shown.abort();
+  shown = new AbortController();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.remove();
+  return shown.signal;
 }
 
-/** @param {string} text */
-function setAlert(text) {
-  update("alert", text ? [element("p", "", text)] : []);
+async function showPage() {
+  const [name, query] = location.hash.slice(1).split("?");
+  const pages = PAGES.filter(({ needs }) => may(needs));
+  const page = pages.find((one) => one.name === name) ?? pages[0];
+  if (!page) return;
+  const signal = leavePage();
+  setAlert("");
+  update(
+    "pages",
+    pages.map((one) => Object.assign(link(`#${one.name}`, one.title), { ariaCurrent: one === page ? "page" : null })),
+  );
+  const parameters = Object.fromEntries(new URLSearchParams(query));
+  const view = (parameters.id && page.item) || page.list;
+  if (!view) showOverview(signal);
+  const container = byId("page");
+  Object.assign(container, { inert: true, ariaBusy: "true" });
+  const content = await view?.(parameters).catch((error) => [errorNote(describe(error))]);
+  if (signal.aborted) return;
+  Object.assign(container, { inert: false, ariaBusy: null }).replaceChildren(...(content ?? []));
+  container.focus({ preventScroll: true });
 }
 
-/** @param {boolean} signedIn */
-function showView(signedIn) {
-  byId("sign-in").hidden = signedIn;
-  byId("cluster").hidden = !signedIn;
-  byId("sign-out").hidden = !signedIn;
+/** @param {boolean} isSignedIn */
+function showControls(isSignedIn) {
+  byId("sign-in").hidden = isSignedIn;
+  byId("sign-out").hidden = !isSignedIn;
 }
 
 /** @param {string} reason */
 function signOut(reason) {
-  session = null;
-  clear();
-  byId("updated").textContent = "";
+  closeSession();
+  leavePage();
+  for (const container of document.querySelectorAll("[data-live]")) container.replaceChildren();
   setAlert(reason);
-  showView(false);
+  showControls(false);
   tokenField.focus();
 }
 
-/** @param {Session} own */
-async function poll(own) {
-  while (session === own) {
-    const result = await fetchCluster(own.token);
-    if (session !== own) return;
-    if ("cluster" in result) {
-      const { cluster } = result;
-      own.updated = new Date();
-      render(cluster);
-      const time = own.updated.toLocaleTimeString();
-      byId("updated").textContent = `${cluster.clusterId} · served by ${cluster.servedBy} · updated ${time}`;
-      setAlert("");
-      showView(true);
-    } else if (result.rejected || !own.updated) {
-      signOut(`${own.updated ? "Signed out" : "Sign-in failed"}. ${result.error}`);
-    } else {
-      setAlert(`Stale: last updated ${own.updated.toLocaleString()}. ${result.error} Retrying.`);
-    }
-    byId("cluster").classList.toggle("stale", "error" in result);
-    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
-  }
+/** @param {string} token */
+async function signIn(token) {
+  if (!/^[!-~]+$/.test(token)) throw new Error("A token has only ASCII characters and no spaces. Copy it again.");
+  const { name, role, tenant } = await openSession(token, (reason) => signOut(`Signed out. ${reason}`));
+  const scope = tenant === null ? "" : ` · tenant ${tenant || "(default)"}`;
+  byId("caller").textContent = `${name} · role ${role}${scope}`;
+  showControls(true);
+  showPage();
 }
 
 byId("sign-in").addEventListener("submit", (event) => {
   event.preventDefault();
-  const token = tokenField.value.trim();
+  signIn(tokenField.value.trim()).catch((error) => signOut(`Sign-in failed. ${describe(error)}`));
   tokenField.value = "";
-  if (!/^[!-~]+$/.test(token)) {
-    signOut("Sign-in failed. A token has only ASCII characters and no spaces. Copy it again.");
-    return;
-  }
-  setAlert("");
-  session = { token, updated: null };
-  poll(session);
 });
 byId("sign-out").addEventListener("click", () => signOut(""));
+// Reloading the tab would lose the token, so the current page's link refreshes it.
+byId("pages").addEventListener("click", ({ target }) => {
+  if (target instanceof HTMLAnchorElement && target.hash === location.hash) showPage();
+});
+addEventListener("hashchange", showPage);
 byId("not-started").remove();
 signOut("");

@@ -1,4 +1,4 @@
-// The body of GET /api/v1/cluster. The fields are documented in ../src/overview.rs.
+// The responses of the admin API, as far as the console reads them. The OpenAPI document describes the fields.
 
 export interface Cluster {
   clusterId: string;
@@ -10,6 +10,9 @@ export interface Cluster {
   dataCenter: { name: string; number: number; phase: string; peers: DataCenterPeer[] } | null;
   /** Missing on nodes before 0.4.0. */
   advice?: Diagnosis[];
+  /** Missing on nodes before 0.5.0, like `rewind` and `capacity`. */
+  adviceIfExposed?: Diagnosis[];
+  rewind?: Rewind | null;
 }
 
 export interface DataCenterPeer {
@@ -28,7 +31,13 @@ export interface ClusterNode {
   name: string;
   state: string;
   leader: boolean;
-  summary: { version: string; sessions: number; messagesPerSecond: number; problems: Diagnosis[] } | null;
+  summary: {
+    version: string;
+    sessions: number;
+    messagesPerSecond: number;
+    problems: Diagnosis[];
+    capacity?: Diagnosis[];
+  } | null;
 }
 
 export interface Diagnosis {
@@ -69,3 +78,148 @@ export interface Repartition {
   rollbackSeconds: number | null;
   cause: Diagnosis | null;
 }
+
+export interface Rewind {
+  epoch: number;
+  closed: boolean;
+  cause: Diagnosis;
+}
+
+export interface Traffic {
+  intervalSeconds: number;
+  points: Point[];
+  missingNodes: string[];
+}
+
+export interface Point {
+  unixSeconds: number;
+  messagesPerSecond: number;
+  medianMillis: number | null;
+  p99Millis: number | null;
+}
+
+export interface Permissions {
+  name: string;
+  role: string;
+  tenant: string | null;
+  tenantsEnabled: boolean;
+  routes: string[];
+}
+
+export interface AccountState {
+  domain: string;
+  createdUnixMillis: number | null;
+  blockedUntilUnixMillis?: number | null;
+}
+
+export interface Account extends AccountState {
+  account: string;
+  displayName?: string;
+}
+
+export interface Device {
+  id: string;
+  resource?: string;
+  bot: boolean;
+  online: boolean;
+  lastLoginUnixMillis: number;
+}
+
+export interface Room {
+  room: string;
+  domain?: string;
+  topic?: string;
+  founder?: string;
+  managers?: string[];
+  private: boolean;
+  closed: boolean;
+  members: number;
+  createdUnixMillis: number;
+}
+
+export interface InvitationCode {
+  id: string;
+  note: string;
+  uses: number;
+  used: number;
+  expiresUnixMillis: number;
+}
+
+export interface Report {
+  id: string;
+  kind: string;
+  domain: string;
+  reporter: string;
+  account: string | null;
+  room: string | null;
+  reason: string;
+  comment: string;
+  createdAtUnixMillis: number;
+  message: ReportedMessage | null;
+  resolution: { outcome: string; note: string; by: string; atUnixMillis: number } | null;
+}
+
+export interface ReportedMessage {
+  mid: number | string;
+  sentAtUnixMillis: number;
+  text: string | null;
+  truncated: boolean;
+  encrypted: boolean;
+  verified: boolean;
+  attachment: boolean;
+}
+
+export type Page<Name extends string, Item> = Record<Name, Item[]> & { next?: string | null };
+
+/** Every route that the console calls, with its response. None reads a conversation. */
+export interface Routes {
+  "GET /permissions": Permissions;
+  "GET /cluster": Cluster;
+  "GET /cluster/traffic": Traffic;
+  "POST /cluster/rewind/acknowledge": unknown;
+  /** With `name`, it has only `account`. */
+  "GET /accounts": Page<"accounts", Account> & { account: string };
+  "POST /accounts": { account: string };
+  "GET /accounts/{account}": AccountState;
+  "DELETE /accounts/{account}": unknown;
+  "GET /accounts/{account}/profile": { nickname?: string; name?: string; bot?: boolean };
+  "PATCH /accounts/{account}/profile": unknown;
+  "PUT /accounts/{account}/password": unknown;
+  "GET /blocks": Page<"blocks", { account: string; untilUnixMillis: number }>;
+  "PUT /accounts/{account}/block": unknown;
+  "DELETE /accounts/{account}/block": unknown;
+  "DELETE /accounts/{account}/sessions": unknown;
+  "GET /accounts/{account}/devices": Page<"devices", Device>;
+  "DELETE /accounts/{account}/devices/{device}": unknown;
+  "GET /accounts/{account}/rooms": Page<"rooms", string>;
+  "DELETE /accounts/{account}/history/{peer}/{number}": unknown;
+  "GET /bots": Page<"bots", Account>;
+  "POST /bots": { account: string; token: string; webhookSecret?: string };
+  "POST /accounts/{account}/bot-credentials": { token: string };
+  "PUT /accounts/{account}/webhook": { secret: string };
+  "DELETE /accounts/{account}/webhook": unknown;
+  "GET /rooms": Page<"rooms", Room>;
+  "POST /rooms": { room: string };
+  "GET /rooms/{room}": Room;
+  "PATCH /rooms/{room}": unknown;
+  "DELETE /rooms/{room}": unknown;
+  "PATCH /rooms/{room}/settings": unknown;
+  "GET /rooms/{room}/members": Page<"accounts", string>;
+  "PUT /rooms/{room}/members/{account}": unknown;
+  "DELETE /rooms/{room}/members/{account}": unknown;
+  "PUT /rooms/{room}/muted/{account}": unknown;
+  "GET /rooms/{room}/banned": Page<"accounts", string>;
+  "PUT /rooms/{room}/banned/{account}": unknown;
+  "DELETE /rooms/{room}/history/{number}": unknown;
+  "GET /invitation-codes": Page<"codes", InvitationCode> & { registration: string };
+  "POST /invitation-codes": { code: string };
+  "DELETE /invitation-codes/{id}": unknown;
+  "GET /reports": Page<"reports", Report>;
+  "PUT /reports/{report}/resolution": unknown;
+}
+
+/** The values of a route's placeholders. The others become its query. */
+export type Parameters = Record<string, string | number | boolean | null | undefined>;
+
+/** Builds a page from the parameters in the URL's fragment. */
+export type View = (parameters: Record<string, string | undefined>) => Promise<HTMLElement[]>;

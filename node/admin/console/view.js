@@ -1,62 +1,19 @@
 // Renders the cluster overview.
 
-/** @import { Cluster, ClusterNode, Database, Diagnosis, Repartition } from "./types.d.ts" */
-import { byId, element, update } from "./dom.js";
+/** @import { Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind } from "./types.d.ts" */
+import { action } from "./dialogs.js";
+import { actions, badge, byId, element, fact, update } from "./dom.js";
+import { duration, integer, MISSING, percent, rate, size, words } from "./format.js";
 
 const SLOT_COUNT = 1 << 20;
 /** The number of `.colour-N` classes in style.css. */
 const COLOURS = 6;
-const MISSING = "–";
-
-const integer = new Intl.NumberFormat("en", { maximumFractionDigits: 0 }).format;
-const decimal = new Intl.NumberFormat("en", { maximumFractionDigits: 1 }).format;
-const percent = new Intl.NumberFormat("en", { style: "percent", maximumSignificantDigits: 3 }).format;
-
-/** @param {number} perSecond */
-const rate = (perSecond) => (perSecond < 100 ? decimal(perSecond) : integer(perSecond));
 
 /** @param {{ from: number, until: number }} range */
 const slots = ({ from, until }) => `${from}–${until - 1}`;
 
 /** @param {number[]} values */
 const sum = (values) => values.reduce((total, value) => total + value, 0);
-
-/**
- * Turns `readyToCutOver` into `Ready to cut over`.
- * @param {string} name
- */
-const words = (name) => name.charAt(0).toUpperCase() + name.slice(1).replace(/[A-Z]/g, " $&").toLowerCase();
-
-/** @param {number} seconds */
-function duration(seconds) {
-  const minutes = Math.floor(seconds / 60);
-  if (minutes === 0) return `${seconds} s`;
-  return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
-}
-
-/** @param {number} bytes */
-function size(bytes) {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
-  return `${decimal(bytes / 1024 ** power)} ${units[power]}`;
-}
-
-/**
- * @param {string} text
- * @param {"good" | "busy" | "bad"} tone
- */
-const badge = (text, tone) => element("span", `badge ${tone}`, text);
-
-/**
- * A term and its value, for a description list.
- * @param {string} term
- * @param {string} value
- * @param {string} [note]
- */
-function fact(term, value, note) {
-  const notes = note ? [element("dd", "note", note)] : [];
-  return element("div", "", element("dt", "", term), element("dd", "", value), ...notes);
-}
 
 /** @param {Diagnosis} diagnosis */
 function explain({ code, detail, remedy }) {
@@ -79,13 +36,14 @@ function totals({ nodes, partitions }) {
 /**
  * Lists each problem once, with the nodes that report it.
  * @param {ClusterNode[]} nodes
+ * @param {"problems" | "capacity"} kind
  */
-function problems(nodes) {
+function problems(nodes, kind) {
   /** @type {Map<string, { problem: Diagnosis, names: string[] }>} */
   const groups = new Map();
   const silent = { code: "TIM-N104", detail: "not responding", remedy: "run tim status, which shows the cause" };
   for (const { name, state, summary } of nodes) {
-    for (const problem of state === "unreachable" ? [silent] : (summary?.problems ?? [])) {
+    for (const problem of state === "unreachable" && kind === "problems" ? [silent] : (summary?.[kind] ?? [])) {
       const key = `${problem.code} ${problem.detail}`;
       groups.set(key, { problem, names: [...(groups.get(key)?.names ?? []), name] });
     }
@@ -198,24 +156,50 @@ function repartitionCard(repartition) {
   ];
 }
 
+/** @param {Rewind} rewind */
+function rewindCard({ epoch, closed, cause }) {
+  const acknowledge = action("Acknowledge", "POST /cluster/rewind/acknowledge", {
+    title: "Accept the losses of this rewind?",
+    warning: "The nodes delete the friendships, memberships and files of lost accounts. This cannot be undone.",
+    body: () => ({ epoch }),
+    done: "The rewind is acknowledged.",
+  });
+  return element("div", "stack", element("p", "", ...explain(cause)), actions(closed ? "" : acknowledge));
+}
+
+/** @param {DataCenterPeer} peer */
+function dataCenterItem({ name, state, owed, cause }) {
+  const status = badge(words(state), state === "InSync" ? "good" : state === "Unreachable" ? "bad" : "busy");
+  const backlog = ` Unconfirmed changes: ${integer(owed)}. `;
+  return element("li", "", element("strong", "", name), " ", status, backlog, ...(cause ? explain(cause) : []));
+}
+
+/** @param {Diagnosis[]} advice */
+const items = (advice = []) => advice.map((one) => element("li", "", ...explain(one)));
+
+/**
+ * Fills a card that is hidden while it is empty.
+ * @param {string} id
+ * @param {HTMLElement[]} children
+ */
+function updateCard(id, children) {
+  byId(`${id}-card`).hidden = children.length === 0;
+  update(id, children);
+}
+
 /** @param {Cluster} cluster */
 export function render(cluster) {
   const nodes = [...cluster.nodes].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-  const listed = problems(nodes);
   const databases = cluster.databases.map((database) => databaseRow(cluster, database));
-  byId("problems-card").hidden = listed.length === 0;
-  const advice = (cluster.advice ?? []).map((one) => element("li", "", ...explain(one)));
-  byId("advice-card").hidden = advice.length === 0;
-  update("advice", advice);
+  updateCard("problems", problems(nodes, "problems"));
+  updateCard("capacity", problems(nodes, "capacity"));
+  updateCard("advice", items(cluster.advice));
+  updateCard("latent", items(cluster.adviceIfExposed));
+  updateCard("rewind", cluster.rewind ? [rewindCard(cluster.rewind)] : []);
+  updateCard("centres", cluster.dataCenter?.peers.map(dataCenterItem) ?? []);
   update("totals", totals(cluster));
-  update("problems", listed);
   update("repartition", repartitionCard(cluster.repartition));
   update("nodes", nodes.map(nodeRow));
   update("slots", slotMap(cluster));
   update("databases", databases);
-}
-
-/** Removes all cluster data from the page. */
-export function clear() {
-  for (const container of document.querySelectorAll("[data-live]")) container.replaceChildren();
 }

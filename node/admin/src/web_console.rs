@@ -27,7 +27,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const SVG: &str = "image/svg+xml";
 
 /// Path, content type and content.
-const FILES: [(&str, &str, &str); 6] = [
+const FILES: [(&str, &str, &str); 19] = [
     ("/console", HTML, include_str!("../console/index.html")),
     ("/console/style.css", CSS, include_str!("../console/style.css")),
     (
@@ -38,6 +38,39 @@ const FILES: [(&str, &str, &str); 6] = [
     ("/console/main.js", SCRIPT, include_str!("../console/main.js")),
     ("/console/dom.js", SCRIPT, include_str!("../console/dom.js")),
     ("/console/view.js", SCRIPT, include_str!("../console/view.js")),
+    (
+        "/console/account.js",
+        SCRIPT,
+        include_str!("../console/account.js"),
+    ),
+    (
+        "/console/accounts.js",
+        SCRIPT,
+        include_str!("../console/accounts.js"),
+    ),
+    ("/console/api.js", SCRIPT, include_str!("../console/api.js")),
+    ("/console/bots.js", SCRIPT, include_str!("../console/bots.js")),
+    ("/console/codes.js", SCRIPT, include_str!("../console/codes.js")),
+    (
+        "/console/dialogs.js",
+        SCRIPT,
+        include_str!("../console/dialogs.js"),
+    ),
+    ("/console/format.js", SCRIPT, include_str!("../console/format.js")),
+    ("/console/graphs.js", SCRIPT, include_str!("../console/graphs.js")),
+    ("/console/lists.js", SCRIPT, include_str!("../console/lists.js")),
+    (
+        "/console/overview.js",
+        SCRIPT,
+        include_str!("../console/overview.js"),
+    ),
+    (
+        "/console/reports.js",
+        SCRIPT,
+        include_str!("../console/reports.js"),
+    ),
+    ("/console/room.js", SCRIPT, include_str!("../console/room.js")),
+    ("/console/rooms.js", SCRIPT, include_str!("../console/rooms.js")),
 ];
 
 pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {

@@ -1,0 +1,193 @@
+// One account or bot.
+
+/** @import { Field } from "./dialogs.js" */
+/** @import { Named } from "./lists.js" */
+/** @import { Device, View } from "./types.d.ts" */
+import { call } from "./api.js";
+import { action, domainLabel } from "./dialogs.js";
+import { actions, badge, card, element, fact, isolated } from "./dom.js";
+import { time } from "./format.js";
+import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table } from "./lists.js";
+
+/** The latest end of a ban that the API accepts, in the year 9999. */
+const FOREVER_SECONDS = 253_402_300_799;
+
+/** @type {[number, string][]} */
+export const DURATIONS = [
+  [3600, "1 hour"],
+  [86_400, "1 day"],
+  [7 * 86_400, "7 days"],
+  [30 * 86_400, "30 days"],
+];
+
+/** @type {Field} */
+export const PASSWORD = {
+  name: "password",
+  label: "Password",
+  type: "password",
+  required: true,
+  autocomplete: "new-password",
+};
+
+/** @param {number | null | undefined} bannedUntil In Unix milliseconds. */
+export function accountStatus(bannedUntil) {
+  if (!bannedUntil) return badge("Active", "good");
+  return badge(bannedUntil >= FOREVER_SECONDS * 1000 ? "Banned" : `Banned until ${time(bannedUntil)}`, "bad");
+}
+
+/** @param {Named} target */
+export const ban = (target) =>
+  action("Ban account", "PUT /accounts/{account}/block", {
+    ids: { account: target.id },
+    title: "Ban this account?",
+    subject: subjectOf(target),
+    warning: "Its sessions end, and it cannot log in. Its messages stay.",
+    fields: [{ name: "seconds", label: "Duration", options: [["", "Until the ban is lifted"], ...DURATIONS] }],
+    body: ({ seconds }) => (seconds ? { seconds: Number(seconds) } : { untilUnixSeconds: FOREVER_SECONDS }),
+    done: "The account is banned.",
+  });
+
+/** @param {Named} target */
+export const unban = (target) =>
+  action("Lift ban", "DELETE /accounts/{account}/block", {
+    ids: { account: target.id },
+    title: "Let this account log in again?",
+    subject: subjectOf(target),
+    done: "The ban is lifted.",
+  });
+
+/** @type {(account: string, subject: string) => (HTMLElement | "")[]} */
+const personActions = (account, subject) => [
+  action("Set password", "PUT /accounts/{account}/password", {
+    ids: { account },
+    title: "Replace the password?",
+    subject,
+    warning: "All sessions of the account end.",
+    fields: [PASSWORD],
+    body: (values) => values,
+    done: "The password is set.",
+  }),
+  action("Log out", "DELETE /accounts/{account}/sessions", {
+    ids: { account },
+    title: "Log this account out?",
+    subject,
+    warning: "Its sessions end on all devices. The user can log in again.",
+    done: "The account is logged out.",
+  }),
+];
+
+/** @type {(account: string, subject: string, domain: string) => (HTMLElement | "")[]} */
+const botActions = (account, subject, domain) => [
+  action("Replace credential", "POST /accounts/{account}/bot-credentials", {
+    ids: { account },
+    title: "Replace the bot's credential?",
+    subject,
+    warning: "The current credential of its device “bot” stops working.",
+    body: () => ({ device: "bot", domain: domain || undefined }),
+    secrets: ({ token }) => ({ Credential: token }),
+    done: "The credential is replaced.",
+  }),
+  action("Set webhook", "PUT /accounts/{account}/webhook", {
+    ids: { account },
+    title: "Send the bot's events to a URL",
+    subject,
+    fields: [
+      {
+        name: "url",
+        label: "Webhook URL",
+        type: "url",
+        required: true,
+        hint: "This replaces an earlier URL and its secret.",
+      },
+    ],
+    body: (values) => values,
+    secrets: ({ secret }) => ({ "Webhook secret": secret }),
+    done: "The webhook is set.",
+  }),
+  action("Remove webhook", "DELETE /accounts/{account}/webhook", {
+    ids: { account },
+    title: "Remove the bot's webhook?",
+    subject,
+    warning: "Its endpoint receives no more events.",
+    done: "The webhook is removed.",
+  }),
+];
+
+/** @type {(account: string, device: Device) => Record<string, Node | string>} */
+const deviceRow = (account, { id, resource, bot, online, lastLoginUnixMillis }) => ({
+  Device: isolated(resource || id),
+  "Last login": online ? badge("Online", "good") : time(lastLoginUnixMillis),
+  Actions: actions(
+    action("Remove device", "DELETE /accounts/{account}/devices/{device}", {
+      ids: { account, device: id },
+      title: "Remove this device?",
+      subject: resource || id,
+      warning: bot
+        ? "Its bot credential stops working."
+        : "It is logged out, and counts as a new device at its next login.",
+      done: "The device is removed.",
+    }),
+  ),
+});
+
+/** @type {View} */
+export async function accountView({ id: account = "" }) {
+  const [state, profile, devices, rooms] = await Promise.all([
+    call("GET /accounts/{account}", { account }),
+    call("GET /accounts/{account}/profile", { account }),
+    table(
+      "It has no named devices.",
+      async () => [(await call("GET /accounts/{account}/devices", { account })).devices],
+      (device) => deviceRow(account, device),
+    ),
+    table(
+      "It is in no room.",
+      async (cursor) => {
+        const { rooms, next } = await call("GET /accounts/{account}/rooms", { account, cursor, limit: PAGE_SIZE });
+        return [await Promise.all(rooms.map(namedRoom)), next];
+      },
+      (room) => ({ Room: linkTo("rooms", room) }),
+    ),
+  ]);
+  const target = { id: account, name: profile.nickname || profile.name || account, exists: true };
+  const subject = subjectOf(target);
+  const buttons = actions(
+    action("Rename", "PATCH /accounts/{account}/profile", {
+      ids: { account },
+      title: "Change the display name",
+      fields: [{ name: "nickname", label: "Display name", value: profile.nickname ?? "", required: true }],
+      body: (values) => values,
+      done: "The name is changed.",
+    }),
+    ...(profile.bot ? botActions(account, subject, state.domain) : personActions(account, subject)),
+    state.blockedUntilUnixMillis ? unban(target) : ban(target),
+    action("Delete account", "DELETE /accounts/{account}", {
+      ids: { account },
+      title: "Delete this account?",
+      subject,
+      warning: "Its profile, contacts and memberships are erased. This cannot be undone.",
+      fields: [
+        {
+          name: "messages",
+          label: "Its sent messages",
+          options: [
+            ["erase", "Erase"],
+            ["keep", "Keep for their recipients"],
+          ],
+        },
+      ],
+      parameters: (values) => values,
+      next: () => (profile.bot ? "#bots" : "#accounts"),
+      done: "The account is being deleted.",
+    }),
+  );
+  const facts = element(
+    "dl",
+    "facts",
+    fact(profile.bot ? "Bot ID" : "Account ID", account),
+    state.domain && fact(domainLabel(), state.domain),
+    fact("Created", time(state.createdUnixMillis)),
+    fact("Status", accountStatus(state.blockedUntilUnixMillis)),
+  );
+  return [card(target.name, [], facts, buttons), card("Devices", [], devices), card("Rooms", [], rooms)];
+}

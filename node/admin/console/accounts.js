@@ -1,0 +1,75 @@
+// The lists of accounts and of bans.
+
+/** @import { Account, View } from "./types.d.ts" */
+import { accountStatus, PASSWORD, unban } from "./account.js";
+import { call } from "./api.js";
+import { action, domainFields } from "./dialogs.js";
+import { actions, card, hashOf, link } from "./dom.js";
+import { time } from "./format.js";
+import { domainCell, findAccount, linkTo, namedAccount, PAGE_SIZE, search, table } from "./lists.js";
+
+/** @type {(page: string, account: Account) => Record<string, Node | string>} */
+export const accountRow = (page, { account, displayName, domain, createdUnixMillis, blockedUntilUnixMillis }) => ({
+  Name: linkTo(page, { id: account, name: displayName }),
+  ...domainCell(domain),
+  Created: time(createdUnixMillis),
+  Status: accountStatus(blockedUntilUnixMillis),
+});
+
+/** @type {(page: string, domain?: string) => HTMLElement} */
+export const accountSearch = (page, domain) =>
+  search("Find", [{ name: "name", label: "Login name or ID" }, ...domainFields(domain)], async (values) =>
+    hashOf(page, values.name ? { id: await findAccount(values) } : values),
+  );
+
+async function bansView() {
+  const list = await table(
+    "No account is banned.",
+    async (cursor) => {
+      const { blocks, next } = await call("GET /blocks", { cursor, limit: PAGE_SIZE });
+      return [
+        await Promise.all(blocks.map(async (block) => ({ ...block, ...(await namedAccount(block.account)) }))),
+        next,
+      ];
+    },
+    (one) => ({
+      Name: linkTo("accounts", one),
+      Status: accountStatus(one.untilUnixMillis),
+      Actions: actions(unban(one)),
+    }),
+  );
+  return [card("Banned accounts", [link("#accounts", "All accounts")], list)];
+}
+
+/** @type {View} */
+export async function accountsView({ domain, state }) {
+  if (state === "banned") return bansView();
+  const create = action("Create account", "POST /accounts", {
+    title: "New account",
+    fields: [
+      { name: "name", label: "Login name", required: true, hint: "Note it down. The console cannot show it later." },
+      { name: "displayName", label: "Display name", required: true, hint: "Other users see this name." },
+      PASSWORD,
+      ...domainFields(domain),
+    ],
+    body: (values) => values,
+    next: ({ account }) => hashOf("accounts", { id: account }),
+    done: "The account is created.",
+  });
+  const list = await table(
+    "There are no accounts.",
+    async (after) => {
+      const { accounts, next } = await call("GET /accounts", { domain, after });
+      return [accounts, next];
+    },
+    (account) => accountRow("accounts", account),
+  );
+  return [
+    card(
+      "Accounts",
+      [link("#accounts?state=banned", "Banned accounts"), create],
+      accountSearch("accounts", domain),
+      list,
+    ),
+  ];
+}

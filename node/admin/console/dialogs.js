@@ -1,0 +1,133 @@
+// Forms, and the buttons that change something. Every change goes through a dialog.
+
+/** @import { Parameters, Routes } from "./types.d.ts" */
+import { call, describe, may, permissions } from "./api.js";
+import { actions, button, byId, element, errorNote, isolated } from "./dom.js";
+
+const STATUS_MS = 5000;
+
+/**
+ * @typedef {{ name: string, label: string, hint?: string, options?: [value: string | number, label: string][] } & Partial<HTMLInputElement>} Field
+ * @typedef {Record<string, string | undefined>} Values The fields of a form that are not empty.
+ */
+
+/**
+ * @template Result
+ * @typedef {object} Change
+ * @property {Parameters} [ids] The parameters that do not depend on the form.
+ * @property {string} title
+ * @property {string} [subject] The name of the account or room that changes.
+ * @property {string} [warning] Marks the change as destructive, and names its effect.
+ * @property {Field[]} [fields]
+ * @property {(values: Values) => Parameters | Promise<Parameters>} [parameters]
+ * @property {(values: Values) => object | Promise<object>} [body]
+ * @property {(result: Result) => Values} [secrets] Values that are shown once, by their labels.
+ * @property {(result: Result) => string} [next] The page to open. By default, the current one is reloaded.
+ * @property {string} done
+ */
+
+/** @param {Field} field */
+export function fieldView({ label, hint, options, ...properties }) {
+  const choices = options?.map(([value, text]) => new Option(text, String(value)));
+  const control = choices ? element("select", "", ...choices) : element("input", "");
+  Object.assign(control, { autocomplete: "off", autocapitalize: "none", spellcheck: false }, properties);
+  return element("label", "field", label, control, hint ? element("small", "", hint) : "");
+}
+
+/** @type {(form: HTMLFormElement) => Values} */
+export function valuesOf(form) {
+  const entries = [...new FormData(form)].map(([name, value]) => [
+    name,
+    name === "password" ? value : String(value).trim(),
+  ]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== ""));
+}
+
+export const domainLabel = () => (permissions()?.tenantsEnabled ? "Tenant" : "Domain");
+
+/**
+ * A tenant's token has no choice.
+ * @type {(value?: string) => Field[]}
+ */
+export const domainFields = (value = "") =>
+  permissions()?.tenant === null ? [{ name: "domain", label: `${domainLabel()} (optional)`, value }] : [];
+
+/** @type {(title: string, ...content: (Node | string)[]) => { dialog: HTMLDialogElement, form: HTMLFormElement }} */
+function openDialog(title, ...content) {
+  const form = element("form", "stack", element("h2", "", title), ...content);
+  const dialog = Object.assign(element("dialog", "card", form), { ariaLabel: title });
+  form.addEventListener("submit", (event) => event.preventDefault());
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
+  dialog.showModal();
+  return { dialog, form };
+}
+
+/** @type {(title: string, secrets: Values) => Promise<unknown>} */
+function reveal(title, secrets) {
+  const fields = Object.entries(secrets).flatMap(([label, value]) =>
+    value ? fieldView({ name: label, label, value, readOnly: true }) : [],
+  );
+  const done = button("Done", () => dialog.close(), "primary");
+  const { dialog, form } = openDialog(
+    title,
+    element("p", "", "Copy this now. It cannot be shown again."),
+    ...fields,
+    actions(done),
+  );
+  form.querySelector("input")?.select();
+  return new Promise((resolve) => dialog.addEventListener("close", resolve));
+}
+
+/** @param {string} text */
+function announce(text) {
+  const note = element("p", "", text);
+  byId("status").replaceChildren(note);
+  setTimeout(() => note.remove(), STATUS_MS);
+}
+
+/** @type {<Route extends keyof Routes>(label: string, route: Route, change: Change<Routes[Route]>) => void} */
+function ask(label, route, change) {
+  const { title, subject, warning, fields = [], secrets, next, done } = change;
+  const cancel = button("Cancel", () => dialog.close());
+  const confirm = element("button", warning ? "danger" : "primary", label);
+  const failure = element("div", "");
+  const { dialog, form } = openDialog(
+    title,
+    subject ? element("strong", "", isolated(subject)) : "",
+    warning ? element("p", "", warning) : "",
+    ...fields.map(fieldView),
+    failure,
+    actions(cancel, confirm),
+  );
+  // A second Enter must not confirm.
+  if (warning && !form.querySelector("[required]")) cancel.focus();
+  dialog.addEventListener("cancel", (event) => confirm.disabled && event.preventDefault());
+  form.addEventListener("submit", async () => {
+    confirm.disabled = cancel.disabled = true;
+    failure.replaceChildren();
+    try {
+      const values = valuesOf(form);
+      const all = { ...change.ids, ...(await change.parameters?.(values)) };
+      const result = await call(route, all, { body: await change.body?.(values) });
+      dialog.close();
+      if (secrets) await reveal(done, secrets(result));
+      else announce(done);
+      if (next) history.pushState(null, "", next(result));
+      dispatchEvent(new HashChangeEvent("hashchange"));
+    } catch (error) {
+      failure.replaceChildren(errorNote(describe(error)));
+      confirm.disabled = cancel.disabled = false;
+      confirm.focus();
+    }
+  });
+}
+
+/**
+ * Returns a button that asks and then calls a route, or nothing if the token may not call it.
+ * @type {<Route extends keyof Routes>(label: string, route: Route, change: Change<Routes[Route]>) => HTMLElement | ""}
+ */
+export function action(label, route, change) {
+  const className = change.warning ? "danger" : label.startsWith("Create") ? "primary" : "";
+  return may(route) ? button(label, () => ask(label, route, change), className) : "";
+}
