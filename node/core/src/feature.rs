@@ -62,6 +62,8 @@ pub enum Feature {
     /// Every rewind has a record, so it ends only the repartitions of the databases that it involves.
     /// The ID of a lost account is reserved without a tombstone.
     RewindRecords,
+    /// Reports of abuse, and their webhook events.
+    Reports,
 }
 
 impl Feature {
@@ -89,7 +91,9 @@ impl Feature {
             | Self::ResumableUploads
             | Self::FederatedStorage
             | Self::ClusterKeyRotation => FeatureLevel(3),
-            Self::Journal | Self::NodeFanOut | Self::WeightedHomes | Self::RewindRecords => FeatureLevel(4),
+            Self::Journal | Self::NodeFanOut | Self::WeightedHomes | Self::RewindRecords | Self::Reports => {
+                FeatureLevel(4)
+            }
         }
     }
 }

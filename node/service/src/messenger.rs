@@ -18,6 +18,7 @@ mod operation;
 mod pins;
 mod push;
 pub mod receipts;
+mod reports;
 mod search;
 mod signals;
 mod streams;

@@ -10,7 +10,7 @@
 //! hide_history            if the ID becomes free, hides received messages from the next owner
 //! remove_listing          removes the entry in its own list; the peer's entry stays, for the peer's messages
 //! remove_conversation     removes its conversations with the system and with itself
-//! finish_deletion         removes its block, its keys and the task
+//! finish_deletion         removes its block, its keys, its reports and the task
 //! ```
 //!
 //! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an external user,

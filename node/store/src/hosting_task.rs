@@ -245,17 +245,6 @@ impl Transaction {
         self.queue_tasks(&[task]).await
     }
 
-    async fn admit_slot(&mut self, slot: Slot, epoch: Epoch, access: Access) -> Result<(), StoreError> {
-        match self.admit(&[(slot, epoch)], access).await?.pop() {
-            Some(Err(refused)) => Err(StoreError::FenceRefused {
-                database: self.database.name().clone(),
-                slot,
-                refused,
-            }),
-            Some(Ok(())) | None => Ok(()),
-        }
-    }
-
     async fn tasks_where(&self, condition: &str, values: Vec<Value>) -> Result<Vec<Queued>, StoreError> {
         let text = format!(
             "SELECT {} FROM tim_hosting_task WHERE {condition}",

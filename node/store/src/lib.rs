@@ -49,6 +49,7 @@ mod probe;
 pub mod push;
 pub mod repartition;
 pub mod replication;
+pub mod report;
 pub mod retention;
 mod rewind;
 pub mod room;

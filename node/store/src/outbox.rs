@@ -191,6 +191,16 @@ pub enum EventBody {
         #[serde(with = "StoredEntry")]
         entry: Entry,
     },
+    /// A user filed a report. It holds no text, which would outlive the report. Needs [`Feature::Reports`].
+    Reported {
+        id: String,
+        kind: String,
+        reporter: AccountId,
+        account: Option<AccountId>,
+        room: Option<RoomId>,
+        mid: Option<Mid>,
+        reason: String,
+    },
 }
 
 impl EventBody {
@@ -200,7 +210,7 @@ impl EventBody {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
             | Self::MessageChanged { entry, .. } => Some(entry),
-            Self::Presence { .. } | Self::RoomChanged { .. } => None,
+            Self::Presence { .. } | Self::RoomChanged { .. } | Self::Reported { .. } => None,
         }
     }
 
@@ -209,7 +219,7 @@ impl EventBody {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
             | Self::MessageChanged { entry, .. } => entry.mid,
-            Self::Presence { .. } | Self::RoomChanged { .. } => None,
+            Self::Presence { .. } | Self::RoomChanged { .. } | Self::Reported { .. } => None,
         }
     }
 }
@@ -431,6 +441,22 @@ impl Database {
 }
 
 impl Transaction {
+    /// Queues the event of a report, if an endpoint wants it. The caller holds the fence.
+    pub(crate) async fn announce_report(
+        &mut self,
+        (slot, id): (Slot, RowKey),
+        now_ms: i64,
+        event: &EventBody,
+    ) -> Result<(), StoreError> {
+        let announce = self.database.inner.shared.announce;
+        if !announce.reports {
+            return Ok(());
+        }
+        let (target, at_ns) = (announce.recipient().code(), now_ms.saturating_mul(1_000_000));
+        let row = self.database.event_row(slot, id, target, at_ns, event)?;
+        self.insert_new(&OUTBOX, vec![row]).await
+    }
+
     /// Returns the oldest unsent rows of a target, after a position.
     async fn events_of(
         &self,

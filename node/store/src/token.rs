@@ -12,7 +12,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
-use crate::schema::{ACCOUNT_BLOCK, OUTBOX, PUSH, TOKEN};
+use crate::schema::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::seal::Place;
 use crate::statement::{Cell, Row};
 use crate::store::Database;
@@ -218,7 +218,7 @@ impl Database {
         .await
     }
 
-    /// Deletes expired tokens, blocks and push registrations, and delivered events. Returns their number.
+    /// Deletes expired tokens, blocks, reports and push registrations, and delivered events. Returns their number.
     ///
     /// Expired rows have no effect, so any node may sweep at any time. A range that is being copied keeps its rows,
     /// because both sides are compared.
@@ -246,6 +246,7 @@ impl Database {
                 let over = [
                     (&TOKEN, "expires_ms <= ?", now_ms),
                     (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
+                    (&REPORT, "expires_ms <= ?", now_ms),
                     (&OUTBOX, sent_events.as_str(), 1),
                     (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
                     // Left over after push, or one of its providers, was turned off.

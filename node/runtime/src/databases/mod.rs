@@ -48,6 +48,7 @@ mod relationships;
 mod remote_storage;
 mod repair;
 mod replication;
+mod reports;
 mod rewind;
 mod rooms;
 mod roster;

@@ -166,7 +166,7 @@ impl Allowed {
 }
 
 /// A plain conversation's home refuses a message with both a key epoch and the placeholder, so this needs no lookup.
-fn is_encrypted(message: &TimMessage) -> bool {
+pub(crate) fn is_encrypted(message: &TimMessage) -> bool {
     let epoch = message.extend.as_ref().and_then(|extend| extend.get(KEY_EPOCH));
     message.data_string.as_deref() == Some(ENCRYPTED_PLACEHOLDER)
         && epoch.is_some_and(|epoch| epoch.len() <= KEY_EPOCH_BYTES_MAX && epoch.parse::<u64>().is_ok())

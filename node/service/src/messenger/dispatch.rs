@@ -3,7 +3,7 @@
 use super::operation::{Handler, Reply};
 use super::{
     accounts, attachments, calls, conversations, devices, encryption, history, invitations, moderation,
-    network, pins, push, receipts, search, streams, typing,
+    network, pins, push, receipts, reports, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -40,6 +40,7 @@ const FEATURES: &[Feature] = &[
     feature::<pins::Request>(),
     feature::<push::Request>(),
     feature::<receipts::Request>(),
+    feature::<reports::Request>(),
     feature::<search::Request>(),
     feature::<streams::Request>(),
     feature::<typing::Request>(),

@@ -4,7 +4,7 @@ use super::details::{Detailed, Offline, RECIPIENTS_MAX};
 use crate::outbox::event_id;
 use serde_json::{Value, json};
 use tim_core::conversation::{Entry, EntryKind};
-use tim_core::id::{AccountId, Mid};
+use tim_core::id::{AccountId, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_store::{Event, EventBody, MessageChange, RoomEvent};
 use tim_wire::extension::message::BOT;
@@ -54,26 +54,27 @@ fn event(detailed: &Detailed) -> Option<Value> {
             Some(room) => message_change(*change, *target, entry, ("room", room.as_str()), &entry.sender),
             None => message_change(*change, *target, entry, ("to", peer.as_str()), peer),
         },
-        EventBody::RoomChanged { room, change, by } => {
-            let (change, account) = match change {
-                RoomEvent::Created => ("created", by),
-                RoomEvent::Modified => ("modified", by),
-                RoomEvent::Cancelled => ("cancelled", by),
-                RoomEvent::Joined(account) => ("joined", account),
-                RoomEvent::Left(account) => ("left", account),
-            };
-            let mut json = json!({
-                "type": "room.changed",
-                "room": room.as_str(),
-                "change": change,
-            });
-            // A change from the external user database has no acting account.
-            let people = [("account", account), ("by", by)].into_iter();
-            for (name, account) in people.filter(|(_, account)| **account != AccountId::system()) {
-                json[name] = Value::from(account.as_str());
-            }
-            json
-        }
+        EventBody::RoomChanged { room, change, by } => room_change(room, change, by),
+        EventBody::Reported {
+            id,
+            kind,
+            reporter,
+            account,
+            room,
+            mid,
+            reason,
+        } => json!({
+            "type": "report.created",
+            "report": {
+                "id": id,
+                "kind": kind,
+                "reporter": reporter.as_str(),
+                "account": account.as_ref().map(AccountId::as_str),
+                "room": room.as_ref().map(RoomId::as_str),
+                "mid": mid.map(|mid| mid.0),
+                "reason": reason,
+            },
+        }),
     };
     let lacks_content = json["message"].get("content").is_some_and(Value::is_null);
     if lacks_content && detailed.wants_content {
@@ -85,6 +86,27 @@ fn event(detailed: &Detailed) -> Option<Value> {
     json["id"] = Value::from(event_id(event));
     json["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
     Some(json)
+}
+
+fn room_change(room: &RoomId, change: &RoomEvent, by: &AccountId) -> Value {
+    let (change, account) = match change {
+        RoomEvent::Created => ("created", by),
+        RoomEvent::Modified => ("modified", by),
+        RoomEvent::Cancelled => ("cancelled", by),
+        RoomEvent::Joined(account) => ("joined", account),
+        RoomEvent::Left(account) => ("left", account),
+    };
+    let mut json = json!({
+        "type": "room.changed",
+        "room": room.as_str(),
+        "change": change,
+    });
+    // A change from the external user database has no acting account.
+    let people = [("account", account), ("by", by)].into_iter();
+    for (name, account) in people.filter(|(_, account)| **account != AccountId::system()) {
+        json[name] = Value::from(account.as_str());
+    }
+    json
 }
 
 /// Returns the `message` of a `message.sent` event, with the fields that every endpoint gets. `key` is `to` or `room`.
@@ -174,6 +196,7 @@ pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
         EventBody::Message { .. }
         | EventBody::RoomMessage { .. }
         | EventBody::RoomChanged { .. }
+        | EventBody::Reported { .. }
         | EventBody::MessageChanged { .. } => None,
     }
 }

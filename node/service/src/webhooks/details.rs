@@ -128,7 +128,12 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
     let (room, account) = match &event.happened {
         _ if !runtime.config.tenants.enabled => return Ok(None),
         None => return Ok(None),
-        Some(EventBody::Presence { account, .. }) => (None, account),
+        Some(
+            EventBody::Presence { account, .. }
+            | EventBody::Reported {
+                reporter: account, ..
+            },
+        ) => (None, account),
         Some(EventBody::Message { entry, .. }) => (None, &entry.sender),
         Some(EventBody::RoomMessage { room, entry }) => (Some(room), &entry.sender),
         Some(EventBody::RoomChanged { room, by, .. }) => (Some(room), by),

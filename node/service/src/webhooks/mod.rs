@@ -75,6 +75,7 @@ impl Webhooks {
         Announce {
             messages: self.is_wanted(WebhookEvent::MessageSent),
             rooms: self.is_wanted(WebhookEvent::RoomChanged),
+            reports: self.is_wanted(WebhookEvent::ReportCreated),
             content: self.config.include_content,
             changes: MessageChanges {
                 edits: self.is_wanted(WebhookEvent::MessageEdited),

@@ -25,6 +25,7 @@ fn event_type(happened: &EventBody) -> WebhookEvent {
         EventBody::Presence { online: true, .. } => WebhookEvent::AccountOnline,
         EventBody::Presence { online: false, .. } => WebhookEvent::AccountOffline,
         EventBody::RoomChanged { .. } => WebhookEvent::RoomChanged,
+        EventBody::Reported { .. } => WebhookEvent::ReportCreated,
         EventBody::MessageChanged { change, .. } => match change {
             MessageChange::Edited => WebhookEvent::MessageEdited,
             MessageChange::Reacted => WebhookEvent::MessageReacted,

@@ -162,4 +162,14 @@ causes! {
         remedy: "import into a cluster without spec.dataCenter, then enable replication and join the other data centres",
         severity: Stays,
     }
+
+    NO_SUCH_REPORT = "TIM-A135" {
+        name: "no_such_report",
+        reason: "NoSuchReport",
+        what: "The report does not exist.",
+        why: "The ID is mistyped, the report has expired or was deleted with an account, or another data centre holds it.",
+        meaning: "Nothing was changed.",
+        remedy: "list the reports with tim reports list",
+        severity: Stays,
+    }
 }

@@ -35,6 +35,7 @@ mod rebalance;
 #[cfg(feature = "schema")]
 pub mod reference;
 pub mod reloaded;
+mod reports;
 mod retention;
 mod rooms;
 mod search;
@@ -79,6 +80,7 @@ pub use presence::{Presence, Redis};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use push::{Apns, Fcm, Push, WebPush};
 pub use rebalance::Rebalance;
+pub use reports::Reports;
 pub use retention::Retention;
 pub use rooms::*;
 pub use search::Search;
@@ -136,6 +138,8 @@ pub struct NodeConfig {
     pub tenants: Tenants,
     /// Invitations to rooms.
     pub rooms: Rooms,
+    /// Reports of abuse.
+    pub reports: Reports,
     /// Message search.
     pub search: Search,
     /// Messages that grow piece by piece.
@@ -192,6 +196,7 @@ impl NodeConfig {
         self.presence.validate()?;
         self.accounts.validate()?;
         self.rooms.validate()?;
+        self.reports.validate()?;
         self.search.validate()?;
         self.streamed_messages.validate()?;
         self.mailboxes.validate()?;

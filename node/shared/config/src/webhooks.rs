@@ -29,6 +29,9 @@ pub enum WebhookEvent {
     /// A message was revoked, burnt or deleted by an administrator.
     #[serde(rename = "message.deleted")]
     MessageDeleted,
+    /// A user reported a message, an account or a room.
+    #[serde(rename = "report.created")]
+    ReportCreated,
 }
 
 /// Section `[webhooks]`.
@@ -39,7 +42,7 @@ pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
     /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`, and from feature
-    /// level 2 `message.edited`, `message.reacted`, `message.deleted`.
+    /// level 2 `message.edited`, `message.reacted`, `message.deleted`, and from level 4 `report.created`.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: PathBuf,

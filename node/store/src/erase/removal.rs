@@ -9,8 +9,8 @@ use crate::fence::{Access, FenceState};
 use crate::roster::{DEVICE_CLASS, DEVICES};
 use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION, KEY_EPOCH,
-    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, ROOM, ROOM_MEMBER,
-    TRIMMED,
+    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
+    ROOM_MEMBER, TRIMMED,
 };
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -108,7 +108,7 @@ impl Database {
         .await
     }
 
-    /// Removes the devices and push registrations of an address whose hosting has ended. Safe to repeat.
+    /// Removes the devices, push registrations and reports of an address whose hosting has ended. Safe to repeat.
     pub async fn remove_devices(&self, epoch: Epoch, account: &AccountId) -> Result<Removal, StoreError> {
         let key = &self.keys().account(account);
         self.transact(Access::Write, async |transaction| {
@@ -116,7 +116,11 @@ impl Database {
                 return Ok(Removal::Copying);
             }
             let devices = format!(" AND listed IN ({DEVICE_CLASS}, {DEVICES})");
-            for (table, only) in [(&ACCOUNT_CONVERSATION, devices.as_str()), (&PUSH, "")] {
+            for (table, only) in [
+                (&ACCOUNT_CONVERSATION, devices.as_str()),
+                (&PUSH, ""),
+                (&REPORT, ""),
+            ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
                 let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
                 transaction
@@ -145,6 +149,7 @@ impl Database {
                 &ACCOUNT_BLOCK,
                 &ACCOUNT_KEYS,
                 &PUSH,
+                &REPORT,
                 &ACCOUNT_DELETION,
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);

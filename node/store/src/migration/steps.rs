@@ -37,6 +37,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0010_timeline"),
     step!("m0011_journal"),
     step!("m0012_rewinds"),
+    step!("m0013_reports"),
 ];
 
 impl Step {

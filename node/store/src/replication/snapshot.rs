@@ -268,6 +268,7 @@ mod tests {
                 "tim_peer",
                 "tim_push",
                 "tim_remote_usage",
+                "tim_report",
                 "tim_signed_event",
                 "tim_token"
             ]

@@ -79,6 +79,23 @@ impl Transaction {
         }
     }
 
+    /// [`Self::admit_one`] for a slot.
+    pub(crate) async fn admit_slot(
+        &mut self,
+        slot: Slot,
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<(), StoreError> {
+        match self.admit(&[(slot, epoch)], access).await?.pop() {
+            Some(Err(refused)) => Err(StoreError::FenceRefused {
+                database: self.database.name().clone(),
+                slot,
+                refused,
+            }),
+            Some(Ok(())) | None => Ok(()),
+        }
+    }
+
     /// Takes the fences of many rows for reading, and runs a query over key rows of `place`, `slot` and the keys.
     /// Returns the rows found for the admitted items, and one default result per item for the caller to fill in.
     pub(crate) async fn admit_each<T: Default, const N: usize>(

@@ -6,6 +6,7 @@ pub struct Announce {
     pub messages: bool,
     /// Changes to rooms.
     pub rooms: bool,
+    pub reports: bool,
     /// Whether the event holds the message's body, below the feature level at which consumers read it from the log.
     pub content: bool,
     pub changes: MessageChanges,

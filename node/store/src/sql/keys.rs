@@ -262,6 +262,16 @@ impl StorageKeys {
         Zeroizing::new([half(0), half(1)].concat())
     }
 
+    /// The key of a tenant in `tim_report`.
+    pub(crate) fn report_tenant(&self, domain: &str) -> RowKey {
+        self.keyed(b"report tenant", &[domain.as_bytes()])
+    }
+
+    /// The hash by which a repeated report is detected.
+    pub(crate) fn report_digest(&self, encoded: &[u8]) -> RowKey {
+        self.keyed(b"report digest", &[encoded])
+    }
+
     /// The key of a login token.
     pub(crate) fn token(&self, token: &[u8]) -> RowKey {
         self.keyed(b"token", &[token])

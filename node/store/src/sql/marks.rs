@@ -13,7 +13,7 @@ use tim_core::placement;
 use crate::fence::Fence;
 use crate::schema::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ANNOTATION, ATTACHMENT, CONVERSATION, GRANT,
-    MAILBOX, MAILBOX_ENTRY, MEMBER_STATE, MESSAGE, PUSH, ROOM, ROOM_MEMBER, TRIMMED,
+    MAILBOX, MAILBOX_ENTRY, MEMBER_STATE, MESSAGE, PUSH, REPORT, ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::transaction::Summary;
 
@@ -52,6 +52,7 @@ fn stores_unmarked_data(Summary { operation, table }: Summary) -> bool {
             ATTACHMENT.name,
             GRANT.name,
             PUSH.name,
+            REPORT.name,
         ]
         .contains(&table)
 }

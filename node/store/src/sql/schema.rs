@@ -675,6 +675,44 @@ pub(crate) static LOGGED_RECORD: Table = Table {
     unique: &[],
 };
 
+/// Reports of abuse, in the slot of the reporting `account` and local to their data centre. `digest` is a keyed hash of the content.
+pub(crate) static REPORT: Table = Table {
+    name: "tim_report",
+    code: 95,
+    columns: &[
+        column("slot", Kind::Int),
+        column("report", Kind::Key),
+        column("account", Kind::Key),
+        column("accused", Kind::Key),
+        column("tenant", Kind::Key),
+        column("digest", Kind::Key),
+        column("resolved", Kind::Small),
+        column("created_ms", Kind::Big),
+        column("expires_ms", Kind::Big),
+        column("sealed", Kind::Sealed),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::AsWritten,
+    unique: &[
+        UniqueIndex {
+            name: "tim_report_queue",
+            columns: &["resolved", "created_ms", "report"],
+            over: Over::All,
+        },
+        UniqueIndex {
+            name: "tim_report_tenant",
+            columns: &["tenant", "resolved", "created_ms", "report"],
+            over: Over::All,
+        },
+        UniqueIndex {
+            name: "tim_report_accused",
+            columns: &["accused", "report"],
+            over: Over::All,
+        },
+    ],
+};
+
 /// Mailboxes: their write keys, and the extent of their logs.
 pub(crate) static MAILBOX: Table = Table {
     name: "tim_mailbox",
@@ -757,7 +795,7 @@ pub(crate) static JOURNAL: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 30] = [
+pub(crate) static MOVING: [&Table; 31] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -788,6 +826,7 @@ pub(crate) static MOVING: [&Table; 30] = [
     &MAILBOX,
     &MAILBOX_ENTRY,
     &REMOTE_USAGE,
+    &REPORT,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

@@ -53,6 +53,7 @@ mod read;
 mod released;
 mod repartition;
 mod replication;
+mod report;
 mod retention;
 mod rewind;
 mod room;

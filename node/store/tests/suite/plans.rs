@@ -11,6 +11,7 @@ mod messenger;
 mod outside;
 mod push;
 mod replication;
+mod report;
 mod rewind;
 mod rooms;
 
@@ -93,6 +94,7 @@ async fn check(engine: Engine) {
     messenger::fill(&database, &pairs).await;
     outside::fill(&database, &pairs).await;
     push::register(&database, &pairs).await;
+    report::fill(&database, &pairs).await;
     account_keys::fill(&database, &pairs).await;
     let encrypted = encryption::fill(&database).await;
     let mut filled = rooms::fill(&database).await;
@@ -107,6 +109,7 @@ async fn check(engine: Engine) {
     inbox::list(&database, &pairs[0].other, pairs[0].id).await;
     outside::hand_over(&database, &pairs[0]).await;
     push::wake(&database, &pairs[0], filled[ROOM].conversation).await;
+    report::work_through(&database, &pairs[0]).await;
     outside::look_through(&database).await;
     rewind::repair(&database).await;
     forgetting::old_messages(&database).await;
@@ -294,7 +297,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed")
+            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed")
                 .await;
         }
     }

@@ -12,6 +12,7 @@ mod messenger;
 mod privacy;
 mod push;
 mod replicated;
+mod report;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -168,7 +169,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 35] = [
+const TABLES: [&str; 36] = [
     "binding",
     "bootstrap",
     "fence",
@@ -204,6 +205,7 @@ const TABLES: [&str; 35] = [
     "mailbox",
     "mailbox_entry",
     "remote_usage",
+    "report",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

@@ -224,6 +224,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
             }
         }
     }
+    done(accounts.runtime.databases.remove_reports_about(account).await?)?;
     let id = if super::frees_id(accounts, deletion) {
         DeletedId::Free
     } else {

@@ -34,7 +34,9 @@ impl Addresses {
                 return Ok(false);
             }
         }
-        if databases.remove_devices(&account).await? == Removal::Copying {
+        if databases.remove_devices(&account).await? == Removal::Copying
+            || databases.remove_reports_about(&account).await? == Removal::Copying
+        {
             return Ok(false);
         }
         if let Some(keys) = databases.account_keys(&account).await? {

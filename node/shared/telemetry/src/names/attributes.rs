@@ -294,6 +294,10 @@ attributes! {
         description: "`done`, `retried`, `expired` (dropped after 30 days)",
     }
 
+    REPORT_EVENT = "tim.report.event" {
+        description: "`created`, `actioned`, `dismissed`",
+    }
+
     IO_DIRECTION = "network.io.direction" {
         description: "`receive` for uploads, `transmit` for downloads",
     }

@@ -246,6 +246,12 @@ metrics! {
         attributes: [FEDERATION_OUTCOME],
     }
 
+    REPORTS: Counter = "tim.reports" {
+        unit: "{report}",
+        description: "reports of abuse that were filed or resolved",
+        attributes: [REPORT_EVENT],
+    }
+
     FEDERATION_HOSTING_TASKS: Counter = "tim.federation.hosting.tasks" {
         unit: "{attempt}",
         description: "attempts to copy, hand over, announce or erase the data of a hosted address",

@@ -40,6 +40,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             level_3::is_as_filled(&fresh).await;
             mailbox::is_as_filled(&database).await;
         }
+        if level >= FeatureLevel(4) {
+            report::is_as_filled(&database).await;
+        }
         let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
         assert!(events.iter().all(|event| event.happened.is_some()));
     }
@@ -56,6 +59,7 @@ async fn fill_a_database_of_each_new_level() {
         assert!(raised.await.unwrap());
         level_3::fill(&fresh).await;
         mailbox::fill(&database).await;
+        report::fill(&database).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {

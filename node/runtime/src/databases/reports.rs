@@ -1,0 +1,54 @@
+//! Reports of abuse. Scans pass the fence of every range, so a repartition neither hides nor repeats a report.
+
+use super::Databases;
+use super::forward::forward;
+use tim_catalogue::Report;
+use tim_core::id::{AccountId, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_store::Removal;
+use tim_store::report::{AbuseReport, Filed, Filing, Listed, Position, Query, ReportId, Resolution, Terms};
+
+forward! {
+    pub fn file_report(report: &AbuseReport, terms: Terms) -> Filing => write(report.reporter.as_bytes());
+    pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => read_slot(id.slot());
+    pub fn resolve_report(id: ReportId, resolution: &Resolution) -> Option<Filed> => write_slot(id.slot());
+    fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot) => read_slot(from);
+    // It rarely writes, so its success does not show that the database accepts writes.
+    fn remove_reports_in_range(from: Slot, accused: &AccountId) -> (Removal, Slot) => read_slot(from);
+}
+
+impl Databases {
+    /// Returns a page of reports, oldest first, and its end if more follow.
+    #[crate::boxed]
+    pub async fn reports(&self, query: &Query) -> Result<(Vec<Filed>, Option<Position>), Report> {
+        let with_next = Query {
+            limit: query.limit + 1,
+            ..query.clone()
+        };
+        let (mut rows, mut from) = (Vec::<Listed>::new(), Slot(0));
+        while from.0 < SLOT_COUNT {
+            let (found, until) = self.reports_in_range(from, &with_next).await?;
+            rows.extend(found);
+            rows.sort_by_key(|(position, _)| *position);
+            rows.truncate(with_next.limit);
+            from = until;
+        }
+        let has_more = rows.len() > query.limit;
+        rows.truncate(query.limit);
+        let next = rows.last().filter(|_| has_more).map(|(position, _)| *position);
+        Ok((rows.into_iter().filter_map(|(_, filed)| filed).collect(), next))
+    }
+
+    /// Deletes the reports about an account and its messages.
+    #[crate::boxed]
+    pub async fn remove_reports_about(&self, accused: &AccountId) -> Result<Removal, Report> {
+        let mut from = Slot(0);
+        while from.0 < SLOT_COUNT {
+            match self.remove_reports_in_range(from, accused).await? {
+                (Removal::Copying, _) => return Ok(Removal::Copying),
+                (Removal::Done | Removal::Some, until) => from = until,
+            }
+        }
+        Ok(Removal::Done)
+    }
+}

@@ -1,0 +1,20 @@
+CREATE TABLE IF NOT EXISTS tim_report (
+    slot INT NOT NULL,
+    report BLOB NOT NULL,
+    account BLOB NOT NULL,
+    accused BLOB NOT NULL,
+    tenant BLOB NOT NULL,
+    digest BLOB NOT NULL,
+    resolved SMALLINT NOT NULL,
+    created_ms BIGINT NOT NULL,
+    expires_ms BIGINT NOT NULL,
+    sealed BLOB NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, report)
+);
+
+CREATE UNIQUE INDEX IF NOT EXISTS tim_report_queue ON tim_report (resolved, created_ms, report);
+
+CREATE UNIQUE INDEX IF NOT EXISTS tim_report_tenant ON tim_report (tenant, resolved, created_ms, report);
+
+CREATE UNIQUE INDEX IF NOT EXISTS tim_report_accused ON tim_report (accused, report);

@@ -1,0 +1,142 @@
+//! Reports of abuse.
+
+use tim_core::id::{AccountId, Epoch, Mid, RoomId, Slot};
+use tim_core::placement;
+use tim_store::report::{AbuseReport, Evidence, Filed, Filing, Query, Resolution, Terms};
+use tim_store::{Database, DeletedId, Recipient, Removal};
+
+use crate::repartition::{HALF, Split};
+use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
+
+on_every_engine!(
+    reports_are_limited_per_day_and_expire,
+    reports_move_with_their_range_and_go_with_either_account,
+);
+
+const DAY_MS: i64 = 86_400_000;
+/// In the year 2100, so that no other test's sweep deletes the reports.
+const NOW_MS: i64 = 4_102_444_800_000;
+
+pub(crate) fn about(reporter: &AccountId, accused: &str) -> AbuseReport {
+    AbuseReport {
+        reporter: reporter.clone(),
+        domain: "shop".to_owned(),
+        account: Some(AccountId::new(accused).unwrap()),
+        room: Some(RoomId::new("room").unwrap()),
+        message: Some(Evidence {
+            mid: Mid(7),
+            sent_ms: 5,
+            text: Some("buy now".to_owned()),
+            is_truncated: false,
+            is_encrypted: true,
+            has_attachment: false,
+        }),
+        reason: "spam".to_owned(),
+        comment: "again".to_owned(),
+    }
+}
+
+pub(crate) fn resolution() -> Resolution {
+    Resolution {
+        is_actioned: true,
+        note: "banned".to_owned(),
+        by: "support".to_owned(),
+        at_ms: NOW_MS,
+    }
+}
+
+pub(crate) async fn file(database: &Database, report: &AbuseReport, later_ms: i64) -> Filing {
+    let now_ms = NOW_MS + later_ms;
+    let terms = Terms {
+        now_ms,
+        expires_ms: now_ms + 2 * DAY_MS,
+        per_day: 2,
+    };
+    database.file_report(EPOCH, report, terms).await.unwrap()
+}
+
+pub(crate) fn query(is_resolved: bool) -> Query {
+    Query {
+        is_resolved,
+        limit: 10,
+        ..Query::default()
+    }
+}
+
+pub(crate) async fn list(database: &Database, (epoch, from): (Epoch, Slot), query: &Query) -> Vec<Filed> {
+    let (rows, _) = database.reports_in_range(epoch, from, query).await.unwrap();
+    rows.into_iter().map(|(_, filed)| filed.unwrap()).collect()
+}
+
+async fn reports_are_limited_per_day_and_expire(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, all) = (fresh.node().await, (EPOCH, Slot(0)));
+    let [first, second] = ["bob", "carol"].map(|name| about(&AccountId::new("alice").unwrap(), name));
+    assert_eq!(file(&database, &first, 0).await, Filing::Stored);
+    assert_eq!(file(&database, &second, 10).await, Filing::Stored);
+    assert_eq!(file(&database, &first, 20).await, Filing::Repeated);
+    assert_eq!(database.waiting_events(Recipient::Webhook, 9).await.unwrap(), []);
+
+    let id = list(&database, all, &query(false)).await[0].id;
+    database.resolve_report(EPOCH, id, &resolution()).await.unwrap();
+    assert_eq!(
+        file(&database, &first, DAY_MS - 3).await,
+        Filing::TooMany { wait_ms: 3 }
+    );
+    assert_eq!(file(&database, &first, DAY_MS).await, Filing::Stored);
+
+    let end_ms = NOW_MS + 2 * DAY_MS;
+    for (now_ms, count) in [(end_ms - 1, 1), (end_ms, 0)] {
+        let resolved = list(
+            &database,
+            all,
+            &Query {
+                now_ms,
+                ..query(true)
+            },
+        )
+        .await;
+        assert_eq!(resolved.len(), count);
+        assert_eq!(
+            database.find_report(EPOCH, id, now_ms).await.unwrap().as_ref(),
+            resolved.first()
+        );
+    }
+    database.sweep_expired(end_ms).await.unwrap();
+    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_report").await, "2");
+}
+
+async fn reports_move_with_their_range_and_go_with_either_account(engine: Engine) {
+    let split = Split::new(engine, Engine::Sqlite).await;
+    let store = split.node().await;
+    let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
+    let mut accounts = (0..99).map(|number| AccountId::new(format!("user{number}")).unwrap());
+    let reporter = accounts
+        .find(|id| placement::slot(id.as_bytes()) >= HALF)
+        .unwrap();
+    let bob = AccountId::new("bob").unwrap();
+    file(&source, &about(&reporter, "bob"), 0).await;
+    split.copied(&store).await;
+
+    file(&source, &about(&reporter, "carol"), 1).await;
+    let open = list(&source, (EPOCH, HALF), &query(false)).await;
+    let resolved = source
+        .resolve_report(EPOCH, open[0].id, &resolution())
+        .await
+        .unwrap();
+    let removed = source.remove_reports_in_range(EPOCH, HALF, &bob).await;
+    assert_eq!(removed.unwrap().0, Removal::Copying);
+    split.finish(&store).await;
+
+    assert!(source.reports_in_range(EPOCH, HALF, &query(false)).await.is_err());
+    let moved = (Epoch(EPOCH.0 + 1), HALF);
+    assert_eq!(list(&target, moved, &query(true)).await, [resolved.unwrap()]);
+    target.remove_reports_in_range(moved.0, HALF, &bob).await.unwrap();
+    assert_eq!(list(&target, moved, &query(true)).await, []);
+    assert_eq!(list(&target, moved, &query(false)).await, open[1..]);
+    target
+        .finish_deletion(moved.0, &reporter, DeletedId::Taken)
+        .await
+        .unwrap();
+    assert_eq!(list(&target, moved, &query(false)).await, []);
+}
