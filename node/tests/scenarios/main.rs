@@ -75,6 +75,7 @@ mod administration {
     mod bot_accounts;
     mod bots;
     mod bulk_import;
+    mod reports;
     mod route_scope;
     mod send_hook;
     mod server_api;

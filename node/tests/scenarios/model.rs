@@ -28,6 +28,7 @@ mod permissions;
 mod promises;
 mod reads;
 mod regressions;
+mod reports;
 mod retries;
 mod rewinds;
 mod rows;

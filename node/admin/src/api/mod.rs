@@ -43,6 +43,8 @@ mod pins;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod push;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod reports;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rewinds;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod rooms;

@@ -4,7 +4,8 @@ use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
     devices, federation, history, import, invitation_codes, invitations, messages, moderation, permissions,
-    pins, push, rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants, virtual_rooms,
+    pins, push, reports, rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants,
+    virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -106,6 +107,9 @@ routes! {
     moderation::mute:                   Operate, OwnTenant, NoBots;
     moderation::configure:              Operate, OwnTenant, NoBots;
     moderation::remove_reaction:        Operate, OwnTenant, NoBots;
+    reports::list:                      Operate, OwnTenant, NoBots;
+    reports::find:                      Operate, OwnTenant, NoBots;
+    reports::resolve:                   Operate, OwnTenant, NoBots;
     invitations::list:                  Read,    OwnTenant, NoBots;
     invitations::accept:                Operate, OwnTenant, BotAccounts;
     invitations::decline:               Operate, OwnTenant, BotAccounts;

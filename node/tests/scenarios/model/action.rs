@@ -170,6 +170,7 @@ impl Action {
                 | Request::MuteChat(target, _)
                 | Request::Clear(target)
                 | Request::Download(target)
+                | Request::Report(target)
                 | Request::Forward(target, _),
             )
             | Self::Api(_, Call::DeleteMessage(target) | Call::Repost(_, target)) => Some(target),
@@ -241,6 +242,9 @@ pub(crate) enum Request {
     /// Pages through the matches in one conversation or in all.
     Search(Option<Chat>),
     Pins(Chat),
+    Report(Marker),
+    /// Reports the peer or the room.
+    ReportChat(Chat),
     /// Looks up a user by its login name.
     Find(User),
     /// Removes the laptop.

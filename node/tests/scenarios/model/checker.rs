@@ -50,7 +50,12 @@ pub(crate) use check;
 
 pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
     let mut checker = Checker::start(subject).await;
-    checker.steps(history.iter().copied()).await?;
+    for &step in history {
+        checker.steps([step].into_iter()).await?;
+        let report = checker.report_after(step);
+        checker.steps(report.into_iter()).await?;
+    }
+    Box::pin(checker.check_reports()).await?;
     Box::pin(checker.finish()).await
 }
 

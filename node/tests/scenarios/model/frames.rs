@@ -197,6 +197,8 @@ impl Driver<'_> {
                 in_chat("history", chat)
             }
             Request::Search(chat) => chat.map_or_else(|| request("search"), |chat| in_chat("search", chat)),
+            Request::Report(target) => at("report", target),
+            Request::ReportChat(chat) => in_chat("report", chat),
             Request::Pins(chat) => in_chat("pins", chat),
             Request::Receipts(chat) => in_chat("receipts", chat),
             Request::Find(_) => request("findAccount"),
@@ -216,6 +218,7 @@ impl Driver<'_> {
             }
             Request::Search(_) => (request.text, request.limit) = (Some(needle(marker)), Some(PAGE)),
             Request::Find(other) => request.name = Some(self.names[other].clone()),
+            Request::Report(_) | Request::ReportChat(_) => request.reason = Some("spam".to_owned()),
             Request::Forget => request.device = Some(LAPTOP.to_owned()),
             _ => {}
         }

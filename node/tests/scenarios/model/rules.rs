@@ -171,6 +171,8 @@ impl Model {
             Request::MarkRead(target) | Request::MuteChat(target, _) | Request::Clear(target) => {
                 self.set_own_state(user, request, target)?
             }
+            Request::Report(target) => self.report(user, target)?,
+            Request::ReportChat(chat) => self.report_chat(user, chat)?,
             Request::Hide(chat) => self.hide(marker, user, chat)?,
             Request::Download(target) => _ = self.file_of(user, target)?,
             Request::History(chat)

@@ -112,6 +112,9 @@ pub(crate) struct Stored {
     pub(crate) recipients: BTreeSet<User>,
 }
 
+/// The reporter, and the reported user, room and text.
+pub(crate) type Report = (User, Option<User>, Option<Chat>, Option<Marker>);
+
 /// A streamed message that has not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stream {
@@ -171,6 +174,7 @@ pub(crate) struct Model {
     pub(crate) authors: BTreeMap<Marker, (User, Option<Marker>)>,
     /// A history has at most one open streamed message.
     pub(crate) stream: Option<Stream>,
+    pub(crate) reports: BTreeSet<Report>,
     pub(crate) pins: BTreeSet<Marker>,
     pub(crate) read: BTreeMap<(User, Chat), Marker>,
     /// The newest message that a user has cleared.

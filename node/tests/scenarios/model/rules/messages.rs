@@ -207,6 +207,35 @@ impl Model {
         Ok(())
     }
 
+    /// A user can report any message of another that it can read.
+    pub(super) fn report(&mut self, user: User, target: Marker) -> Ruling {
+        let (chat, _) = self.place_of(user, target)?;
+        self.may_read(user, chat)?;
+        let message = self
+            .messages
+            .get(&target)
+            .filter(|message| self.can_read(user, message));
+        let message = message.ok_or(NoSuchMessage)?;
+        require(message.author != user)?;
+        let room = matches!(chat, Chat::Room(_)).then_some(chat);
+        self.reports
+            .insert((user, Some(message.author), room, Some(message.text)));
+        Ok(())
+    }
+
+    /// It needs neither friendship nor membership.
+    pub(super) fn report_chat(&mut self, user: User, chat: Chat) -> Ruling {
+        if matches!(chat, Chat::Room(_)) {
+            require(!self.has_ended(chat))?;
+            self.reports.insert((user, None, Some(chat), None));
+        } else {
+            let peer = chat.peer_of(user).ok_or(Skipped)?;
+            require(peer != user && !self.deleted.contains(&peer))?;
+            self.reports.insert((user, Some(peer), None, None));
+        }
+        Ok(())
+    }
+
     /// Unpinning needs no message and, in a direct conversation, no friendship.
     pub(super) fn pin(&mut self, user: User, target: Marker, on: bool) -> Ruling {
         match self.place_of(user, target)?.0 {

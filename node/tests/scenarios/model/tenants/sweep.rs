@@ -91,6 +91,7 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
 fn missing_twin(name: &str, value: &str) -> Option<String> {
     match name {
         "domain" => Some(NOWHERE.to_owned()),
+        "report" => Some(format!("{:032}{}", 0, &value[32..])),
         "link" | "code" | "connection" | "upload" | "upload2" | "upload3" => Some(missing_token(value)),
         _ => (value.len() > 4 && IdScheme::default().is_valid(value)).then(|| missing_id(value)),
     }

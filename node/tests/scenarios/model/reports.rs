@@ -1,0 +1,78 @@
+//! Adds reports to a history, and compares the administrators' queue with the model.
+
+use super::action::{Action, Chat, Device, Request, Role, Step, USERS};
+use super::checker::{Checked, Checker, Violation, check};
+use super::driver::markers;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// A report follows one of this many steps.
+const INTERVAL: usize = 3;
+
+impl Checker<'_> {
+    /// Returns a report about the subject of a step that has just run. It draws no random number, so seeds keep their histories.
+    pub(crate) fn report_after(&self, (marker, action): Step) -> Option<Step> {
+        let user = marker / INTERVAL % USERS;
+        let target = action.target().unwrap_or(marker);
+        let request = match self.model.sent.contains_key(&target) {
+            true => Request::Report(target),
+            false if action.target().is_some() => return None,
+            false => Request::ReportChat(self.model.chat_of(action)?),
+        };
+        // A report must not bring a device online that the history keeps offline.
+        let is_due =
+            marker.is_multiple_of(INTERVAL) && self.driver.online.contains_key(&(user, Device::Modern));
+        is_due.then_some((0, Action::As(user, Device::Modern, request)))
+    }
+
+    /// Each report is open once, with the text that its reporter could read then, unless one of its accounts has been deleted.
+    pub(crate) async fn check_reports(&self) -> Checked {
+        let mut found = Vec::new();
+        for site in 0..self.driver.subject.sites.len() {
+            found.extend(self.resolve_reports(site).await);
+        }
+        let user = |id: &Value| self.driver.accounts.iter().position(|known| id == known.as_str());
+        // Failed runs leave the reports of their own accounts.
+        let found = Vec::from_iter(found.iter().filter_map(|report| {
+            let room = self
+                .driver
+                .rooms
+                .iter()
+                .position(|known| report["room"] == known.as_str());
+            let text = report["message"]["text"].as_str().unwrap_or_default();
+            let text = markers(text.as_bytes()).into_iter().next();
+            Some((
+                user(&report["reporter"])?,
+                user(&report["account"]),
+                room.map(Chat::Room),
+                text,
+            ))
+        }));
+        let mut expected = self.model.reports.clone();
+        let deleted = &self.model.deleted;
+        expected.retain(|(by, of, ..)| !deleted.contains(by) && of.is_none_or(|of| !deleted.contains(&of)));
+        check!(
+            found.len() == expected.len() && BTreeSet::from_iter(found.iter().copied()) == expected,
+            "reports",
+            "{found:?} instead of {expected:?}"
+        );
+        Ok(())
+    }
+
+    /// Empties a site's queue, and returns its reports.
+    async fn resolve_reports(&self, site: usize) -> Vec<Value> {
+        let (subject, mut all) = (self.driver.subject, Vec::new());
+        loop {
+            let (_, page) = subject.get(site, "/reports").await;
+            for report in page["reports"].as_array().unwrap() {
+                let path = format!("/reports/{}/resolution", report["id"].as_str().unwrap());
+                let (token, body) = (subject.token(Role::Operate), json!({"outcome": "dismissed"}));
+                assert_eq!(subject.call(site, token, ("PUT", &path), body).await.0, 200);
+                all.push(report.clone());
+            }
+            if page["next"].is_null() {
+                return all;
+            }
+        }
+    }
+}
