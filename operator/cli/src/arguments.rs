@@ -8,6 +8,7 @@ mod bulk_import;
 mod chat;
 mod network;
 mod repartition;
+mod reports;
 mod rewind;
 mod tenants;
 mod verbs;
@@ -28,6 +29,7 @@ pub use repartition::{
     MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
     Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
+pub use reports::{ListReportsArguments, ReportsAction, ReportsArguments, ResolveReportArguments};
 pub use rewind::{AcknowledgeArguments, SwitchoverArguments};
 pub use tenants::{InferArguments, TenantsAction, TenantsArguments};
 pub use verbs::{

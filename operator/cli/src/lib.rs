@@ -194,6 +194,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Bots(bots) => Box::pin(verbs::bots::run(terminal, global, &bots.action)).await,
         Verb::BulkImport(import) => Box::pin(verbs::bulk_import::run(terminal, global, &import)).await,
         Verb::Invitations(codes) => Box::pin(verbs::invitations::run(terminal, global, &codes.action)).await,
+        Verb::Reports(abuse) => Box::pin(verbs::abuse_reports::run(terminal, global, &abuse.action)).await,
         Verb::Tenants(tenants) => Box::pin(verbs::tenants::run(terminal, global, &tenants.action)).await,
         Verb::Bench(bench) => Box::pin(bench::run(terminal, global, &bench)).await,
         // The subcommands that need no runtime have been handled earlier.

@@ -3,6 +3,7 @@
 use crate::bench::BenchDocument;
 use crate::chat::NetworkDocument;
 use crate::status::StatusDocument;
+use crate::verbs::abuse_reports::ReportsDocument;
 use crate::verbs::accounts::AccountsDocument;
 use crate::verbs::backup::list::BackupListDocument;
 use crate::verbs::bots::BotDocument;
@@ -34,6 +35,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             "invitations.schema.json",
             schemars::schema_for!(InvitationsDocument),
         ),
+        ("reports.schema.json", schemars::schema_for!(ReportsDocument)),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),
         (

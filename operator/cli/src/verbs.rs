@@ -1,5 +1,6 @@
 //! The subcommands, one module each.
 
+pub mod abuse_reports;
 pub mod accounts;
 pub mod acknowledge;
 pub mod backup;

@@ -9,6 +9,7 @@ use super::network::NetworkArguments;
 use super::repartition::{
     DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
+use super::reports::ReportsArguments;
 use super::rewind::{AcknowledgeArguments, SwitchoverArguments};
 use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
@@ -252,6 +253,13 @@ Examples
   tim invitations revoke ID            revoke a code; its accounts stay
 Clients need a code if accounts.registration is invitation, as with security.profile = public.")]
     Invitations(InvitationsArguments),
+    /// List and resolve users' reports of abuse
+    #[command(before_help = "\
+Examples
+  tim reports list                     show the open reports
+  tim reports resolve ID dismissed     record a decision
+The role operate is enough. For a diagnostic bundle, use tim report.")]
+    Reports(ReportsArguments),
     /// Find the relations that tenants.enabled suspends
     #[command(before_help = "\
 Examples

@@ -91,6 +91,7 @@ const CALLS: [&[&str]; 59] = [
     &["bots", "create", "helper"],
     &["bulk-import", "missing.jsonl"],
     &["invitations", "list"],
+    &["reports", "list"],
     &["tenants", "check"],
     &["url"],
     &["bench", "--duration", "1s"],
