@@ -13,8 +13,11 @@ use std::sync::Arc;
 use tim_wire::TimUserBean;
 use utoipa::{IntoParams, ToSchema};
 
+const DISPLAY_NAME_BYTES_MAX: usize = 256;
+
 /// A new account.
 #[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Registration {
     /// Login name, 1 to 256 bytes.
     name: String,
@@ -22,6 +25,8 @@ pub(super) struct Registration {
     password: String,
     /// Namespace of the login name. Clients must log in with the same domain.
     domain: Option<String>,
+    /// The profile's `nickname`, at most 256 bytes. Without it, others see the account ID: the login name is not stored.
+    display_name: Option<String>,
 }
 
 /// A login name.
@@ -136,7 +141,17 @@ pub(super) async fn register(
     let service = Arc::clone(&caller.service);
     let id = operations::id_of(&service, &given.name, given.domain.as_deref());
     let auth = operations::credentials(given.name, given.password, given.domain);
-    let work = operations::register(service, auth);
+    let display_name = given.display_name.filter(|name| !name.trim().is_empty());
+    if display_name
+        .as_ref()
+        .is_some_and(|name| name.len() > DISPLAY_NAME_BYTES_MAX)
+    {
+        return Err(Problem::field(
+            "displayName",
+            &format!("longer than {DISPLAY_NAME_BYTES_MAX} bytes"),
+        ));
+    }
+    let work = async move { Ok(service.accounts.create_named(&auth, display_name).await?) };
     let account = caller.change("register_account", id.as_ref(), work).await?;
     let account = account.as_str().to_owned();
     Ok((StatusCode::CREATED, Json(Account { account })))

@@ -12,7 +12,7 @@ use tim_core::invitation_code::CodeHash;
 use tim_node_runtime::clock;
 use tim_store::{Account, Created};
 use tim_wire::extension::login::INVITATION_CODE;
-use tim_wire::{ErrorCode, TimAuth};
+use tim_wire::{Encoding, ErrorCode, TimAuth, TimUserBean, WireStruct as _};
 
 fn presented_code(auth: &TimAuth) -> Result<CodeHash, Error> {
     let typed = auth
@@ -84,13 +84,29 @@ impl Accounts {
             // First, so that a client without a code learns no names and costs no password hash.
             self.check_invitation_code(code, requester).await?;
         }
-        self.create_with(auth, requester, code).await
+        self.create_with(auth, requester, code, Vec::new()).await
     }
 
     /// Creates an account, regardless of `accounts.registration` and the registration rate limit.
     #[crate::boxed]
     pub async fn create(&self, auth: &TimAuth, requester: Requester) -> Result<AccountId, Error> {
-        self.create_with(auth, requester, None).await
+        self.create_with(auth, requester, None, Vec::new()).await
+    }
+
+    /// [`Self::create`] for an administrator. The display name is written with the account, so a failure leaves neither.
+    #[crate::boxed]
+    pub async fn create_named(
+        &self,
+        auth: &TimAuth,
+        display_name: Option<String>,
+    ) -> Result<AccountId, Error> {
+        let profile = display_name.map(|name| TimUserBean {
+            nick_name: Some(name),
+            ..TimUserBean::default()
+        });
+        let profile = profile.map(|profile| profile.encode_payload(Encoding::Thrift).to_vec());
+        self.create_with(auth, Requester::Administrator, None, profile.unwrap_or_default())
+            .await
     }
 
     #[crate::boxed]
@@ -99,6 +115,7 @@ impl Accounts {
         auth: &TimAuth,
         requester: Requester,
         code: Option<CodeHash>,
+        profile: Vec<u8>,
     ) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
         let (name, password) = credentials(&self.runtime, auth)?;
@@ -110,7 +127,7 @@ impl Accounts {
             id: id.clone(),
             password_hash: self.workers.hash(requester, password.to_owned()).await?,
             created_ns: clock::wall_ns(),
-            profile: Vec::new(),
+            profile,
             revoked_ms: 0,
             name: name.binding(),
             domain: name.domain().map(str::to_owned),

@@ -690,3 +690,23 @@ async fn tim_2_0_token_requests_beyond_the_limit_all_succeed() {
         assert_eq!((code, &told["ok"]), (200, &json!(true)), "{told}");
     }
 }
+
+#[tim_macros::scenario]
+async fn new_account_has_only_the_display_name_that_it_is_given() {
+    let it = Administered::start(1, "").await;
+    let create = async |name: &str, shown: &Value| {
+        it.api(
+            "POST",
+            "/accounts",
+            json!({"name": name, "password": "secret", "displayName": shown}),
+        )
+        .await
+    };
+    assert_eq!(create("dave", &json!("a".repeat(257))).await.0, 400);
+    for (name, shown) in [("dave", json!("Dave <b>")), ("erin", Value::Null)] {
+        let (_, created) = create(name, &shown).await;
+        let path = format!("/accounts/{}/profile", created["account"].as_str().unwrap());
+        let (status, profile) = it.api("GET", &path, Value::Null).await;
+        assert_eq!((status, &profile["nickname"]), (200, &shown));
+    }
+}
