@@ -13,6 +13,11 @@ export interface Stored<Value> {
   isCurrent: boolean;
 }
 
+export interface StoredValue<Value> extends Observable<Stored<Value>> {
+  /** Fetches it again, for a change that the server does not report, such as that of a non-friend's profile. */
+  refresh(): void;
+}
+
 interface Entry<Value> {
   id: string;
   value?: Value;
@@ -43,8 +48,8 @@ export class Directory<Value> {
     context.client.on("rewind", () => this.refresh());
   }
 
-  get(id: string): Observable<Stored<Value>> {
-    return this.#entry(id).view;
+  get(id: string): StoredValue<Value> {
+    return Object.assign(this.#entry(id).view, { refresh: () => this.refresh(id) });
   }
 
   /** Marks one entry, or else all, as outdated. */

@@ -1,7 +1,7 @@
 export type { Change } from "./app_client.ts";
 export { SYSTEM } from "./chat.ts";
 export type { UnsentMessage } from "./chats.ts";
-export type { Stored } from "./directory.ts";
+export type { Stored, StoredValue } from "./directory.ts";
 export type { Draft, DraftTargets } from "./drafts.ts";
 export { encryptedStorage } from "./encrypted_storage.ts";
 export type { AppEvent } from "./events.ts";

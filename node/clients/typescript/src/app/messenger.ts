@@ -11,7 +11,7 @@ import { AppClient } from "./app_client.ts";
 import { Chats, type UnsentMessage } from "./chats.ts";
 import type { Context } from "./context.ts";
 import type { PushRecord } from "./deferred.ts";
-import { Directory, type Stored } from "./directory.ts";
+import { Directory, type StoredValue } from "./directory.ts";
 import type { Draft } from "./drafts.ts";
 import type { AppEvent } from "./events.ts";
 import type { ConversationEntry } from "./list.ts";
@@ -183,15 +183,15 @@ export class Messenger {
   }
 
   /** Like the next two, it is stored, and kept current while it has a subscriber. */
-  profile(account: string): Observable<Stored<Profile>> {
+  profile(account: string): StoredValue<Profile> {
     return this.#profiles.get(toAccount(account));
   }
 
-  room(room: string): Observable<Stored<Room>> {
+  room(room: string): StoredValue<Room> {
     return this.#rooms.get(room);
   }
 
-  members(room: string): Observable<Stored<readonly string[]>> {
+  members(room: string): StoredValue<readonly string[]> {
     return this.#members.get(room);
   }
 
