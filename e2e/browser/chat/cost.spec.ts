@@ -108,22 +108,21 @@ function* patterns(count: number, length: number): Generator<string> {
 
 /** Returns a room's message that has the text in each field that its sender or an encrypted reaction controls. */
 function view(text: string, reactionCount = 2) {
-  const reactions = Array.from({ length: reactionCount }, (_, index) => [
-    `${index}`,
-    { text: index + text.slice(0, 999) },
-  ]);
+  const reactions = Array.from({ length: reactionCount }, (_, index) => ({
+    account: `${index}`,
+    text: index + text.slice(0, 999),
+  }));
   const attachment = { id: "1", name: text, mediaType: text.slice(0, 999), size: 1 };
   const item = { mid: 2, from: "al", state: "sent", timestamp: 1, text, attachment, replyTo: 1, mentions: ["al"] };
   const chat = {
     me: "me",
     author: (account: string) => account,
     people: { subject: (id: string) => ({ id, name: id }), publicName: () => "al", profile() {} },
-    thread: () => ({ pins: [] }),
-    threads: { original: () => item },
+    thread: () => ({ snapshot: { pins: [] }, expanded: new Set(), timeline: { lookUp: () => item } }),
   };
   const host = { chat, conversation: { room: "room" }, stay() {} };
-  const { node, update } = messageView(host, { ...item, reactions: new Map(reactions as []) });
-  const draw = () => update({ summary: {} });
+  const { node, update } = messageView(host, item);
+  const draw = () => update({ item: { ...item, reactions }, summary: {} });
   draw();
   const part = (name: string) => (node as FakeNode).all.find(({ className }) => className === name) as FakeNode;
   return { node: node as FakeNode, draw, part };
@@ -208,12 +207,12 @@ test("a piece of a streamed message creates nodes only for the last block, and f
     state: "growing",
     text,
     timestamp: 1,
-    reactions: new Map(),
+    reactions: [],
   }));
-  const chat = { author: String, people: { profile() {} }, thread: () => ({ items }) };
+  const chat = { author: String, people: { profile() {} }, thread: () => ({ items, snapshot: {} }) };
   const host = { chat, conversation: { account: "al" } };
   const { nodes } = measure(() => {
-    for (const item of items) messageView(host, item).update({ summary: {} });
+    for (const item of items) messageView(host, item).update({ item, summary: {} });
   });
   expect(nodes).toBeLessThan(3 * whole.nodes + 40 * items.length);
 });

@@ -83,8 +83,9 @@ test.describe("on three nodes", () => {
       const fingerprint = await alice.text("#my-fingerprint");
       await pick(alice, "Close");
       await bob.shows("Encrypted with alice");
+      await alice.shows("#conversations a", "End-to-end encrypted");
       bob.type("from the terminal");
-      await alice.click("#conversations a", "End-to-end encrypted");
+      await alice.click("#conversations a", "from the terminal");
       await receives(alice, "from the terminal");
       await say(alice, "from the browser");
       await bob.shows("alice: from the browser");
@@ -174,8 +175,9 @@ test.describe("between two browsers", () => {
     await choose(second, "bob");
     await say(second, "from another tab");
     await receives(bob, "from another tab");
-    await second.page.close();
     await press(alice, "Use here");
+    await second.shows("#paused", "open in another tab");
+    await second.page.close();
     await choose(alice, "bob");
     await alice.shows(".mine .text", "from another tab");
 

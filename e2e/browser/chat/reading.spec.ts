@@ -1,5 +1,5 @@
 import { expect, test } from "../support/fixtures.ts";
-import { friends, hasReceipt, message, numbered, press, receives, reload, say } from "./steps.ts";
+import { actOn, choose, friends, hasReceipt, message, numbered, press, receives, reload, say } from "./steps.ts";
 
 test("older history loads on scroll, the position is kept, and a button leads to new messages", async ({ open }) => {
   const [alice, bob] = await friends(open);
@@ -32,8 +32,30 @@ test("older history loads on scroll, the position is kept, and a button leads to
 
   await scrollToTop();
   await bob.shows(".newer", "Latest");
-  await say(bob, "yes");
+
+  // Looking at another chat loses neither the position, nor a reply, nor an edit.
+  async function lookAway(): Promise<void> {
+    await choose(bob, "Notes to self");
+    await choose(bob, "alice");
+  }
+  await actOn(bob, "message 4.", "Reply");
+  await bob.at("textarea").fill("yes");
+  await bob.at(".scroller").evaluate((scroller) => scroller.scrollTo(0, 130));
+  const top = async () => (await message(bob, "message 6.").boundingBox())?.y ?? Number.NaN;
+  const before = await top();
+  await lookAway();
+  await expect.poll(async () => Math.abs((await top()) - before)).toBeLessThanOrEqual(1);
+  await bob.at("textarea").press("Enter");
   await expect(message(bob, "yes")).toBeInViewport();
+  await expect(message(bob, "yes").locator(".quote")).toContainText("message 4.");
+
+  await bob.at("textarea").fill("a draft");
+  await actOn(bob, "yes", "Edit");
+  await bob.at("textarea").fill("no");
+  await lookAway();
+  await bob.at("textarea").press("Enter");
+  await expect(alice.at(".theirs .text")).toHaveText(["no"]);
+  await expect(bob.at("textarea")).toHaveValue("a draft");
 });
 
 test.describe("on a phone", () => {

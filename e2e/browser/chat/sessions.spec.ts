@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 import {
@@ -61,7 +62,7 @@ test("without staying logged in, a token survives reloads until the logout", asy
   await register(alice, "alice");
   await setStatus(alice, "at the sea");
   const before = await stored(alice);
-  expect(await alice.page.evaluate(() => JSON.stringify(localStorage))).not.toMatch(/tim\.(login|session|work)/);
+  expect(await alice.page.evaluate(() => JSON.stringify(localStorage))).not.toMatch(/tim\.(login|session|work|drafts)/);
   await reload(alice);
   await reload(alice);
   await press(alice, "Account and settings");
@@ -105,6 +106,41 @@ test("an unsent message survives a reload, and a new password keeps the login", 
   await hasReceipt(alice, "written offline", "Sent");
   await reload(alice);
   await expect(alice.at(".text")).toHaveText(["written offline"]);
+});
+
+/** What the page of 0.4.0 stored for alice, without her credential. */
+const RELEASED = JSON.parse(readFileSync(new URL("storage-0.4.0.json", import.meta.url), "utf8"));
+
+test("the draft, unsent text, status and keys of 0.4.0 are taken over once", async ({ open }) => {
+  const alice = await open(LOGIN);
+  await alice.page.evaluate((released) => {
+    Object.assign(localStorage, released.localStorage);
+    const { name, version, store, key, text } = released.indexedDB;
+    const request = indexedDB.open(name, version);
+    request.onupgradeneeded = () => request.result.createObjectStore(store).put(new TextEncoder().encode(text), key);
+    return new Promise((resolve) => request.addEventListener("success", () => resolve(request.result.close())));
+  }, RELEASED);
+  await register(alice, "alice");
+  await alice.shows("#conversations .preview", "Draft: half a thought");
+  await choose(alice, "Notes to self");
+  await reload(alice);
+  await expect(alice.at("textarea")).toHaveValue("half a thought");
+  await expect(alice.at("[data-state=failed] .text")).toHaveText(["milk", "bread"]);
+  await alice.shows(".note", "The page was closed");
+  // With its ID, a retry cannot duplicate a message that the server has.
+  expect((await stored(alice))["tim.drafts.alice"]).toContain("1237364610984234");
+
+  await say(alice, "shopping");
+  await actOn(alice, "milk", "Retry");
+  await hasReceipt(alice, "milk", "Sent");
+  await actOn(alice, "bread", "Discard");
+  await reload(alice);
+  await expect(alice.at(".text")).toHaveText(["shopping", "milk"]);
+  await alice.shows(".reply .quote", "shopping");
+  await expect(alice.at("textarea")).toHaveValue("");
+  await press(alice, "Account and settings");
+  await expect(alice.at("#status")).toHaveValue("at the sea");
+  await alice.shows("#my-fingerprint", RELEASED.fingerprint);
 });
 
 /** Runs in the page. Makes the server appear to have another version of the page. */

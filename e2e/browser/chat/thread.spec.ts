@@ -1,105 +1,133 @@
-// The thread model has no DOM or I/O, so these tests need neither a browser nor a cluster. The SDK's timeline, which it
-// extends, has its own in node/clients/typescript/test.
+// The page's thread model on the app layer, with a history in memory. It needs neither a browser nor a cluster.
 
-import { expect, test } from "@playwright/test";
+import { test as base, expect } from "@playwright/test";
+import { Messenger, memoryStorage } from "../../../node/clients/typescript/src/app/index.ts";
+import type { HistoryMessage, Socket } from "../../../node/clients/typescript/src/index.ts";
 
-const { Thread } = await import(new URL("../../../node/clients/web/thread/thread.js", import.meta.url).href);
+const load = (name: string) => import(new URL(`../../../node/clients/web/${name}`, import.meta.url).href);
+const { Thread } = await load("thread/thread.js");
+const { PrivateTimeline } = await load("encryption/private_timeline.js");
 
-const message = (mid: number) => ({
-  mid,
-  odType: 1,
-  from: "alice",
-  text: `text ${mid}`,
-  timestamp: mid,
-  reactions: [],
-});
-const page = async (mids: number[], more = true) => ({ messages: mids.map(message), more });
-const texts = (thread: { items: { text?: string }[] }) => thread.items.map(({ text }) => text);
+const ROOM = { room: "room" };
 
-test("a private contact's message appears once, although it gets another ID when it is stored", async () => {
-  const thread = new Thread();
-  const [first, second] = ["text 1", "text 2"].map((text) => thread.queue({ from: "alice", text }));
-  thread.addPrivate(message(1));
-  expect(texts(thread)).toEqual(["text 1", "text 2"]);
-  thread.add(message(1), first);
-  await thread.loadPage(undefined, page([2, 1], false));
-  thread.add(message(2), second);
-  expect(texts(thread)).toEqual(["text 1", "text 2"]);
-});
+/** Accepts the login, and responds to nothing else. */
+class FakeSocket extends EventTarget {
+  static latest: FakeSocket;
+  sent = "";
 
-test("the newest page keeps older messages only if it connects to them", async () => {
-  const thread = new Thread();
-  await thread.loadPage(undefined, page([2, 1], false));
-  await thread.loadPage(undefined, page([3, 2]));
-  expect([texts(thread), thread.complete]).toEqual([["text 1", "text 2", "text 3"], true]);
-  // A live message after an outage does not close the gap before it.
-  thread.add(message(9));
-  await thread.loadPage(undefined, page([9, 8]));
-  expect([texts(thread), thread.complete, thread.oldest]).toEqual([["text 8", "text 9"], false, 8]);
-});
-
-test("in the middle of the history, live messages wait until the pages have reached them", async () => {
-  const thread = new Thread();
-  await thread.loadAround(2, Promise.all([page([2]), page([3])]));
-  thread.add(message(1));
-  thread.add(message(5));
-  expect([texts(thread), thread.last]).toEqual([["text 2", "text 3"], 3]);
-  const loaded = thread.loadNewer(page([4, 5], false));
-  thread.add(message(6));
-  await loaded;
-  expect([texts(thread), thread.last]).toEqual([[2, 3, 4, 5, 6].map((mid) => `text ${mid}`), undefined]);
-});
-
-test("the first unread message follows the server's count, and cleared messages do not come back", async () => {
-  const thread = new Thread();
-  await thread.loadPage(undefined, page([5, 4, 3]));
-  expect(thread.firstUnread("bob", { readMid: 0, unread: 1 }, 4)).toEqual({ mid: 4, isLoaded: true });
-  expect(thread.firstUnread("bob", { readMid: 0, unread: 4 }, 5).isLoaded).toBe(false);
-  const loaded = thread.loadPage(3, page([2, 1], false));
-  thread.clearUpTo(4);
-  await loaded;
-  expect(texts(thread)).toEqual(["text 5"]);
-});
-
-const stored = (mid: number, id: string) => ({ ...message(mid), id, text: `${id} ${mid}` });
-const pageOf = async (id: string, mids: number[]) => ({
-  messages: mids.map((mid) => stored(mid, id)),
-  more: false,
-});
-
-test("a reused mid replaces the lost messages, whether it arrives live, as an echo or in a page", async () => {
-  const arrivals = [
-    (thread: typeof Thread) => [2, 3].map((mid) => thread.add(stored(mid, "new"))),
-    (thread: typeof Thread) =>
-      [2, 3].map((mid) => thread.add(stored(mid, "new"), thread.queue({ from: "alice", text: `new ${mid}` }))),
-    (thread: typeof Thread) =>
-      thread.loadPage(
-        undefined,
-        Promise.resolve({ messages: [stored(3, "new"), stored(2, "new"), stored(1, "old")], more: false }),
-      ),
-  ];
-  for (const arrive of arrivals) {
-    const thread = new Thread();
-    await thread.loadPage(undefined, pageOf("old", [4, 3, 2, 1]));
-    thread.pins = [3, 1];
-    thread.read("bob", 4);
-    await arrive(thread);
-    const { rewinds } = thread;
-    expect(rewinds).toBeGreaterThan(0);
-    for (const redelivered of [stored(1, "old"), stored(2, "new")]) thread.add(redelivered);
-    expect(texts(thread)).toEqual(["old 1", "new 2", "new 3"]);
-    expect([thread.newest, thread.pins, thread.receipts.size, thread.rewinds]).toEqual([3, [1], 0, rewinds]);
+  constructor() {
+    super();
+    FakeSocket.latest = this;
+    setImmediate(() => this.dispatchEvent(new Event("open")));
   }
+
+  send(frame: Uint8Array): void {
+    if (!this.sent) setImmediate(() => this.push(12, { timType: 16, ok: true, n: "me" }));
+    this.sent += Buffer.from(frame).toString();
+  }
+
+  push(command: number, payload: object): void {
+    const data = Uint8Array.from([command, ...Buffer.from(JSON.stringify(payload))]).buffer;
+    this.dispatchEvent(new MessageEvent("message", { data }));
+  }
+
+  close(): void {}
+}
+
+const test = base.extend<{ messenger: Messenger }>({
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern.
+  messenger: async ({}, use) => {
+    const messenger = await Messenger.open({
+      url: "ws://chat.example/tim",
+      credentials: { token: "token" },
+      WebSocket: FakeSocket as unknown as new () => Socket,
+      fetch: async () => new Response("", { status: 404 }),
+      storage: memoryStorage(),
+      pageMessages: 2,
+    });
+    await messenger.online();
+    await use(messenger);
+    await messenger.close();
+  },
 });
 
-test("a rewind leaves only the draft and unsent messages, and discards the page in flight", async () => {
-  const thread = Object.assign(new Thread(), { draft: "draft" });
-  await thread.loadPage(undefined, pageOf("old", [3, 2, 1]));
-  thread.clearUpTo(2);
-  thread.fail(thread.queue({ from: "alice", text: "unsent", replyTo: 3 }), "refused");
-  const loaded = thread.loadPage(undefined, pageOf("old", [4, 3]));
-  thread.rewound();
-  await loaded;
-  await thread.loadPage(undefined, pageOf("new", [1]));
-  expect([texts(thread), thread.items[1].replyTo, thread.draft]).toEqual([["new 1", "unsent"], undefined, "draft"]);
+/** Opens a room with `count` messages. `post` stores and delivers one, in place of those from its `mid` on. */
+async function openRoom(messenger: Messenger, count: number) {
+  const common = { conversation: ROOM, odType: 1, from: "alice", timestamp: 1, timestampNs: "", reactions: [] };
+  const message = (mid: number, id = mid): HistoryMessage => ({ ...common, mid, id: `${id}`, text: `${id}` });
+  const history = Array.from({ length: count }, (_, index) => message(index + 1));
+  messenger.client.pins = async () => history.filter(({ id }) => id === "3");
+  messenger.client.historyPage = async (_, { before = Infinity, after, limit = 0 } = {}) => {
+    const all = after === undefined ? history.slice(0, before - 1).reverse() : history.slice(after);
+    return { messages: all.slice(0, limit), more: all.length > limit };
+  };
+  const thread = new Thread({ me: "me", messenger, changed() {}, summary: () => ({}) }, messenger.timeline(ROOM));
+  thread.open();
+  await thread.loaded();
+  async function post(mid: number, id = mid): Promise<void> {
+    history.splice(mid - 1, Infinity, message(mid, id));
+    const delivered = new Promise((resolve) => messenger.client.on("message", resolve));
+    const names = { fromTid: { node: "alice" }, roomTid: { node: ROOM.room } };
+    FakeSocket.latest.push(90, { ...names, msType: 3, odType: 1, mid, id, dataString: `${id}`, timestamp: 1e6 });
+    await delivered;
+    await thread.loaded();
+  }
+  const shown = () => thread.rows.map(({ text, state }: { text?: string; state: string }) => text ?? state).join(" ");
+  return { thread, post, shown };
+}
+
+test("in the middle of the history, live messages wait until the pages have reached them", async ({ messenger }) => {
+  const { thread, post, shown } = await openRoom(messenger, 7);
+  await thread.timeline.showAround(2);
+  await post(8);
+  expect(shown()).toBe("2 3 4");
+  while (thread.snapshot.hasNewer) await thread.timeline.loadNewer();
+  await post(9);
+  expect(shown()).toBe("2 3 4 5 6 7 8 9");
+});
+
+test("the first unread message follows the server's count, and joins keep their places", async ({ messenger }) => {
+  const { thread, post, shown } = await openRoom(messenger, 5);
+  expect(thread.firstUnread({ readMid: 0, unread: 1 }, 4)).toEqual({ mid: 4, isLoaded: true });
+  expect(thread.firstUnread({ readMid: 0, unread: 4 }, 5).isLoaded).toBe(false);
+  thread.setMembers(["alice"]);
+  thread.setMembers(["alice", "bob"]);
+  await post(6);
+  thread.setMembers(["bob"]);
+  expect(shown()).toBe("4 5 joined 6 left");
+  await thread.timeline.showAround(1);
+  expect(shown()).toBe("1 2 3");
+});
+
+test("a reused mid drops the lost messages, their pins and a reply to them, but no draft", async ({ messenger }) => {
+  const { thread, post, shown } = await openRoom(messenger, 4);
+  thread.timeline.setDraft("draft", { replyTo: 4 });
+  expect(thread.snapshot.pins).toHaveLength(1);
+  await post(3, 30);
+  expect(shown()).toBe("2 30");
+  expect(thread.snapshot).toMatchObject({ rewinds: 1, pins: [], draft: "draft", draftReplyTo: undefined });
+});
+
+test("a private message appears once, and neither its failure nor its retry reaches the server", async ({
+  messenger,
+}) => {
+  const contacts = { list: [{ id: "contact" }], history: async () => [], send: () => Promise.reject(new Error("No.")) };
+  const timeline = new PrivateTimeline(messenger, contacts, { account: "|contact" });
+  const items = () => timeline.getSnapshot().items;
+  await timeline.load();
+  await timeline.send("hush");
+  expect(items()).toMatchObject([{ state: "failed", text: "hush", error: "No." }]);
+
+  // The event precedes the result, and has another ID.
+  const stored = { id: "another", own: true, sentMs: 1, text: "hush" };
+  let atEvent: unknown;
+  async function send() {
+    timeline.put(stored);
+    atEvent = items();
+    return stored;
+  }
+  Object.assign(contacts, { send });
+  await timeline.retry(items()[0].id);
+  for (const each of [atEvent, items()]) expect(each).toMatchObject([{ state: "sent", text: "hush" }]);
+  expect(FakeSocket.latest.sent).not.toMatch(/hush|contact/);
 });

@@ -1,24 +1,28 @@
 // The entry point. Shows one of four views: the demo, the login form, the messenger, or a note that another tab has it.
 
-import { announce, byId, setText, toast } from "./shared/dom.js";
+import { announce, button, byId, element, setText, toast } from "./shared/dom.js";
 import { attempt, describe } from "./shared/errors.js";
 import { t, translateDocument } from "./shared/i18n.js";
 import { alertWhileAway } from "./account/alerts.js";
-import { createChat, loginView, savedLogin, stayLoggedIn } from "./account/login.js";
+import { loginView, savedLogin, stayLoggedIn } from "./account/login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
 import { loaded } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
 import { Code, TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind } from "./shared/server.js";
-import { deviceId, lastingLogin, lastName, session, theme } from "./shared/storage.js";
-import { claim, otherTab, pausedView, release, setBusy } from "./account/tabs.js";
+import { lastingLogin, lastName, session, theme } from "./shared/storage.js";
+import { connect, eraseWork, keepWork } from "./account/session.js";
+import { tabTurn } from "@timcluster/client/app";
 
 /** @import { Chat } from "./chat.js" */
 /** @import { State } from "@timcluster/client" */
 
 /** @type {Record<State, string>} */
 const CONNECTION = { connecting: t`Connecting…`, online: t`Online`, reconnecting: t`Reconnecting…`, closed: "" };
+
+/** Most pages have no other tab, and know that within this time. */
+const TAB_RESPONSE_MS = 500;
 
 /** The server links a manifest if `chat_page.demo` is off. */
 const isWebApp = document.querySelector("link[rel=manifest]") !== null;
@@ -58,19 +62,31 @@ function showEntrance(problem = "") {
   addEventListener("hashchange", () => showEntrance(), { signal });
 }
 
-/** @param {string} name */
-const showPaused = (name) => pausedView(name, resume, switchTo("paused"));
+/** Waits until the user returns to this tab. @param {string} name @param {boolean} isLoading Whether the page has just been opened. */
+function showPaused(name, isLoading = false) {
+  const signal = switchTo("paused");
+  const text = element("p", {}, t`Your chats are open in another tab. They move to the tab that you use.`);
+  const use = button(t`Use here`, resume, { className: "primary" });
+  const note = element("div", { id: "paused", className: "card fields" }, text, use);
+  setTimeout(() => signal.aborted || byId("view").append(note), isLoading ? TAB_RESPONSE_MS : 0);
+  tabTurn(name, signal, { now: isLoading }).then(resume, () => {});
+}
 
-/** @param {string} name @param {TimError} error */
-function showEnded(name, error) {
-  if (otherTab(name)) return showPaused(name);
-  release(name);
+/** @param {TimError} error */
+function showEnded(error) {
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
   if (error.code === Code.Token && !session.get()) lastingLogin.set(undefined);
   if (error.kind !== "timeout") session.set(undefined);
   showEntrance(describe(error, "login"));
-  // Another tab's claim can arrive after its login.
-  addEventListener("storage", () => otherTab(name) && showPaused(name), { signal: view.signal });
+}
+
+/** @param {string} name */
+function showLoggedOut(name) {
+  if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
+  session.set(undefined);
+  clearHash();
+  showEntrance();
+  toast(t`You are logged out.`);
 }
 
 /**
@@ -78,36 +94,27 @@ function showEnded(name, error) {
  * @param {string} name
  */
 function showMessenger(chat, name) {
-  const { client } = chat;
+  const { client, messenger } = chat;
+  if (chat.ended === "otherTab") return showPaused(name);
   if (client.state === "closed") return showEntrance(t`The session has ended. Log in again.`);
   const signal = switchTo("messenger");
-  let isLoggingOut = false;
   showConnection(client.state ?? "connecting");
   alertWhileAway(chat, client);
-  chat.unsent.restore();
-  chat.watchers.add(() => setBusy(name, chat.unsent.isUploading || chat.inCall));
-  // Reconnecting would take the connection back.
-  const yieldToOtherTab = () => client.state !== "online" && otherTab(name) && showPaused(name);
+  attempt(keepWork(chat));
+  chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
     showConnection(state);
     if (state === "online") checkServer(client.server);
-    if (state === "reconnecting") yieldToOtherTab();
     if (state !== "closed") return;
-    if (error && !isLoggingOut) return showEnded(name, error);
-    for (const each of [chat, address?.chat]) each?.unsent.forget();
-    if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
-    session.set(undefined);
-    release(name);
-    clearHash();
-    showEntrance();
-    toast(t`You are logged out.`);
+    if (chat.ended === "otherTab") return showPaused(name);
+    if (error && chat.ended !== "loggedOut") return showEnded(error);
+    for (const each of [chat, address?.chat]) if (each) eraseWork(each);
+    showLoggedOut(name);
   });
   // The credential may be lost. Only a session that has used the password can replace it.
   client.on("rewind", () => void (lastingLogin.get()?.name === name && stayLoggedIn(client, name).catch(() => {})));
-  addEventListener("storage", yieldToOtherTab, { signal });
-  addEventListener("pagehide", () => release(name), { signal });
-  for (const event of ["online", "pageshow"]) addEventListener(event, () => client.reconnectNow(), { signal });
+  for (const event of ["online", "pageshow"]) addEventListener(event, () => messenger.resume(), { signal });
   // Otherwise only missing ping responses would reveal it. A server on this computer is still reachable.
   const reconnect = () => {
     client.disconnect();
@@ -116,12 +123,10 @@ function showMessenger(chat, name) {
   addEventListener("offline", reconnect, { signal });
   signal.addEventListener("abort", () => client.close());
 
-  async function logOut() {
-    isLoggingOut = true;
-    // This revokes the credential. Offline, deleting it from the browser has to do.
-    const isRevocable = lastingLogin.get()?.name === name && client.state === "online";
-    if (isRevocable) await client.removeDevice(deviceId()).catch(() => {});
-    client.close();
+  function logOut() {
+    // Offline, deleting the credential from the browser has to do.
+    const timeoutMs = client.state === "online" ? undefined : 1;
+    return attempt(messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs }));
   }
 
   let side = new AbortController();
@@ -144,19 +149,21 @@ function showMessenger(chat, name) {
 async function resume() {
   const saved = savedLogin();
   if (!saved) return showEntrance();
-  const signal = switchTo("resuming");
-  const chat = createChat(saved.credentials);
+  switchTo("resuming");
   showConnection("connecting");
-  claim(saved.name);
-  addEventListener("storage", () => otherTab(saved.name) && showPaused(saved.name), { signal });
-  signal.addEventListener("abort", () => chat.client.state !== "online" && chat.client.close());
+  /** @type {Chat | undefined} */
+  let opened;
+  /** @param {Chat} chat */
+  const prepare = (chat) => {
+    opened = chat;
+  };
   try {
-    await chat.client.connect();
+    showMessenger(await connect(saved.name, saved.credentials, { prepare }), saved.name);
   } catch (error) {
     if (!(error instanceof TimError)) throw error;
-    return void (signal.aborted || showEnded(saved.name, error));
+    if (opened?.ended === "otherTab") showPaused(saved.name);
+    else showEnded(error);
   }
-  showMessenger(chat, saved.name);
 }
 
 // Without a choice, the page follows the operating system.
@@ -166,6 +173,5 @@ byId("not-started").remove();
 // The page works without the worker. Notifications have their own registration, which a logout removes.
 if (isWebApp) navigator.serviceWorker?.register(workerUrl, { scope: "chat" }).catch(() => {});
 const { name } = savedLogin() ?? {};
-const other = name && otherTab(name);
-if (other && (other.isBusy || document.hidden)) showPaused(name);
-else resume();
+if (name) showPaused(name, true);
+else showEntrance();

@@ -1,7 +1,7 @@
-// The state of one login: connects the SDK's events to threads, and user actions to the SDK. No DOM.
+// The state of one login: the app layer, and what the page adds to it. No DOM.
 
 import { Applicants } from "./contacts/applicants.js";
-import { attempt, describe } from "./shared/errors.js";
+import { attempt, describe, whyFailed } from "./shared/errors.js";
 import { excerpt } from "./shared/format.js";
 import { t } from "./shared/i18n.js";
 import { redraws } from "./shared/late.js";
@@ -9,23 +9,17 @@ import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
 import { isNetworkId, mentionsAccount } from "@timcluster/client";
-import { isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
-import { CHAT_MESSAGE } from "./thread/thread.js";
-import { Threads } from "./thread/threads.js";
-import { Typing } from "./thread/typing.js";
-import { Unsent } from "./thread/unsent.js";
+import { contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
+import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
-/** @import { Client, Conversation, ConversationSummary, Events, Message, Notice } from "@timcluster/client" */
-/** @import { Item } from "./thread/thread.js" */
-
-/** A stream can have 100 pieces a second, and an account 100 streams. */
-const GROWING_REDRAW_MS = 100;
+/** @import { Conversation, ConversationSummary, Events, Message, Notice } from "@timcluster/client" */
+/** @import { Messenger, UnsentMessage } from "@timcluster/client/app" */
+/** @import { LoginArea } from "./shared/storage.js" */
 
 export class Chat {
-  threads = new Threads(this);
-  unsent = new Unsent(this);
-  typing = new Typing(this);
+  /** The conversations that have been opened, by `keyOf`. @type {Map<string, Thread>} */
+  threads = new Map();
   applicants = new Applicants(this);
   /** Whether the conversation list has been loaded. */
   synced = false;
@@ -51,17 +45,19 @@ export class Chat {
   inCall = false;
   /** The keys of the last list. @type {Set<string>} */
   #listed = new Set();
-  /** @type {ConversationSummary | undefined} */
-  #system;
+  /** As of the last change. @type {readonly UnsentMessage[]} */
+  #unsent = [];
   /** Accounts with this one's open friend request. A sync can end it before the notice arrives. @type {Set<string>} */
   #asked = new Set();
   #redrawQueued = false;
-  #growingTimer = 0;
 
-  /** @param {Client} client It has `sync` set, and is not connected yet. */
-  constructor(client) {
+  /** @param {Messenger} messenger It has just been opened. @param {LoginArea} area Its storage. */
+  constructor(messenger, area) {
+    const { client } = messenger;
+    this.messenger = messenger;
     this.client = client;
-    this.people = new People(client, () => this.changed());
+    this.area = area;
+    this.people = new People(messenger, () => this.changed());
     this.keys = new Keys(client, () => this.changed());
     /** @type {<Name extends keyof Events>(name: Name, handler: (event: Events[Name]) => void) => void} */
     const on = (name, handler) =>
@@ -73,23 +69,16 @@ export class Chat {
     const redraw = () => this.changed();
     on("state", ({ state }) => (state === "closed" ? redraws.delete(redraw) : redraws.add(redraw)));
     on("rewind", () => {
-      this.threads.rewound();
-      this.people.refreshAll();
+      for (const thread of this.threads.values()) thread.setMembers(undefined);
       this.#resync();
     });
     on("conversations", (list) => {
-      this.#dropCleared(list);
+      this.#followList(list);
       if (this.syncError) this.#resync();
-      else this.#updateFriends();
     });
-    client.on("growing", (message) => this.#grew(message));
-    on("discarded", ({ conversation, from, id }) => this.threads.loaded(conversation)?.stopGrowing(from, id));
-    on("pins", ({ conversation }) => this.threads.loaded(conversation) && this.threads.loadPins(conversation));
-    on(
-      "changed",
-      ({ conversation }) =>
-        conversation && this.threads.loaded(conversation)?.members && this.threads.loadMembers(conversation),
-    );
+    for (const each of [messenger.conversations, messenger.typing, this.thread({ account: SYSTEM }).timeline])
+      each.subscribe(redraw);
+    messenger.unsent.subscribe(() => this.#followUnsent());
     on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
     // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
@@ -98,18 +87,22 @@ export class Chat {
       (one) => one.extend?.["timcluster.ring"] && attempt(calls(this).then((it) => it.receive(one))),
     );
     on("system", (message) => this.#receivedFromSystem(message));
-    on("edited", (edit) => this.threads.loaded(edit.conversation)?.edit(edit));
-    on("reaction", (change) => this.#reacted(change));
-    on("revoked", ({ conversation, mid }) => this.threads.loaded(conversation)?.erase(mid));
-    on("burned", ({ conversation, mid }) => this.threads.loaded(conversation)?.erase(mid));
-    on("read", ({ conversation, account, mid }) => this.threads.loaded(conversation)?.read(account, mid));
-    on("typing", ({ conversation, account }) => this.typing.set(conversation, account, true));
     on("notice", (notice) => this.#notice(notice));
     on("error", (error) => this.synced && this.on.notice(describe(error)));
   }
 
   get me() {
     return this.client.account;
+  }
+
+  /** Why the session is over. */
+  get ended() {
+    return this.messenger.status.getSnapshot().ended;
+  }
+
+  /** Whether any message is waiting for the server. */
+  get isSending() {
+    return this.messenger.unsent.getSnapshot().some(({ item }) => item.state === "sending");
   }
 
   /** Whether this is the session of the user's network address. */
@@ -127,11 +120,16 @@ export class Chat {
 
   /** The server's list and the private contacts, with system messages first and the notes to self at the latest last. */
   get conversations() {
-    const listed = [...this.client.conversations, ...(this.private?.summaries ?? [])];
+    const entries = this.messenger.conversations.getSnapshot();
+    const remote = entries.filter(
+      ({ conversation: { account }, unlisted }) => !isLocal(account) && !(unlisted && account === this.me),
+    );
+    const listed = [...remote, ...(this.private?.summaries ?? [])];
     if (this.private) listed.sort((one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp);
     const hasNotes = listed.some(({ conversation }) => conversation.account === this.me);
     const notes = hasNotes || this.isAddress ? [] : [unlisted({ account: this.me }, { contact: "self" })];
-    return [...(this.#system ? [this.#system] : []), ...listed, ...notes];
+    const system = entries.find(({ conversation }) => conversation.account === SYSTEM);
+    return [...(system ? this.#withoutJoinRequests(system) : []), ...listed, ...notes];
   }
 
   /** Schedules one redraw for any number of changes. */
@@ -173,11 +171,6 @@ export class Chat {
     } catch {}
   }
 
-  /** Returns the object that carries the conversation's messages. @param {Conversation} conversation */
-  async channel(conversation) {
-    return isPrivate(conversation) ? (this.private ?? this.loadPrivate()) : this.client;
-  }
-
   async loadHidden() {
     const { client } = this;
     const [friends, blocked, rooms] = await Promise.all([client.friends(), client.blocked(), client.rooms()]);
@@ -200,66 +193,35 @@ export class Chat {
     return { ...this.people.subject(account), online: this.people.online.has(account) };
   }
 
-  /** @param {Conversation} conversation */
+  /** For a private contact, await `loadPrivate` first. @param {Conversation} conversation @returns {Thread} */
   thread(conversation) {
-    return this.threads.get(conversation);
+    const known = this.threads.get(keyOf(conversation));
+    if (known) return known;
+    const timeline = isPrivate(conversation)
+      ? this.private?.timeline(contactOf(conversation))
+      : this.messenger.timeline(conversation);
+    if (!timeline) throw new Error("the private contacts are not loaded");
+    const thread = new Thread(this, timeline);
+    this.threads.set(keyOf(conversation), thread);
+    return thread;
+  }
+
+  /** Drops a room's draft and position after this account has left it. @param {string} room */
+  discardThread(room) {
+    this.threads.get(keyOf({ room }))?.discard();
+    this.threads.delete(keyOf({ room }));
+  }
+
+  /** Returns a sentence about who is typing, or an empty string. @param {Conversation} conversation */
+  typingText(conversation) {
+    const [first, ...others] = this.messenger.typing.getSnapshot()[keyOf(conversation)] ?? [];
+    if (first === undefined) return "";
+    return others.length > 0 ? t`Several people are typing…` : t`${this.people.name(first)} is typing…`;
   }
 
   /** @param {string} account */
   author(account) {
     return account === this.me ? t`You` : account === SYSTEM ? t`System` : this.people.name(account);
-  }
-
-  /**
-   * An edit replaces `data` and `extend` too, so it repeats them.
-   * @param {Conversation} conversation
-   * @param {Item} item
-   * @param {string} text
-   */
-  async edit(conversation, { mid, data, extend }, text) {
-    const channel = await this.channel(conversation);
-    this.thread(conversation).edit(await channel.edit(conversation, mid, { text, data, extend }));
-    this.changed();
-  }
-
-  /**
-   * @param {Conversation} conversation
-   * @param {number} mid
-   * @param {string} text
-   */
-  async react(conversation, mid, text) {
-    const channel = await this.channel(conversation);
-    this.#reacted(await channel.react(conversation, mid, text));
-    this.changed();
-  }
-
-  /** @param {Conversation} conversation @param {number} mid @param {boolean} pinned */
-  async pin(conversation, mid, pinned) {
-    await this.client.pinMessage(conversation, mid, pinned);
-    await this.threads.loadPins(conversation);
-  }
-
-  /**
-   * Deletes a message for everyone. The protocol calls deleting a received direct message burning.
-   * @param {Conversation} conversation
-   * @param {Item} item
-   */
-  async erase(conversation, { mid, from }) {
-    const channel = await this.channel(conversation);
-    if (from === this.me || conversation.account === undefined) await channel.revoke(conversation, mid);
-    else await this.client.burn(conversation, mid);
-    this.thread(conversation).erase(mid);
-    this.changed();
-  }
-
-  /**
-   * @param {Conversation} conversation
-   * @param {number} mid
-   */
-  async markRead(conversation, mid) {
-    if (conversation.account !== SYSTEM) await (await this.channel(conversation)).markRead(conversation, mid);
-    else if (this.#system) this.#system = { ...this.#system, unread: 0, readMid: mid };
-    this.changed();
   }
 
   /** Waits for a change to contacts or rooms, and then for the list that shows it. @template T @param {Promise<T>} change */
@@ -287,18 +249,11 @@ export class Chat {
     await this.keys.refresh();
     await this.people.loadPrivateNames();
     this.findPrivate();
-    for (const { conversation, thread } of this.threads.all) {
+    for (const { timeline } of this.threads.values()) {
+      const { conversation } = timeline;
       this.checkKeys(conversation);
-      if (!thread.items.some(({ unreadable }) => unreadable)) continue;
-      thread.clear();
-      this.threads.load(conversation, "newest").catch((error) => this.on.notice(describe(error)));
+      if (!isLocal(conversation.account)) this.messenger.timeline(conversation).refresh();
     }
-  }
-
-  /** Returns the newest message if it is loaded, and therefore decrypted. @param {ConversationSummary} summary */
-  decryptedPreview({ conversation, preview }) {
-    if (isPrivate(conversation)) return preview;
-    return preview && this.threads.loaded(conversation)?.find(preview.mid);
   }
 
   /**
@@ -321,7 +276,6 @@ export class Chat {
   async #resync() {
     try {
       await this.client.syncConversations();
-      this.#updateFriends();
       Object.assign(this, { synced: true, syncError: "" });
       this.people.loadPrivateNames().catch(console.warn);
       this.#refreshHidden();
@@ -337,68 +291,57 @@ export class Chat {
     if (this.hidden && !(changed && this.#listed.has(keyOf(changed)))) this.loadHidden().catch(() => {});
   }
 
-  /** A conversation that leaves the list may have been cleared too. @param {readonly ConversationSummary[]} list */
-  #dropCleared(list) {
+  /** @param {readonly ConversationSummary[]} list */
+  #followList(list) {
     const before = this.#listed;
     this.#listed = new Set(list.map(({ conversation }) => keyOf(conversation)));
-    for (const { conversation, clearedMid } of list) this.threads.loaded(conversation)?.clearUpTo(clearedMid);
-    for (const { conversation, thread } of this.threads.all) {
-      const key = keyOf(conversation);
-      if (!before.has(key) || this.#listed.has(key)) continue;
-      thread.clear();
-      Object.assign(thread, { members: undefined, pins: [] });
-      if (conversation.account === undefined) continue;
-      Promise.all([this.threads.load(conversation, "newest"), this.loadHidden()]).catch(() => {});
-    }
-  }
-
-  #updateFriends() {
-    for (const { conversation, contact } of this.client.conversations) {
+    const hasLeft = [...this.threads.keys()].some((key) => before.has(key) && !this.#listed.has(key));
+    if (hasLeft) this.loadHidden().catch(() => {});
+    for (const { conversation, contact } of list) {
       if (contact === "outgoing") this.#asked.add(conversation.account ?? "");
       else if (contact !== "none") this.#asked.delete(conversation.account ?? "");
     }
-    const friends = this.client.conversations.filter(({ contact }) => contact === "friend");
-    this.people.setFriends(
-      friends.flatMap(({ conversation }) => conversation.account ?? []),
-      this.synced,
-    );
+  }
+
+  /** Reports what has become of the messages that were being sent. */
+  #followUnsent() {
+    const before = this.#unsent;
+    this.#unsent = this.messenger.unsent.getSnapshot();
+    if (before === this.#unsent || this.ended) return;
+    const unsent = new Map(this.#unsent.map(({ item }) => [item.id, item]));
+    for (const { conversation, item } of before.filter(({ item }) => item.state === "sending")) {
+      const now = unsent.get(item.id) ?? this.thread(conversation).items.findLast(({ key }) => key === item.key);
+      if (now?.excluded?.length) this.on.notice(t`Some members cannot read this message. The room's details show why.`);
+      if (now?.state !== "failed") continue;
+      if (now.cause?.kind === "encryption") this.checkKeys(conversation);
+      // A failed change is listed at the end, which may be far from its message.
+      this.on[now.change ? "notice" : "message"](t`Not sent. ${whyFailed(now, conversation)}`);
+    }
+    this.changed();
+  }
+
+  /** The page counts a request to join in its room. @param {ConversationSummary} system @returns {ConversationSummary[]} */
+  #withoutJoinRequests(system) {
+    const { items } = this.thread(system.conversation);
+    const [last, unread] = [items.at(-1), items.filter(({ mid }) => mid > system.readMid).length];
+    return last && system.preview
+      ? [{ ...system, unread, timestamp: last.timestamp, preview: { ...system.preview, ...last } }]
+      : [];
   }
 
   /** @param {Events["message"]} message */
   #received(message) {
     const { conversation, from, odType } = message;
-    this.threads.loaded(conversation)?.add(message);
-    this.typing.set(conversation, from, false);
     if (this.keys.isOutdatedBy(message)) this.checkKeys(conversation);
     if (from !== this.me && odType === CHAT_MESSAGE) this.announce(message);
-  }
-
-  /** @param {Events["growing"]} message */
-  #grew({ conversation, from, id, text, hasGap }) {
-    this.thread(conversation).grow(from, id, hasGap ? `…${text}` : text);
-    this.typing.set(conversation, from, false);
-    this.#growingTimer ||= setTimeout(() => {
-      this.#growingTimer = 0;
-      this.changed();
-    }, GROWING_REDRAW_MS);
   }
 
   /** @param {Events["system"]} message */
   #receivedFromSystem(message) {
     const conversation = { account: SYSTEM };
     if (message.odType !== CHAT_MESSAGE) return;
-    // They have no history, so the order of arrival is the only one.
-    const preview = { ...message, conversation, from: SYSTEM, mid: this.thread(conversation).newest + 1 };
-    const unread = (this.#system?.unread ?? 0) + 1;
-    this.thread(conversation).add(preview);
-    this.#system = unlisted(conversation, { preview, unread, timestamp: message.timestamp });
     this.on.notice(t`System: ${excerpt(message)}`);
     this.alert({ conversation, title: t`System`, text: excerpt(message) });
-  }
-
-  /** @param {Events["reaction"]} change */
-  #reacted(change) {
-    this.threads.loaded(change.conversation)?.react(change);
   }
 
   /** @param {Notice} notice */

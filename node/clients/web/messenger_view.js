@@ -71,9 +71,13 @@ export function messengerView(chat, login, signal, network) {
     const [conversation, mid] = [selected(), Number(parameter("mid")?.match(/^\d{1,15}$/)?.[0])];
     const secret = parameter("private");
     const id = friend ?? room ?? link ?? secret ?? conversation?.account ?? conversation?.room;
-    if (network && id && (isNetworkId(id) || isMeantAsAddress(id)) !== chat.isAddress) {
+    if (network && id && (!isLocal(id) && (isNetworkId(id) || isMeantAsAddress(id))) !== chat.isAddress) {
       draw();
       return void attempt(switchSession());
+    }
+    if (conversation && isPrivate(conversation) && !chat.private) {
+      draw();
+      return void attempt(chat.loadPrivate().then(() => signal.aborted || navigate()));
     }
     if (conversation) history.replaceState(null, "", hashOf(conversation));
     else clearHash();
@@ -97,7 +101,7 @@ export function messengerView(chat, login, signal, network) {
 
   function closeRoom() {
     if (open?.conversation.room === undefined) return;
-    if (!chat.summary(open.conversation).invited) chat.threads.unload(open.conversation.room);
+    if (!chat.summary(open.conversation).invited) chat.discardThread(open.conversation.room);
     clearHash();
     navigate();
   }
@@ -180,7 +184,7 @@ export function messengerView(chat, login, signal, network) {
   onClick("all-pins", ({ showPins }) => open && showPins(chat, open.conversation));
   for (const id of ["show-details", "hide-details"]) onClick(id, toggleDetails);
   byId("latest-pin").addEventListener("click", () =>
-    open?.view.jumpTo(chat.thread(open.conversation).pinned[0]?.mid ?? 0),
+    open?.view.jumpTo(chat.thread(open.conversation).snapshot.pins[0]?.mid ?? 0),
   );
   byId("other-chats").hidden = !network;
   if (chat.isAddress) setText(byId("chats-title"), t`Network chats`);
@@ -204,7 +208,7 @@ export function messengerView(chat, login, signal, network) {
   addEventListener("dragover", (event) => isStrayFile(event) && event.preventDefault(), { signal });
   addEventListener("drop", dropped, { signal });
   addEventListener("hashchange", navigate, { signal });
-  addEventListener("beforeunload", (event) => chat.unsent.isSending && event.preventDefault(), { signal });
+  addEventListener("beforeunload", (event) => chat.isSending && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
   document.addEventListener("visibilitychange", () => document.hidden || chat.findPrivate(), { signal });
   signal.addEventListener("abort", () => {
@@ -227,7 +231,7 @@ function drawHeader(chat, summary, hasDetails) {
   setText(byId("lock-text"), isPrivate(summary.conversation) ? t`Private` : isVerified ? t`Verified` : t`Encrypted`);
   Object.assign(byId("show-details"), { hidden: subject.id === SYSTEM, ariaExpanded: String(hasDetails) });
   byId("search").hidden = isLocal(subject.id);
-  const [latest, ...others] = chat.thread(summary.conversation).pinned;
+  const [latest, ...others] = chat.thread(summary.conversation).snapshot.pins;
   byId("pins").hidden = !latest;
   setText(byId("pin-text"), latest ? excerpt(latest) : "");
   byId("all-pins").hidden = others.length === 0;

@@ -1,37 +1,18 @@
 // Logging in with a password, and storing what resumes that login.
 
-import { Chat } from "../chat.js";
-import { deviceName } from "./device_name.js";
 import { byId, find, input, onSubmit, setText, template, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
-import { Client, Code, indexedDbStore, register, requestToken, TimError } from "@timcluster/client";
-import { about, showRewind, socketUrl } from "../shared/server.js";
-import { deviceId, lastingLogin, lastName, session } from "../shared/storage.js";
-import { claim } from "./tabs.js";
+import { Code, register, requestToken, TimError } from "@timcluster/client";
+import { about, socketUrl } from "../shared/server.js";
+import { lastingLogin, lastName, session } from "../shared/storage.js";
+import { connect } from "./session.js";
 
-/** @import { ClientOptions, Credentials, DeviceCredentials } from "@timcluster/client" */
+/** @import { Chat } from "../chat.js" */
+/** @import { Client, ClientOptions } from "@timcluster/client" */
 
-const TERMTYP_BROWSER = 2;
-const EVICTABLE = t`This browser may delete your keys and private chats, for example after a week without a visit.`;
-
-/**
- * Returns a chat whose client is not connected yet.
- * @param {Credentials | DeviceCredentials} credentials
- * @param {string} device
- * @param {Partial<ClientOptions>} [overrides]
- */
-export function createChat(credentials, device = deviceId(), overrides) {
-  const description = { id: device, resource: deviceName(), termtyp: TERMTYP_BROWSER };
-  const encryption = indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE));
-  const options = { url: socketUrl, credentials, device: description, sync: true, encryption };
-  const chat = new Chat(new Client({ ...options, ...overrides }));
-  chat.client.on("rewind", showRewind);
-  return chat;
-}
-
-/** @returns {{name: string, credentials: Credentials | DeviceCredentials} | undefined} */
+/** @returns {{name: string, credentials: ClientOptions["credentials"]} | undefined} */
 export function savedLogin() {
   const [brief, lasting] = [session.get(), lastingLogin.get()];
   if (brief) return { name: brief.name, credentials: brief };
@@ -44,17 +25,6 @@ export async function stayLoggedIn(client, name) {
   lastingLogin.set({ name, credential });
 }
 
-/** @param {Credentials & {name: string}} credentials */
-async function connect(credentials) {
-  const chat = createChat(credentials);
-  const giveBack = claim(credentials.name);
-  await chat.client.connect().catch((error) => {
-    giveBack();
-    throw error;
-  });
-  return chat;
-}
-
 /**
  * Only a credential or a token is stored. The password stays in memory, for a data centre that does not know the token.
  * @param {{name: string, password: string}} account
@@ -64,20 +34,20 @@ async function logIn(account, stays) {
   const { name } = account;
   session.set(undefined);
   if (stays) {
-    const chat = await connect(account);
+    const chat = await connect(name, account);
     try {
       await stayLoggedIn(chat.client, name);
       return chat;
     } catch {
       // The server issues no device credentials.
-      chat.client.close();
+      await chat.messenger.close();
     }
   }
   const token = await requestToken(socketUrl, account).catch((error) => {
     if (error instanceof TimError && error.code === Code.Disabled) return undefined;
     throw error;
   });
-  const chat = await connect(token === undefined ? account : { ...account, token });
+  const chat = await connect(name, token === undefined ? account : { ...account, token });
   lastingLogin.set(undefined);
   if (token !== undefined) session.set({ name, token });
   return chat;

@@ -7,8 +7,8 @@ import { button, element, setText, toast } from "../shared/dom.js";
 import { createIdentity, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { createChat } from "./login.js";
 import { hasPush, subscribe } from "./push.js";
+import { addressSession, connect, keepWork } from "./session.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { JoinMode, NetworkStatus } from "@timcluster/client" */
@@ -72,11 +72,12 @@ export class AddressSession {
   async #connect() {
     if (this.chat) return this.chat;
     const local = this.#local;
-    const chat = createChat({ token: () => local.client.network.token() });
-    alertWhileAway(chat, local.client);
+    const credentials = { token: () => local.client.network.token() };
+    /** @param {Chat} chat */
+    const prepare = (chat) => alertWhileAway(chat, local.client);
+    const chat = await connect(addressSession(local.me), credentials, { tabs: false, prepare });
     chat.on.change = () => local.changed();
-    await chat.client.connect();
-    chat.unsent.restore();
+    if (local.client.state !== "closed") attempt(keepWork(chat));
     chat.client.on("state", ({ state, error }) => {
       if (state !== "closed") return;
       this.chat = undefined;

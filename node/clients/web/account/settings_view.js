@@ -12,7 +12,7 @@ import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
-import { playsSound, theme } from "../shared/storage.js";
+import { playsSound, savedWork, theme } from "../shared/storage.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { EncryptionStatus } from "@timcluster/client" */
@@ -150,7 +150,8 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   });
   onSubmit(byId("status-form"), () => {
     const isSent = chat.people.setStatus(input("status").value.trim());
-    chat.unsent.save();
+    const { status } = chat.people;
+    savedWork(me).set(status ? { status } : undefined);
     setText(state, isSent ? t`Your status is set.` : t`Your status is set once you are online.`);
   });
   themes.value = theme.get() ?? "";
@@ -183,7 +184,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   });
   byId("log-out").addEventListener("click", async () => {
     const question = t`Some messages are not sent yet. They are lost if you log out now.`;
-    if (chat.unsent.isSending && !(await confirmed(question, t`Log out`))) return;
+    if (chat.isSending && !(await confirmed(question, t`Log out`))) return;
     await stopNotifications(client).catch(() => {});
     logOut();
   });

@@ -69,14 +69,6 @@ function callView(chat) {
   let shown;
   const draw = () => calls.current && shown?.draw(calls.current);
   chat.watchers.add(draw);
-  calls.on("sent", (message) => {
-    chat.threads.loaded(message.conversation)?.add(message);
-    chat.changed();
-  });
-  calls.on("edited", (edit) => {
-    chat.threads.loaded(edit.conversation)?.edit(edit);
-    chat.changed();
-  });
   calls.on("change", (call) => {
     const { id, phase, endReason, outgoing } = call;
     const key = `${id} ${phase === "ringing"}`;

@@ -5,12 +5,11 @@ import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
 import { displayAddress, isNetworkId } from "@timcluster/client";
 import { isLocal } from "../conversations/summaries.js";
 
-/** @import { Client, Profile, Room } from "@timcluster/client" */
+/** @import { Profile, Room } from "@timcluster/client" */
+/** @import { Messenger, StoredValue } from "@timcluster/client/app" */
 
 /** @typedef {Pick<Profile, "bot"> & Pick<Room, "mentionEveryone">} Flags */
 
-const Presence = { Request: 1, Response: 2 };
-const PROFILES_PER_REQUEST = 100;
 const SHORT_ADDRESS = 6;
 export const NAME_CHARACTERS_MAX = 64;
 const PICTURE_PIXELS_MAX = 1024 * 1024;
@@ -25,51 +24,56 @@ const lookOf = (name) =>
     .replace(/(?<=.)#\w{6}$/, "")
     .toLowerCase();
 
-/** Profiles or room details, fetched in batches when they are first shown. */
+/** Profiles or room details, made safe to show. Each is followed from when it is first shown. */
 class Cache {
   /** @type {Map<string, {name: string, look: string, cover?: string, picture?: string} & Flags>} */
   entries = new Map();
-  /** Delete an ID to fetch it again. @type {Set<string>} */
-  requested = new Set();
-  /** @type {string[]} */
-  #wanted = [];
-  /** Resolves once the requests so far have ended. */
-  fetched = Promise.resolve();
-  #fetch;
+  /** Each resolves at the server's first response. @type {Map<string, Promise<void>>} */
+  followed = new Map();
+  #source;
   #changed;
 
   /**
-   * @param {(ids: string[]) => Promise<Map<string, {nickName?: string, topic?: string, cover?: string} & Flags>>} fetch
+   * @param {(id: string) => StoredValue<Profile & Room>} source
    * @param {() => void} changed
    */
-  constructor(fetch, changed) {
-    this.#fetch = fetch;
+  constructor(source, changed) {
+    this.#source = source;
     this.#changed = changed;
   }
 
   /** @param {string} id */
   get(id) {
-    if (id && !isLocal(id) && !this.requested.has(id)) {
-      this.requested.add(id);
-      if (this.#wanted.push(id) === 1) this.fetched = this.fetched.then(() => this.#fetchWanted());
-    }
+    if (id && !isLocal(id) && !this.followed.has(id)) this.followed.set(id, this.#follow(id));
     return this.entries.get(id);
   }
 
-  async #fetchWanted() {
-    const wanted = this.#wanted.splice(0);
-    while (wanted.length > 0) {
-      // Missing ones are requested again after the next login.
-      const found = await this.#fetch(wanted.splice(0, PROFILES_PER_REQUEST)).catch(() => []);
-      for (const [id, { topic = "", nickName = topic, cover, bot, mentionEveryone }] of found) {
-        const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
-        const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
-        const known = this.entries.get(id);
-        this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, mentionEveryone });
-        if (known?.cover !== cover) void this.#replacePicture(id, cover);
-      }
-      this.#changed();
-    }
+  /** @param {string} id */
+  refresh(id) {
+    if (this.followed.has(id)) this.#source(id).refresh();
+  }
+
+  /** @param {string} id @returns {Promise<void>} */
+  #follow(id) {
+    const source = this.#source(id);
+    return new Promise((resolve) =>
+      source.subscribe(() => {
+        const { value, isCurrent } = source.getSnapshot();
+        if (!isCurrent) return;
+        if (value) this.#set(id, value);
+        resolve();
+      }),
+    );
+  }
+
+  /** @param {string} id @param {Profile & Room} details */
+  #set(id, { topic = "", nickName = topic, cover, bot, mentionEveryone }) {
+    const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
+    const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
+    const known = this.entries.get(id);
+    this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, mentionEveryone });
+    if (known?.cover !== cover) void this.#replacePicture(id, cover);
+    this.#changed();
   }
 
   /** @param {string} id @param {string | undefined} cover */
@@ -95,43 +99,33 @@ export class People {
   contacts = new Map();
   /** The names that the user has chosen. They take precedence. @type {Map<string, string>} */
   #private = new Map();
-  /** How many known accounts have each name. @type {Map<string, number>} */
-  #namesakes = new Map();
-  /** @type {Set<string>} */
-  #friends = new Set();
+  /** How many known accounts have each name. Undefined after a change. @type {Map<string, number> | undefined} */
+  #namesakes;
   #profiles;
   #rooms;
-  #client;
+  #messenger;
   #changed;
 
   /**
-   * @param {Client} client
+   * @param {Messenger} messenger
    * @param {() => void} changed
    */
-  constructor(client, changed) {
-    this.#client = client;
+  constructor(messenger, changed) {
+    this.#messenger = messenger;
     this.#changed = changed;
-    this.#rooms = new Cache((rooms) => client.roomDetails(rooms), changed);
+    this.#rooms = new Cache((room) => messenger.room(room), changed);
     this.#profiles = new Cache(
-      (accounts) => client.profiles(accounts),
-      () => this.#countNames(),
+      (account) => messenger.profile(account),
+      () => {
+        this.#namesakes = undefined;
+        changed();
+      },
     );
-    client.on("state", ({ state }) => {
-      // Changes during the outage were not reported.
-      this.online.clear();
-      if (state !== "online") return;
-      this.refreshAll();
-      this.#announce(Presence.Request);
-    });
-    client.on("presence", ({ account, offline, status = "", subStatus }) => {
-      if (account === client.account) return;
-      if (offline) this.online.delete(account);
-      else this.online.set(account, clip(status, LABEL_LENGTH_MAX));
-      if (subStatus === Presence.Request && !offline) this.#announce(Presence.Response, [account]);
+    messenger.presence.subscribe(() => {
+      const online = Object.entries(messenger.presence.getSnapshot());
+      this.online = new Map(online.map(([account, status]) => [account, clip(status, LABEL_LENGTH_MAX)]));
       changed();
     });
-    client.on("profile", ({ account }) => this.refresh(account));
-    client.on("changed", ({ conversation }) => conversation?.room && this.refresh(conversation.room));
   }
 
   /** Returns the name to show to this user. @param {string} account */
@@ -146,6 +140,7 @@ export class People {
     const address = isNetworkId(account) ? displayAddress(account) : "";
     const [start, end] = [(address || account).slice(0, SHORT_ADDRESS), address.slice(-SHORT_ADDRESS)];
     if (!look) return account.length > SHORT_ADDRESS ? `${start}…${end}` : account;
+    this.#namesakes ??= this.#countNames();
     return (this.#namesakes.get(look) ?? 0) > 1 ? `${name} #${end || start}` : name;
   }
 
@@ -154,9 +149,9 @@ export class People {
     return this.#profiles.get(account);
   }
 
-  /** Resolves once `name` has the profile, or its request has failed. @param {string} account */
+  /** Resolves once `name` has the profile, if there is one. @param {string} account */
   async load(account) {
-    if (!this.#profiles.get(account)) await this.#profiles.fetched;
+    if (!this.#profiles.get(account)) await this.#profiles.followed.get(account);
   }
 
   /** Returns what `drawAvatar` needs. @param {string} account */
@@ -170,53 +165,27 @@ export class People {
     return this.#rooms.get(room);
   }
 
-  /** Fetches an account's or a room's details again when they are next shown. @param {string} id */
+  /** Fetches an account's or a room's details again. @param {string} id */
   refresh(id) {
-    for (const { requested } of [this.#profiles, this.#rooms]) requested.delete(id);
-    this.#changed();
-  }
-
-  refreshAll() {
-    for (const { requested } of [this.#profiles, this.#rooms]) requested.clear();
+    for (const cache of [this.#profiles, this.#rooms]) cache.refresh(id);
   }
 
   async loadPrivateNames() {
-    this.#private = await this.#client.encryption.names();
+    this.#private = await this.#messenger.encryption.names();
     this.#changed();
   }
 
   /** Returns false if the client is offline. The status is then sent after the next login. @param {string} text */
   setStatus(text) {
     this.status = text;
-    return this.#announce();
-  }
-
-  /**
-   * Exchanges presence with new friends, and drops that of former ones.
-   * @param {string[]} accounts
-   * @param {boolean} greet False for the first list, which the broadcast at login has covered.
-   */
-  setFriends(accounts, greet) {
-    const added = accounts.filter((account) => !this.#friends.has(account));
-    const friends = new Set(accounts);
-    for (const account of this.#friends) if (!friends.has(account)) this.online.delete(account);
-    this.#friends = friends;
-    if (greet && added.length > 0) this.#announce(Presence.Request, added);
-  }
-
-  /**
-   * @param {number} [subStatus]
-   * @param {string[]} [to]
-   */
-  #announce(subStatus, to) {
-    return this.#client.sendPresence({ subStatus, show: 0, status: this.status }, to);
+    this.#messenger.setPresence(text);
+    return this.#messenger.client.state === "online";
   }
 
   #countNames() {
-    this.#namesakes.clear();
-    for (const { look } of this.#profiles.entries.values()) {
-      this.#namesakes.set(look, (this.#namesakes.get(look) ?? 0) + 1);
-    }
-    this.#changed();
+    /** @type {Map<string, number>} */
+    const counts = new Map();
+    for (const { look } of this.#profiles.entries.values()) counts.set(look, (counts.get(look) ?? 0) + 1);
+    return counts;
   }
 }

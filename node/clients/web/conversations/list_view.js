@@ -20,7 +20,7 @@ import { hashOf, selected } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { ConversationSummary } from "@timcluster/client" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 
 const ROWS_PER_PAGE = 100;
 const UNREAD_MAX = 99;
@@ -61,7 +61,9 @@ export function listView(chat) {
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
 function previewText(chat, summary) {
   const { conversation, contact } = summary;
-  const preview = summary.encrypted ? chat.decryptedPreview(summary) : summary.preview;
+  // The server's preview of an encrypted message is a placeholder.
+  const isReadable = !summary.encrypted || summary.preview?.encrypted || summary.preview?.mid === 0;
+  const preview = isReadable ? summary.preview : undefined;
   const applicants = chat.applicants.of(conversation.room).length;
   if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
   if (contact === "outgoing") return t`Friend request sent`;
@@ -71,6 +73,17 @@ function previewText(chat, summary) {
   if (!preview) return contact === "self" ? t`Keep notes and files here` : t`No messages yet`;
   const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
   return `${namesSender ? `${chat.author(preview.from)}: ` : ""}${excerpt(preview)}`;
+}
+
+/** Returns the text that is waiting for the user. @type {(chat: Chat, conversation: Conversation) => string} */
+function unfinishedText({ messenger }, conversation) {
+  /** @param {{conversation: Conversation}} entry */
+  const isHere = (entry) => keyOf(entry.conversation) === keyOf(conversation);
+  const draft = messenger.drafts.getSnapshot().find(isHere);
+  const written = { text: (draft?.edit ?? draft)?.text.trim() };
+  if (written.text) return t`Draft: ${excerpt(written)}`;
+  const failed = messenger.unsent.getSnapshot().findLast((each) => each.item.state === "failed" && isHere(each))?.item;
+  return failed ? t`Not sent: ${failed.upload?.name ?? excerpt(failed)}` : "";
 }
 
 /** @param {Chat} chat @param {ConversationSummary} summary */
@@ -84,13 +97,13 @@ function conversationRow(chat, { conversation }) {
   function update(summary) {
     const { pinned, muted, mentions, timestamp } = summary;
     const isEncrypted = chat.keys.isEncrypted(summary);
-    const [subject, typing, open] = [chat.subject(summary), chat.typing.text(conversation), selected()];
+    const [subject, typing, open] = [chat.subject(summary), chat.typingText(conversation), selected()];
     const unread = summary.unread + chat.applicants.of(conversation.room).length;
     drawAvatar(avatar, subject);
     setText(name, subject.name);
     setText(time, timestamp > 0 ? listTime(timestamp) : "");
     const isOpen = open && keyOf(open) === keyOf(conversation);
-    const activity = typing || (isOpen ? "" : chat.unsent.unfinished(conversation));
+    const activity = typing || (isOpen ? "" : unfinishedText(chat, conversation));
     setText(preview, activity || previewText(chat, summary));
     preview.classList.toggle("active", Boolean(activity));
     link.ariaCurrent = isOpen ? "true" : null;

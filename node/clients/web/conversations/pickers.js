@@ -126,7 +126,7 @@ export function showSearch(chat, scope, text = "") {
 /** @param {Chat} chat @param {Conversation} conversation */
 export function showPins(chat, conversation) {
   showChoices(chat, t`Pinned messages`, () =>
-    chat.thread(conversation).pinned.map((item) => ({
+    chat.thread(conversation).snapshot.pins.map((item) => ({
       key: item.key,
       subject: chat.people.subject(item.from),
       time: listTime(item.timestamp),
@@ -167,8 +167,6 @@ export function showForward(chat, from, mid, isCurrent) {
         return chat.client.forward(from, mid, to, { allowPlaintext: true });
     });
     if (!message) return;
-    chat.thread(to).add(message);
-    chat.changed();
     toast(t`Forwarded to ${chat.subject(target).name}.`);
   }
   const targets = () =>

@@ -1,16 +1,17 @@
 // Keys of conversations, and the accounts and list items that the server does not have.
 
 import { conversationId } from "@timcluster/client";
+import { SYSTEM as SYSTEM_CONVERSATION } from "@timcluster/client/app";
 
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 
-/** Messages from administrators. No account ID contains `|`. */
-export const SYSTEM = "|system";
+/** Messages from administrators. */
+export const SYSTEM = SYSTEM_CONVERSATION.account;
 
 /** Whether the server knows no such account: that of system messages, or a private contact. @param {string} [account] */
-export const isLocal = (account) => Boolean(account?.startsWith("|"));
+export const isLocal = (account) => account === SYSTEM || Boolean(account?.startsWith("|"));
 
-/** Returns the account that stands for a private contact on this page. @param {string} contact */
+/** Returns the account that stands for a private contact on this page. No account ID contains `|`. @param {string} contact */
 export const privateAccount = (contact) => `|${contact}`;
 
 /** @param {Conversation} conversation */

@@ -17,7 +17,7 @@ import { attempt, describe } from "../shared/errors.js";
 import { loggedSocket } from "./frames_view.js";
 import { t } from "../shared/i18n.js";
 import { languagesView } from "./languages.js";
-import { createChat } from "../account/login.js";
+import { connect } from "../account/session.js";
 import { register, TimError } from "@timcluster/client";
 import { checkServer, socketUrl } from "../shared/server.js";
 import { demoAccounts, demoKeys, randomText } from "../shared/storage.js";
@@ -73,6 +73,7 @@ class Pane {
 
   /** Shows the client's connection state. @param {Chat} chat */
   watch({ client }) {
+    setText(this.state, t`connecting…`);
     client.on("state", async ({ state, error }) => {
       if (state === "reconnecting") this.#lostAt ||= performance.now();
       if (state === "closed") return setText(this.state, error ? describe(error) : t`offline`);
@@ -92,12 +93,13 @@ class Pane {
    */
   attach(chat, account) {
     const hadFocus = document.activeElement === this.field;
-    chat.thread({ account }).draft = this.field.value;
+    const { timeline } = chat.thread({ account });
+    timeline.setDraft(this.field.value);
     const view = new ThreadView(chat, { account }, { author: this.name });
     this.#placeholder.replaceWith(view.node);
     if (hadFocus) view.field.focus();
     chat.on = { change: () => keepFocus(() => view.draw()), notice: toast, message: announce };
-    for (const text of this.#early.splice(0)) chat.unsent.send({ account }, { text });
+    for (const text of this.#early.splice(0)) attempt(timeline.send(text));
     view.draw();
     return view;
   }
@@ -108,7 +110,7 @@ export function demoView(signal) {
   byId("view").replaceChildren(template("demo"));
   const panes = [new Pane("alice", start), new Pane("bob", start)];
   /** @type {Chat[]} */
-  let chats = [];
+  const chats = [];
   let isStarted = false;
   const closeAll = () => {
     for (const { client } of chats) client.close();
@@ -118,13 +120,17 @@ export function demoView(signal) {
   async function logIn({ names, password }) {
     signal.throwIfAborted();
     closeAll();
-    chats = panes.map((pane, index) => {
-      const options = { WebSocket: loggedSocket(pane.name), encryption: demoKeys };
-      const chat = createChat({ name: names[index] ?? "", password }, "demo", options);
-      pane.watch(chat);
-      return chat;
+    const logins = panes.map((pane, index) => {
+      /** @param {Chat} chat */
+      const prepare = (chat) => {
+        chats[index] = chat;
+        pane.watch(chat);
+      };
+      const name = names[index] ?? "";
+      const options = { WebSocket: loggedSocket(pane.name), encryption: demoKeys, device: { id: "demo" }, prepare };
+      return connect(name, { name, password }, { ...options, tabs: false });
     });
-    await Promise.all(chats.map(({ client }) => client.connect()));
+    await Promise.all(logins);
   }
 
   async function createAccounts() {

@@ -7,10 +7,9 @@ import { attempt } from "../shared/errors.js";
 import { fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
-import { thumbnailOf, voiceMillisOf } from "./media.js";
 import { voicePlayer } from "./voice_player.js";
 
-/** @import { Media } from "./media.js" */
+/** @import { Media } from "@timcluster/client/app" */
 /** @import { Attachment, Client, Conversation } from "@timcluster/client" */
 
 /** The picture types that the server serves inline. SVG is not one, because it can contain scripts. */
@@ -60,8 +59,8 @@ export function attachmentView(client, conversation, mid, { name: fullName, medi
     element("a", { href: (await locate()).url, download: name, target: "_blank", rel: "noopener" }).click();
   }
   const file = button(fileLabel(name, fileSize(size)), () => attempt(download()), { className: "download" });
-  if (AUDIO.test(mediaType) && voiceMillisOf(media) > 0 && size <= INLINE_BYTES_MAX) {
-    return voicePlayer(voiceMillisOf(media) / 1000, async (player) => {
+  if (AUDIO.test(mediaType) && media.voiceMillis && size <= INLINE_BYTES_MAX) {
+    return voicePlayer(media.voiceMillis / 1000, async (player) => {
       player.src = URL.createObjectURL(await read());
       players.register(player, player.src);
     });
@@ -70,7 +69,7 @@ export function attachmentView(client, conversation, mid, { name: fullName, medi
     const source = async () => (key ? URL.createObjectURL(await read()) : (await locate()).url);
     return element("div", { className: "audio" }, file, audioPlayer(name, source));
   }
-  const small = thumbnailOf(media);
+  const small = media.thumbnail && new Blob([media.thumbnail.bytes.slice()], { type: media.thumbnail.mediaType });
   if (!PICTURE.test(mediaType) || (size > INLINE_BYTES_MAX && !small)) return file;
 
   const fallBack = () => picture.replaceWith(file);

@@ -5,11 +5,11 @@ import { showForm } from "../shared/dialogs.js";
 import { element, isShowable } from "../shared/dom.js";
 import { fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
-import { THUMBNAIL_BYTES_MAX, withThumbnail } from "./media.js";
+import { THUMBNAIL_BYTES_MAX } from "@timcluster/client/app";
 import { awaitedForMentions } from "../text/mentions.js";
 import { thumbnail, withoutLocation } from "./photos.js";
 
-/** @import { Media } from "./media.js" */
+/** @import { Media } from "@timcluster/client/app" */
 /** @import { Conversation } from "@timcluster/client" */
 
 const FILES_MAX = 20;
@@ -42,7 +42,8 @@ export async function previewFiles(chosen, conversation, send) {
       }
     }
     if (mayLocate) row.append(element("p", { className: "error" }, t`This file may show where it was recorded.`));
-    files.push({ file, media: small && (await withThumbnail(small)) });
+    const picture = small && { bytes: new Uint8Array(await small.arrayBuffer()), mediaType: small.type };
+    files.push({ file, media: { thumbnail: picture } });
     list.append(row);
   }
   const title = files.length === 1 ? t`Send a file` : t`Send ${files.length} files`;

@@ -3,7 +3,7 @@
 import { button, drawnIcon, element, icon, setText, toast } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { duration } from "./media.js";
+import { duration } from "../shared/format.js";
 
 const PAUSE = "M9 5v14m6-14v14";
 

@@ -4,9 +4,9 @@ import "../shared/styles.js";
 import { showForm } from "../shared/dialogs.js";
 import { element, find, setText } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { asVoice, duration } from "./media.js";
+import { duration } from "../shared/format.js";
 
-/** @import { Media } from "./media.js" */
+/** @import { Media } from "@timcluster/client/app" */
 
 const SECONDS_MAX = 300;
 /** The longest recording then has 1.2 MB. */
@@ -80,7 +80,7 @@ async function record(recorder, release, send) {
     const millis = await stopped;
     const file = new File(chunks, `${t`Voice message`}.${type.replace("audio/", "").replace("mp4", "m4a")}`, { type });
     if (file.size === 0) throw new Error(t`Nothing was recorded. Cancel and try again.`);
-    if (timer.isConnected) send(file, asVoice(millis));
+    if (timer.isConnected) send(file, { voiceMillis: Math.max(1, millis) });
   });
   tick();
   find(timer.parentElement ?? timer, ".primary", HTMLElement).focus();

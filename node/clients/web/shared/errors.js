@@ -4,6 +4,9 @@ import { toast } from "./dom.js";
 import { language, t } from "./i18n.js";
 import { TimError } from "@timcluster/client";
 
+/** @import { Conversation } from "@timcluster/client" */
+/** @import { TimelineItem } from "@timcluster/client/app" */
+
 /** Keys are a code, a context and a code, or a catalogue code. Other errors show the server's own text. */
 const SENTENCES = new Map([
   ["login 4102", t`The name or password is wrong, or the account is blocked.`],
@@ -123,6 +126,15 @@ export function describe(error, context) {
   const codes = [error.code, error.timCode].filter(Boolean).join(" ");
   const summary = SUMMARIES.get(error.code ?? 0) ?? t`That did not work.`;
   return `${known ?? withSummary(summary, text.charAt(0).toUpperCase() + text.slice(1))}${codes && ` (${codes})`}`;
+}
+
+/** @param {TimelineItem} item It has failed. @param {Conversation} conversation */
+export function whyFailed({ error = "", cause, failureCode }, { account }) {
+  if (cause) return describe(new TimError(cause.kind, error, cause), account === undefined ? "room" : "direct");
+  if (failureCode === "targetLost") return outdatedText();
+  // A reason that the page has stored is a sentence already.
+  const isFromLayer = failureCode === "interrupted" && /^[a-z]/.test(error);
+  return isFromLayer ? t`The page was closed before the server confirmed it.` : error;
 }
 
 /**

@@ -29,6 +29,9 @@ export function listTime(time) {
   return (days < 1 ? clock : days < 7 ? weekday : shortDate).format(time);
 }
 
+/** @param {number} seconds */
+export const duration = (seconds) => `${Math.floor(seconds / 60)}:${String(Math.floor(seconds % 60)).padStart(2, "0")}`;
+
 /** @param {number} bytes */
 export function fileSize(bytes) {
   const power = Math.min(3, Math.floor(Math.log10(Math.max(bytes, 1)) / 3));

@@ -1,7 +1,6 @@
 // The page's data in the browser. It never includes a user's password or sent messages. Encryption keys are in IndexedDB.
 
-/** @import { Conversation, DeviceStore } from "@timcluster/client" */
-/** @import { Item } from "../thread/thread.js" */
+/** @import { Content, Conversation, DeviceStore } from "@timcluster/client" */
 
 /**
  * @template T
@@ -69,26 +68,65 @@ export const demoKeys = {
 export const joinRequests = (account) => slot("localStorage", `tim.applicants.${account}`);
 
 /**
- * The tab that has an account's connection, and whether it is uploading.
- * @param {string} name The login name.
- * @returns {Slot<{tab: string, isBusy: boolean}>}
- */
-export const activeTab = (name) => slot("localStorage", `tim.tab.${name}`);
-
-/**
- * @typedef {object} Work What exists only in this browser.
+ * @typedef {object} Work
  * @property {string} status
- * @property {number} [rewindEpoch] The epoch in which the reply targets hold.
- * @property {{conversation: Conversation, draft: string, unsent: Pick<Item, "id" | "text" | "replyTo" | "mentions" | "note">[]}[]} threads
+ * @property {{conversation: Conversation, draft: string, unsent: (Content & {id: string, note?: string})[]}[]} [threads] From version 0.4.0.
+ * @property {number} [rewindEpoch] The epoch in which their reply targets hold.
  */
+
+const loginArea = () => (session.get() || !lastingLogin.get() ? "sessionStorage" : "localStorage");
 
 /**
  * It lasts as long as the login.
  * @param {string} account
  * @returns {Slot<Work>}
  */
-export const savedWork = (account) =>
-  slot(session.get() || !lastingLogin.get() ? "sessionStorage" : "localStorage", `tim.work.${account}`);
+export const savedWork = (account) => slot(loginArea(), `tim.work.${account}`);
+
+/** The app layer's one entry. It is in memory, so that a full or disabled storage stops no message, and saved beside the login. */
+export class LoginArea {
+  /** @type {string | null | undefined} */
+  #value;
+  /** @type {Slot<string> | undefined} */
+  #saved;
+  /** @type {Slot<string>[]} */
+  #slots;
+
+  /** @param {string} name */
+  constructor(name) {
+    this.key = `tim.drafts.${name}`;
+    this.#slots = [slot("sessionStorage", this.key), slot("localStorage", this.key)];
+  }
+
+  getItem() {
+    if (this.#value === undefined) this.#value = this.#slots.map((each) => each.get()).find(Boolean) ?? null;
+    return this.#value;
+  }
+
+  /** @param {string} _key @param {string | null} value */
+  setItem(_key, value) {
+    this.#value = value;
+    this.#saved?.set(value ?? undefined);
+  }
+
+  removeItem() {
+    this.setItem(this.key, null);
+  }
+
+  /** Starts saving. Call it once the login is stored. */
+  persist() {
+    const value = this.getItem();
+    this.erase();
+    this.#saved = slot(loginArea(), this.key);
+    this.setItem(this.key, value);
+  }
+
+  /** Deletes the saved copy, and stops saving. */
+  erase() {
+    for (const each of this.#slots) each.set(undefined);
+    this.#saved = undefined;
+  }
+}
 
 /** @param {number} length */
 export function randomText(length) {

@@ -167,6 +167,7 @@ export default {
   "Mute microphone": "麦克风静音",
   "No microphone or camera was found.": "未找到麦克风或摄像头。",
   "Not connected": "未接通",
+  Reaction: "表情回应",
   "Ringing…": "正在呼叫…",
   "Sound for new messages": "新消息提示音",
   "The TURN server is unreachable or refused this call. Ask an administrator to check it.":

@@ -10,7 +10,7 @@ import { loaded } from "../on_demand.js";
 import { isPrivate } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Media } from "../media/media.js" */
+/** @import { DraftTargets, Media } from "@timcluster/client/app" */
 /** @import { Conversation } from "@timcluster/client" */
 /** @import { Item } from "./thread.js" */
 
@@ -50,6 +50,7 @@ function pastedFiles(data) {
  */
 export function composer(root, chat, conversation, sent) {
   const thread = chat.thread(conversation);
+  const { timeline } = thread;
   const form = find(root, ".composer", HTMLFormElement);
   const field = find(form, "textarea", HTMLTextAreaElement);
   const picker = find(form, "[type=file]", HTMLInputElement);
@@ -57,8 +58,8 @@ export function composer(root, chat, conversation, sent) {
   /** @type {ReturnType<typeof import("../text/suggestions.js").suggestions> | undefined} */
   let names;
   const voice = tool(MICROPHONE, t`Record a voice message`, record);
-  /** @type {{mode: "reply" | "edit", item: Item} | undefined} */
-  let target;
+  /** The `mid` whose edit is in the field. @type {number | undefined} */
+  let edited;
 
   /** @param {string} text */
   function fill(text) {
@@ -68,30 +69,45 @@ export function composer(root, chat, conversation, sent) {
 
   function resize() {
     // The microphone needs HTTPS.
-    voice.hidden = Boolean(
-      field.value || target?.mode === "edit" || isPrivate(conversation) || !navigator.mediaDevices,
-    );
+    voice.hidden = Boolean(field.value || edited || isPrivate(conversation) || !navigator.mediaDevices);
     field.style.height = "";
     if (field.scrollHeight > field.clientHeight) field.style.height = `${field.scrollHeight}px`;
   }
 
-  /** @param {typeof target} next */
-  function setTarget(next) {
-    const wasEdit = target?.mode === "edit";
-    target = next;
-    if (next?.mode === "edit") fill(next.item.text ?? "");
-    else if (wasEdit) fill(thread.draft);
+  /** Changes part of the draft. @param {DraftTargets & {text?: string}} change */
+  function save(change) {
+    const { draft, draftReplyTo, draftEdit } = thread.snapshot;
+    const { text, ...targets } = { text: draft, replyTo: draftReplyTo, edit: draftEdit, ...change };
+    timeline.setDraft(text, targets);
+  }
+
+  /** @param {DraftTargets} change */
+  function setTargets(change) {
+    save(change);
     draw();
     field.focus();
   }
 
+  /** @param {"reply" | "edit"} mode @param {Item} item */
+  const compose = (mode, { mid, text = "" }) =>
+    setTargets(mode === "reply" ? { replyTo: mid, edit: undefined } : mid === edited ? {} : { edit: { mid, text } });
+  const cancel = () => setTargets(edited ? { edit: undefined } : { replyTo: undefined });
+
+  /** @returns {void} */
   function draw() {
-    if (target?.item.state === "erased") return setTarget(undefined);
-    context.hidden = !target;
-    const { from = chat.me } = target?.item ?? {};
+    const { draft, draftReplyTo, draftEdit } = thread.snapshot;
+    if (edited !== draftEdit?.mid) {
+      edited = draftEdit?.mid;
+      fill(draftEdit?.text ?? draft);
+    }
+    const mid = edited ?? draftReplyTo;
+    const target = mid ? timeline.lookUp(mid) : undefined;
+    if (target?.state === "erased") return cancel();
+    context.hidden = !mid;
+    const { from = chat.me } = target ?? {};
     const reply = from === chat.me ? t`Reply` : t`Reply to ${chat.author(from)}`;
-    setText(find(context, "strong", HTMLElement), target?.mode === "edit" ? t`Edit message` : reply);
-    setText(find(context, "span", HTMLElement), target ? excerpt(target.item) : "");
+    setText(find(context, "strong", HTMLElement), edited ? t`Edit message` : reply);
+    setText(find(context, "span", HTMLElement), target ? excerpt(target) : "");
     // A draft is filled in before the field has a size.
     if (field.value && !field.style.height) resize();
     suggest();
@@ -104,12 +120,14 @@ export function composer(root, chat, conversation, sent) {
   }
 
   /** @param {string | undefined} text @param {File} [file] @param {Media} [media] */
-  function send(text, file, media) {
-    const replyTo = target?.mode === "reply" ? target.item.mid : undefined;
+  async function send(text, file, media) {
+    const replyTo = edited ? undefined : thread.snapshot.draftReplyTo;
     const mentions = mentionsIn(text ?? "", chat, conversation);
-    chat.unsent.send(conversation, { ...media, text, file, replyTo, mentions });
-    if (replyTo) setTarget(undefined);
+    const queued = attempt(timeline.send({ ...media, text, file, replyTo, mentions }));
+    if (replyTo) setTargets({ replyTo: undefined });
     sent();
+    // The outbox is full.
+    if (!(await queued) && text && !field.value) insert(text);
   }
 
   async function record() {
@@ -117,9 +135,9 @@ export function composer(root, chat, conversation, sent) {
     await recordVoice(voice, (file, media) => send(undefined, file, media));
   }
 
-  /** @param {string} emoji */
-  function insert(emoji) {
-    field.setRangeText(emoji, field.selectionStart, field.selectionEnd, "end");
+  /** @param {string} text */
+  function insert(text) {
+    field.setRangeText(text, field.selectionStart, field.selectionEnd, "end");
     field.dispatchEvent(new Event("input"));
     field.focus();
   }
@@ -136,18 +154,19 @@ export function composer(root, chat, conversation, sent) {
   }
 
   onSubmit(form, async () => {
-    const [text, edited] = [field.value.trim(), target];
+    const [text, mid] = [field.value.trim(), edited];
     field.focus();
-    if (edited?.mode === "edit") {
-      if (!text && !edited.item.attachment) return;
+    if (mid) {
+      const item = timeline.lookUp(mid);
+      if (!text && !item?.attachment) return;
       // After a failure the text stays in the field.
-      const isDone = text === edited.item.text || (await attempt(chat.edit(conversation, edited.item, text)));
-      if (isDone && target === edited) setTarget(undefined);
+      const isDone = text === item?.text || (await attempt(timeline.edit(mid, text)));
+      if (isDone && edited === mid) cancel();
     } else if (text) {
       // Meanwhile the text stays in the field, where the user can change it or submit it again.
       const parser = awaitedForMentions(text, conversation);
       if (parser && !((await attempt(parser)) && field.isConnected && field.value.trim() === text)) return;
-      thread.draft = "";
+      save({ text: "" });
       fill("");
       send(text);
     }
@@ -155,25 +174,23 @@ export function composer(root, chat, conversation, sent) {
   field.addEventListener("input", () => {
     resize();
     suggest();
-    if (target?.mode === "edit") return;
+    if (edited) return save({ edit: { mid: edited, text: field.value } });
     // This starts to load the parser, so that sending need not wait for it.
     awaitedForMentions(field.value, conversation);
-    thread.draft = field.value;
-    chat.unsent.save();
-    if (field.value && conversation.account !== chat.me && !isPrivate(conversation))
-      chat.client.sendTyping(conversation);
+    save({ text: field.value });
+    if (field.value && conversation.account !== chat.me) timeline.sendTyping();
   });
   field.addEventListener("keydown", (event) => {
     if (isComposing(event)) return;
     if (names?.handle(event)) return event.preventDefault();
     const last = thread.items.findLast(({ from, state }) => from === chat.me && state === "sent");
     if (isSendKey(event)) form.requestSubmit();
-    else if (event.key === "Escape" && target) setTarget(undefined);
-    else if (event.key === "ArrowUp" && !field.value && last) setTarget({ mode: "edit", item: last });
+    else if (event.key === "Escape" && !context.hidden) cancel();
+    else if (event.key === "ArrowUp" && !field.value && last) compose("edit", last);
     else return;
     event.preventDefault();
   });
-  find(context, "button", HTMLElement).addEventListener("click", () => setTarget(undefined));
+  find(context, "button", HTMLElement).addEventListener("click", cancel);
   find(form, ".attach", HTMLElement).hidden = isPrivate(conversation);
   find(form, ".attach", HTMLElement).addEventListener("click", () => picker.click());
   picker.addEventListener("change", (event) => {
@@ -192,7 +209,7 @@ export function composer(root, chat, conversation, sent) {
     tool(SMILEY, t`Emoji`, () => chooseEmoji(insert)),
     voice,
   );
-  fill(thread.draft);
+  fill(thread.snapshot.draft);
 
-  return { form, field, draw, dropped, setTarget, dropTarget: () => target && setTarget(undefined) };
+  return { form, field, draw, dropped, compose };
 }

@@ -4,7 +4,7 @@ import { chooseEmoji } from "./composer.js";
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
 import { confirmed, showMenu } from "../shared/dialogs.js";
 import { botMark, button, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
-import { attempt, watchRewinds, whyUnreadable } from "../shared/errors.js";
+import { attempt, watchRewinds, whyFailed, whyUnreadable } from "../shared/errors.js";
 import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
@@ -16,7 +16,7 @@ import { textView } from "../text/text_view.js";
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
-/** @import { Item } from "./thread.js" */
+/** @import { Item, Marker } from "./thread.js" */
 
 /**
  * @typedef {object} Row A message in its context.
@@ -45,16 +45,18 @@ const REMOVALS_MAX = 50;
 /** Each is parsed again at every redraw. Further ones stay plain until they are stored. */
 const FORMATTED_STREAMS_MAX = 3;
 const RETIRED = t`From a removed device, an earlier identity or a former member`;
+const CHANGES = { edit: t`Edit message`, reaction: t`Reaction`, revocation: t`Delete` };
 
 export const attachments = late(() => import("../media/attachment_view.js"));
 
 /**
  * @param {Host} host
- * @param {Item} item
+ * @param {Item} first Its first version.
  */
-export function messageView(host, item) {
+export function messageView(host, first) {
+  let item = first;
   const { chat, conversation } = host;
-  if (item.state === "joined" || item.state === "left") return membershipView(chat, item);
+  const thread = chat.thread(conversation);
   const isMine = item.from === chat.me;
   const showsSender = !isMine && conversation.account === undefined;
   /** @param {string} className */
@@ -62,7 +64,11 @@ export function messageView(host, item) {
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
   const [author, divider, forwarded, controls] = [part("author"), part("divider"), part("forwarded"), part("controls")];
-  const text = textView(item, host.stay);
+  const size = { isExpanded: item.mid > 0 && thread.expanded.has(item.mid) };
+  const text = textView(size, () => {
+    thread.expanded[size.isExpanded ? "add" : "delete"](item.mid);
+    host.stay();
+  });
   const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
   const body = element("div", { className: "body" }, text.node, text.toggle, controls, meta);
   const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
@@ -70,7 +76,8 @@ export function messageView(host, item) {
   const node = element("li", {}, day, divider, line, reactions, note);
 
   /** @param {Row} row */
-  function update({ summary, startsDay, startsRun, startsUnread, isLast }) {
+  function update({ item: current, summary, startsDay, startsRun, startsUnread, isLast }) {
+    item = current;
     const name = chat.author(item.from);
     node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
     node.classList.toggle("unreadable", Boolean(item.unreadable));
@@ -82,7 +89,10 @@ export function messageView(host, item) {
     // Screen readers get the finished message instead of each piece.
     node.ariaBusy = item.state === "growing" ? "true" : null;
     setText(divider, startsUnread ? t`Unread messages` : "");
-    setText(forwarded, item.forwarded && item.state === "sent" ? t`Forwarded` : "");
+    setText(
+      forwarded,
+      item.change ? CHANGES[item.change] : item.forwarded && item.state === "sent" ? t`Forwarded` : "",
+    );
     Object.assign(node.dataset, { state: item.state, mid: item.mid });
     setText(day, startsDay ? dayLabel(item.timestamp) : "");
     if (showsSender) drawAvatar(avatar, chat.people.subject(item.from));
@@ -92,10 +102,11 @@ export function messageView(host, item) {
     drawMedia(host, item, media);
     const absent =
       item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
-    const shown = absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild ? "" : excerpt(item)));
+    const shown =
+      absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild || item.change ? "" : excerpt(item)));
     const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
     const isGrowing = item.state === "growing";
-    const streams = isGrowing ? chat.thread(conversation).items.filter(({ state }) => state === "growing") : [];
+    const streams = isGrowing ? thread.items.filter(({ state }) => state === "growing") : [];
     text.update(
       shown,
       named,
@@ -104,12 +115,12 @@ export function messageView(host, item) {
     render(controls, isGrowing, () => (isGrowing && !isMine ? [stopButton(host, item)] : []));
     drawMeta(host, item, summary, meta, item.bot || chat.people.profile(item.from)?.bot);
     drawReactions(host, item, reactions);
-    setText(note, item.state === "failed" ? t`Not sent. ${item.note ?? ""}` : "");
+    setText(note, item.state === "failed" ? t`Not sent. ${whyFailed(item, conversation)}` : "");
     more.hidden =
       item.state === "erased" ||
       item.state === "growing" ||
       item.from === SYSTEM ||
-      (item.state === "sending" && !item.upload);
+      (item.state === "sending" && !item.upload && (chat.client.state === "online" || isPrivate(conversation)));
     more.ariaLabel = t`Actions for message from ${name} at ${clock.format(item.timestamp)}`;
     // The arrow keys reach the others.
     more.tabIndex = isLast ? 0 : -1;
@@ -124,8 +135,8 @@ function stopButton({ chat, conversation }, item) {
   return button(t`Stop`, stop, { ariaLabel: t`Stop this reply` });
 }
 
-/** @param {Chat} chat @param {Item} item */
-function membershipView(chat, { from, state }) {
+/** @param {Chat} chat @param {Marker} marker */
+export function membershipView(chat, { from, state }) {
   const node = element("li", { className: "membership" });
   const update = () => {
     const name = chat.people.name(from);
@@ -139,7 +150,7 @@ const mentionNames = ({ people }, account) => [people.publicName(account), peopl
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
-  const original = replyTo ? chat.threads.original(conversation, replyTo) : undefined;
+  const original = replyTo ? chat.thread(conversation).timeline.lookUp(replyTo) : undefined;
   const name = original ? chat.author(original.from) : t`Reply`;
   const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
   const text = original?.state === "sent" ? excerpt(original) : absent;
@@ -152,13 +163,14 @@ function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
 }
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
-function drawMedia({ chat, conversation }, { attachment, upload, mid, state, data, extend }, target) {
+function drawMedia({ chat, conversation }, { attachment, upload, mid, state, voiceMillis, thumbnail }, target) {
   const view = (attachment || upload) && attachments.get();
   render(target, view && [attachment?.id, upload?.percent, state], () => {
-    if (view && attachment) return [view.attachmentView(chat.client, conversation, mid, attachment, { data, extend })];
+    if (view && attachment)
+      return [view.attachmentView(chat.client, conversation, mid, attachment, { voiceMillis, thumbnail })];
     if (!view || !upload) return [];
     const progress = element("progress", { max: 100, value: upload.percent, ariaLabel: t`Upload` });
-    return [view.fileLabel(upload.file.name, fileSize(upload.file.size)), ...(state === "sending" ? [progress] : [])];
+    return [view.fileLabel(upload.name, fileSize(upload.size ?? 0)), ...(state === "sending" ? [progress] : [])];
   });
 }
 
@@ -170,10 +182,12 @@ function drawMeta(
   target,
   isBot,
 ) {
-  const thread = chat.thread(conversation);
+  const { receipts, pins } = chat.thread(conversation).snapshot;
   let [symbol, receipt] = ["", ""];
   if (from === chat.me && state !== "erased" && state !== "growing") {
-    const readers = [...thread.receipts].flatMap(([account, read]) => (account !== from && read >= mid ? account : []));
+    const readers = Object.entries(receipts).flatMap(([account, read]) =>
+      account !== from && read >= mid ? account : [],
+    );
     const isRead = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid);
     if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
     else if (queued) [symbol, receipt] = ["sending", t`Waiting to send`];
@@ -181,7 +195,7 @@ function drawMeta(
     else
       [symbol, receipt] = ["read", conversation.account === undefined ? t`Read by ${names(chat, readers)}` : t`Read`];
   }
-  const isPinned = state === "sent" && thread.pins.includes(mid);
+  const isPinned = state === "sent" && pins.some((pin) => pin.mid === mid);
   const labels = [
     state === "growing" && t`writing…`,
     state === "sent" && incomplete && t`incomplete`,
@@ -202,11 +216,11 @@ function drawMeta(
 function drawReactions({ chat, conversation }, item, target) {
   /** @type {Map<string, string[]>} */
   const groups = new Map();
-  for (const [account, { text }] of item.reactions) {
+  for (const { account, text } of item.reactions) {
     if (groups.has(text)) groups.get(text)?.push(account);
     else if (text) groups.set(text, [account]);
   }
-  const own = item.reactions.get(chat.me)?.text;
+  const own = ownReaction(chat, item);
   const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
   const chips = shown.map(([text, accounts]) => {
     return { text, count: accounts.length, title: names(chat, accounts), isMine: text === own };
@@ -214,13 +228,16 @@ function drawReactions({ chat, conversation }, item, target) {
   const others = groups.size - chips.length;
   render(target, [chips, others], () => [
     ...chips.map(({ text, count, title, isMine }) => {
-      const toggle = () => attempt(chat.react(conversation, item.mid, isMine ? "" : text));
+      const toggle = () => attempt(chat.thread(conversation).timeline.react(item.mid, isMine ? "" : text));
       const label = `${clip(text, LABEL_LENGTH_MAX)} ${count}`;
       return button(label, toggle, { title, ariaLabel: `${label}: ${title}`, ariaPressed: String(isMine) });
     }),
     ...(others > 0 ? [element("span", { className: "hint" }, `+${others}`)] : []),
   ]);
 }
+
+/** @param {Chat} chat @param {Item} item */
+const ownReaction = ({ me }, { reactions }) => reactions.find(({ account }) => account === me)?.text;
 
 /** @type {(chat: Chat, accounts: string[]) => string} */
 function names(chat, accounts) {
@@ -232,21 +249,11 @@ function names(chat, accounts) {
 
 /** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
 function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
-  const { text, upload } = item;
-  if (item.state === "sending") {
-    return showMenu(anchor, [{ label: t`Cancel upload`, run: () => upload?.abort.abort(), danger: true }]);
-  }
-  if (item.state === "failed") {
-    const discard = () => {
-      chat.thread(conversation).discard(item);
-      chat.unsent.save();
-      chat.changed();
-    };
-    return showMenu(anchor, [
-      { label: t`Retry`, run: () => chat.unsent.retry(conversation, item) },
-      { label: t`Discard`, run: discard, danger: true },
-    ]);
-  }
+  const [{ id, text, upload, state }, { timeline }] = [item, chat.thread(conversation)];
+  const discard = { label: t`Discard`, run: () => attempt(timeline.cancel(id)), danger: true };
+  if (state === "sending") return showMenu(anchor, [upload ? { ...discard, label: t`Cancel upload` } : discard]);
+  if (state === "failed")
+    return showMenu(anchor, [{ label: t`Retry`, run: () => attempt(timeline.retry(id)) }, discard]);
   const isMine = item.from === chat.me;
   const isCurrent = watchRewinds(chat.thread(conversation));
   /** @param {Action[]} all */
@@ -255,7 +262,11 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
     const question = isPrivate(conversation)
       ? t`Delete this message, and ask your contact’s devices to do the same?`
       : t`Delete this message for everyone? This cannot be undone.`;
-    if ((await confirmed(question, t`Delete`)) && isCurrent()) await attempt(chat.erase(conversation, item));
+    if (!(await confirmed(question, t`Delete`)) || !isCurrent()) return;
+    // The protocol calls deleting a received direct message burning.
+    await attempt(
+      isMine || account === undefined ? timeline.revoke(mid) : chat.messenger.timeline(conversation).burn(mid),
+    );
   };
   /** @type {Action[]} */
   const actions = [];
@@ -268,13 +279,13 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   const isOnServer = !isPrivate(conversation);
   if (isOnServer && !item.unreadable) actions.push({ label: t`Forward`, run: forward });
   if (isOnServer && !chat.isAddress && (account === undefined ? moderator : canWrite())) {
-    const isPinned = chat.thread(conversation).pins.includes(mid);
+    const isPinned = timeline.getSnapshot().pins.some((pin) => pin.mid === mid);
     actions.push({
       label: isPinned ? t`Unpin` : t`Pin`,
-      run: () => attempt(chat.pin(conversation, mid, !isPinned), "pin"),
+      run: () => attempt(chat.messenger.timeline(conversation).pin(mid, !isPinned), "pin"),
     });
   }
-  const removals = [...item.reactions].flatMap(([author, { text }]) => {
+  const removals = item.reactions.flatMap(({ account: author, text }) => {
     if (!text || account !== undefined || !moderator || chat.isAddress) return [];
     return {
       label: `${chat.author(author)}: ${text}`,
@@ -288,11 +299,11 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
   }
   /** @param {string} emoji */
-  const react = (emoji) => isCurrent() && attempt(chat.react(conversation, mid, emoji));
+  const react = (emoji) => isCurrent() && attempt(timeline.react(mid, emoji));
   if (canWrite()) actions.unshift({ label: t`More reactions`, run: () => attempt(chooseEmoji(react)) });
   const reactions = REACTIONS.map((label) => {
-    const pressed = item.reactions.get(chat.me)?.text === label;
-    return { label, pressed, run: () => attempt(chat.react(conversation, item.mid, pressed ? "" : label)) };
+    const pressed = ownReaction(chat, item) === label;
+    return { label, pressed, run: () => attempt(timeline.react(item.mid, pressed ? "" : label)) };
   });
   if (canWrite() || actions.length > 0) showMenu(anchor, guarded(actions), canWrite() ? guarded(reactions) : []);
 }

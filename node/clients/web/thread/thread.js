@@ -1,208 +1,170 @@
-// The part of the SDK's timeline that the page shows, with quotes, pins, receipts and members. No I/O.
+// A conversation's timeline, with what only the page knows of it: joins and leaves, and the reading position. No DOM.
 
-import { TimelineState } from "../../typescript/src/timeline_state.ts";
+import { isLocal } from "../conversations/summaries.js";
 
-/** @import { HistoryMessage } from "@timcluster/client" */
+/** @import { Chat } from "../chat.js" */
+/** @import { Timeline, TimelineItem, TimelineSnapshot } from "@timcluster/client/app" */
 
+/** @typedef {TimelineItem & {queued?: boolean}} Item `queued`: a message to a private contact is saved, but not delivered yet. */
+/** @typedef {{key: string, state: "joined" | "left", from: string, after: number}} Marker It follows the `mid` `after`. */
 /**
- * @typedef {object} Extra
- * @property {boolean} queued Whether a message to a private contact is saved, but not delivered yet.
- * @property {boolean} isExpanded Whether the user has chosen to see all of a long text.
- * @property {import("../../typescript/src/timeline_state.ts").Upload & {file: File, abort: AbortController}} upload
+ * The part of a timeline that a private contact has too.
+ * @typedef {Pick<Timeline, "conversation" | "getSnapshot" | "subscribe" | "setDraft" | "sendTyping" | "send" | "retry"
+ *   | "cancel" | "edit" | "react" | "revoke" | "markRead" | "lookUp" | "loadOlder" | "loadNewer" | "showAround"
+ *   | "showNewest">} Source
  */
-
-/** @typedef {TimelineState<Extra>["items"][number]} Item */
-/** @typedef {{messages: HistoryMessage[], more: boolean}} Page */
 
 /** The only `odType` that the page shows. */
 export const CHAT_MESSAGE = 1;
-const QUOTED_MAX = 1000;
+export const PAGE_MESSAGES = 30;
+/** Larger rooms do not report every join and leave to their members. */
+const FOLLOWED_MEMBERS_MAX = 1000;
+const MARKERS_MAX = 200;
+/** A stream can have 100 pieces a second, and an account 100 streams. */
+const GROWING_REDRAW_MS = 100;
 
-/** It keeps one unbroken range of the history. @extends {TimelineState<Extra>} */
-export class Thread extends TimelineState {
-  /** The next older page ends before this `mid`. Undefined until the first page has arrived. @type {number | undefined} */
-  oldest;
-  complete = false;
-  /** Set while the loaded messages end before the newest one: the next newer page starts after this `mid`. @type {number | undefined} */
-  last;
-  /** Replied-to and pinned messages, beside `items`. Null while requested, undefined if gone. @type {Map<number, Item | null | undefined>} */
-  quoted = new Map();
-  /** The pinned messages' `mid`s, newest first. @type {number[]} */
-  pins = [];
-  /** A room's members, if it is small enough to follow them. @type {string[] | undefined} */
+let markerCount = 0;
+
+/** A keystroke changes only the draft, which is on the screen already. @type {(one: TimelineSnapshot, other?: TimelineSnapshot) => boolean} */
+const looksSame = (one, other) =>
+  Object.entries(one).every(([name, value]) => name.startsWith("draft") || Reflect.get(other ?? {}, name) === value);
+
+export class Thread {
+  /** A room's members, if it is small enough to follow them. @type {readonly string[] | undefined} */
   members;
-  /** The other members' read positions. @type {Map<string, number>} */
-  receipts = new Map();
-  draft = "";
-  /** The end of the last newest page. Live messages do not count, because an outage can leave a gap before them. */
-  #contiguous = 0;
+  /** The first message in view and its distance from the top, unless the end is in view. @type {{mid: number, offset: number, rewinds: number} | undefined} */
+  position;
+  /** The `mid`s of the long messages that the user has expanded. @type {Set<number>} */
+  expanded = new Set();
+  /** @type {Marker[]} */
+  #markers = [];
+  /** @type {(() => void) | undefined} */
+  #unfollowMembers;
+  #chat;
 
-  get pinned() {
-    return this.pins.flatMap((mid) => this.lookUp(mid) ?? []).filter(({ state }) => state === "sent");
+  /** @param {Chat} chat @param {Source} timeline */
+  constructor(chat, timeline) {
+    this.#chat = chat;
+    this.timeline = timeline;
   }
 
-  /** Also finds a quoted message. @param {number} mid */
-  lookUp(mid) {
-    return this.find(mid) ?? this.quoted.get(mid);
+  get snapshot() {
+    return this.timeline.getSnapshot();
   }
 
-  /**
-   * Merges a page. Without `before` it is the newest one, which replaces the messages that it does not connect to.
-   * @param {number | undefined} before
-   * @param {Promise<Page>} request
-   */
-  loadPage(before, request) {
-    return this.load(
-      request.then((page) => ({ ...page, before })),
-      ({ messages, more }) => {
-        const lowest = messages.at(-1)?.mid ?? before ?? 0;
-        const leavesGap = before === undefined && (this.oldest === undefined || (more && lowest > this.#contiguous));
-        if (leavesGap && more) this.unload(lowest - 1);
-        const reachesFurther = leavesGap || !more || before !== undefined || lowest < (this.oldest ?? 0);
-        if (reachesFurther) Object.assign(this, { oldest: lowest, complete: !more });
-        if (before === undefined) this.#endAt(messages[0]?.mid ?? 0, false);
-      },
-    );
+  /** Requests to join are shown in their room's details instead. @returns {Item[]} */
+  get items() {
+    return this.snapshot.items.filter(({ joinRequest }) => !joinRequest);
   }
 
-  /** Merges the page after `last`, which is oldest first. @param {Promise<Page>} request */
-  loadNewer(request) {
-    const after = this.last;
-    return this.load(
-      request.then((page) => ({ ...page, after })),
-      ({ messages, more }) => this.#endAt(messages.at(-1)?.mid ?? this.#contiguous, more),
-    );
+  get rewinds() {
+    return this.snapshot.rewinds;
   }
 
-  /**
-   * Replaces the loaded messages.
-   * @param {number} mid
-   * @param {Promise<[Page, Page]>} request The pages up to `mid` and after it.
-   */
-  loadAround(mid, request) {
-    const joined = request.then(([older, { messages, more }]) => {
-      const after = older.more ? (older.messages.at(-1)?.mid ?? mid + 1) - 1 : 0;
-      return { messages: [...older.messages.toReversed(), ...messages], more, after };
+  /** The last `mid` among the items. */
+  get newest() {
+    return this.snapshot.items.findLast(({ mid }) => mid > 0)?.mid ?? 0;
+  }
+
+  /** The items, with the joins and leaves between them. @returns {(Item | Marker)[]} */
+  get rows() {
+    const [{ items, newest }, { hasOlder, hasNewer }] = [this, this.snapshot];
+    const first = hasOlder ? (items.find(({ mid }) => mid > 0)?.mid ?? Infinity) : 0;
+    const markers = this.#markers.filter(({ after }) => after >= first && (!hasNewer || after <= newest));
+    const rows = items.flatMap((item) => {
+      const mid = item.state === "failed" ? 0 : item.mid || Infinity;
+      return [...markers.splice(0, markers.findLastIndex(({ after }) => after < mid) + 1), item];
     });
-    return this.load(joined, ({ messages, more, after = 0 }) => {
-      this.unload(Infinity);
-      Object.assign(this, { oldest: after + 1, complete: after === 0 });
-      this.#endAt(Math.max(messages.at(-1)?.mid ?? 0, mid), more);
+    return [...rows, ...markers];
+  }
+
+  /** Keeps the messages loaded and the page drawn, until the returned function is called. */
+  open() {
+    /** @type {TimelineSnapshot | undefined} */
+    let drawn;
+    let pause = 0;
+    const redraw = () => {
+      pause = 0;
+      if (looksSame(this.snapshot, drawn)) return;
+      drawn = this.snapshot;
+      this.#chat.changed();
+      if (drawn.items.some(({ state }) => state === "growing")) pause = setTimeout(redraw, GROWING_REDRAW_MS);
+    };
+    const unsubscribe = this.timeline.subscribe(() => pause || redraw());
+    // The conversation works without them.
+    this.#loadExtras().catch(() => {});
+    return () => {
+      clearTimeout(pause);
+      unsubscribe();
+    };
+  }
+
+  /** Resolves once the timeline has its items, and fails if it cannot get them. @returns {Promise<void>} */
+  loaded() {
+    return new Promise((resolve, reject) => {
+      const check = () => {
+        const { isLoading, error } = this.snapshot;
+        if (isLoading) return;
+        unsubscribe();
+        if (error) reject(error);
+        else resolve();
+      };
+      const unsubscribe = this.timeline.subscribe(check);
+      check();
     });
-  }
-
-  /** Stops adding live messages, because others may be missing before them. */
-  detach() {
-    if (this.oldest !== undefined) this.#endAt(this.last ?? this.newest, true);
-  }
-
-  /** @param {HistoryMessage[]} messages */
-  quote(messages) {
-    if (this.quoted.size > QUOTED_MAX) {
-      this.quoted = new Map([...this.quoted].filter(([mid]) => this.pins.includes(mid)));
-    }
-    for (const message of messages) this.quoted.set(message.mid, this.fill({}, message));
   }
 
   /**
    * Returns the first of the `unread` newest messages from others, up to `upTo`. It may not be loaded yet if fewer are.
-   * @param {string} me
    * @param {{readMid: number, unread: number}} summary
    * @param {number} upTo
    */
-  firstUnread(me, { readMid, unread }, upTo) {
-    const all = this.items.filter(({ from, mid, state }) => from !== me && state === "sent" && mid > readMid);
+  firstUnread({ readMid, unread }, upTo) {
+    const sent = this.items.filter(({ state }) => state === "sent");
+    const all = sent.filter(({ from, mid }) => from !== this.#chat.me && mid > readMid);
     const counted = all.filter(({ mid }) => mid <= upTo);
-    const isLoaded = counted.length >= unread || this.complete || (this.oldest ?? Infinity) <= readMid;
+    const isLoaded = counted.length >= unread || !this.snapshot.hasOlder || (sent[0]?.mid ?? Infinity) <= readMid;
     return { mid: all[Math.max(0, counted.length - unread)]?.mid, isLoaded };
   }
 
-  /** Shows who has joined or left since the last call. @param {string[]} members */
+  /** Shows who has joined or left since the last call. @param {readonly string[] | undefined} members */
   setMembers(members) {
     const [before, now] = [new Set(this.members ?? members), new Set(members)];
     this.members = members;
-    if (this.last !== undefined) return;
+    const after = Math.max(this.newest, this.#chat.summary(this.timeline.conversation).preview?.mid ?? 0);
     for (const from of new Set([...before, ...now])) {
       if (before.has(from) && now.has(from)) continue;
-      const state = now.has(from) ? "joined" : "left";
-      this.insert({ from, state, position: this.newest + 0.5, timestamp: Date.now() });
+      this.#markers.push({ key: `marker ${markerCount++}`, from, state: now.has(from) ? "joined" : "left", after });
     }
+    this.#markers = members ? this.#markers.slice(-MARKERS_MAX) : [];
   }
 
-  /** A private contact's message arrives before its `send` returns, and with another ID. @param {HistoryMessage} message */
-  addPrivate(message) {
-    const unsent = this.items.find(
-      ({ state, from, text }) => state === "sending" && from === message.from && text === message.text,
-    );
-    this.add(message, this.find(message.mid) ? undefined : unsent);
+  /** Call it when the conversation is gone. */
+  discard() {
+    this.#unfollowMembers?.();
+    this.timeline.setDraft("");
   }
 
-  /** @param {number} mid @param {boolean} queued */
-  setQueued(mid, queued) {
-    this.change(mid, (item) => Object.assign(item, { queued }));
+  async #loadExtras() {
+    const [chat, { conversation }] = [this.#chat, this.timeline];
+    if (isLocal(conversation.account)) return;
+    if (conversation.account !== undefined) chat.people.refresh(conversation.account);
+    else this.#followMembers(conversation.room);
+    if (!chat.isAddress) await chat.messenger.timeline(conversation).loadPins();
   }
 
-  /**
-   * @param {string} account
-   * @param {number} mid
-   */
-  read(account, mid) {
-    this.receipts.set(account, Math.max(mid, this.receipts.get(account) ?? 0));
-  }
-
-  /** Unloads the stored messages. */
-  clear() {
-    this.unload(Infinity);
-    Object.assign(this, { oldest: undefined, last: undefined, complete: false });
-    this.quoted.clear();
-  }
-
-  rewound() {
-    super.rewound();
-    this.clear();
-    this.members = undefined;
-  }
-
-  /** @param {number} mid */
-  clearUpTo(mid) {
-    if (mid <= this.floor) return;
-    super.clearUpTo(mid);
-    this.pins = this.pins.filter((pin) => pin > mid);
-    for (const quoted of this.quoted.keys()) if (quoted <= mid) this.quoted.set(quoted, undefined);
-  }
-
-  /** Unloads all but the newest messages. @param {number} count */
-  trim(count) {
-    const first = this.items.at(-count);
-    if (this.items.length <= count || this.loading || !first?.mid) return;
-    this.unload(first.mid - 1);
-    Object.assign(this, { oldest: first.mid, complete: false });
-  }
-
-  /** @protected @param {number} mid */
-  copiesOf(mid) {
-    return [this.find(mid), this.quoted.get(mid)];
-  }
-
-  /** @protected @param {number} lost */
-  dropFrom(lost) {
-    const end = lost - 1;
-    super.dropFrom(lost);
-    this.pins = this.pins.filter((pin) => pin <= end);
-    this.quoted = new Map([...this.quoted].filter(([mid, item]) => mid <= end && item));
-    this.receipts = new Map([...this.receipts].filter(([, mid]) => mid <= end));
-    this.#contiguous = Math.min(this.#contiguous, end);
-    if ((this.last ?? 0) > end) this.last = undefined;
-  }
-
-  /** A message belongs among the loaded ones if it leaves no gap. @protected @param {number} mid */
-  covers(mid) {
-    return super.covers(mid) && mid <= (this.last ?? mid) && (this.complete || mid >= (this.oldest ?? 0));
-  }
-
-  /** @param {number} mid @param {boolean} hasNewer */
-  #endAt(mid, hasNewer) {
-    this.#contiguous = mid;
-    this.last = hasNewer ? mid : undefined;
+  /** @param {string} room */
+  #followMembers(room) {
+    const [chat, members] = [this.#chat, this.#chat.messenger.members(room)];
+    if ((chat.summary({ room }).members ?? 0) > FOLLOWED_MEMBERS_MAX) return;
+    const update = () => {
+      const { value, isCurrent } = members.getSnapshot();
+      if (!isCurrent) return;
+      if (value && value.length > FOLLOWED_MEMBERS_MAX) this.#unfollowMembers?.();
+      this.setMembers(value);
+      chat.changed();
+    };
+    this.#unfollowMembers ??= members.subscribe(update);
+    update();
   }
 }

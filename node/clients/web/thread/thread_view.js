@@ -1,12 +1,13 @@
 // An open conversation: the scrolling messages, and below them the composer or the reason why there is none.
 
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
+import { TimError } from "@timcluster/client";
 import { composer } from "./composer.js";
 import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
-import { messageView } from "./message_view.js";
+import { membershipView, messageView } from "./message_view.js";
 import { panels } from "../on_demand.js";
 import { about } from "../shared/server.js";
 
@@ -14,7 +15,7 @@ import { about } from "../shared/server.js";
 /** @import { Action } from "../shared/dialogs.js" */
 /** @import { Host, Row } from "./message_view.js" */
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
-/** @import { Item } from "./thread.js" */
+/** @import { Item, Marker } from "./thread.js" */
 
 const AT_END_PX = 24;
 const LOAD_AHEAD_PX = 100;
@@ -83,6 +84,7 @@ export class ThreadView {
   #composer;
   #drawRows;
   #stop;
+  #isClosed = false;
   #atEnd = true;
   /** The scroll position at the last measurement. */
   #top = 0;
@@ -116,6 +118,7 @@ export class ThreadView {
     this.#chat = chat;
     this.#conversation = conversation;
     this.#thread = chat.thread(conversation);
+    const closeThread = this.#thread.open();
     this.#rewinds = this.#thread.rewinds;
     this.#composer = composer(this.node, chat, conversation, () => this.#showLatest());
     this.#composer.field.ariaLabel = author ? t`Message as ${author}` : t`Message`;
@@ -125,16 +128,20 @@ export class ThreadView {
       chat,
       conversation,
       canWrite: () => !this.#composer.form.hidden,
-      compose: (mode, item) => this.#composer.setTarget({ mode, item }),
+      compose: this.#composer.compose,
       jumpTo: (mid) => this.jumpTo(mid),
       stay: () => {
         this.#atEnd = false;
         this.#scrolled();
       },
     };
-    /** @param {Row} row */
-    const keyOf = ({ item }) => item.key;
-    this.#drawRows = keyedList(this.#list, keyOf, ({ item }) => messageView(host, item));
+    /** @param {Row | Marker} row */
+    const keyOf = (row) => ("item" in row ? row.item : row).key;
+    this.#drawRows = keyedList(this.#list, keyOf, (first) => {
+      if (!("item" in first)) return membershipView(chat, first);
+      const { node, update } = messageView(host, first.item);
+      return { node, update: (row) => "item" in row && update(row) };
+    });
     arrowKeys(this.#list, ".more");
     this.#scroller.addEventListener("scroll", () => this.#scrolled());
     this.#newer.addEventListener("click", () => {
@@ -148,14 +155,16 @@ export class ThreadView {
     const off = chat.client.on("state", ({ state }) => state === "online" && this.#catchUp());
     this.#stop = () => {
       off();
+      closeThread();
       resizes.disconnect();
     };
     if (mid) this.jumpTo(mid);
+    else if (this.#thread.position?.rewinds === this.#rewinds) this.#returnToPosition();
     else this.#showFirstUnread();
-    chat.threads.loadExtras(conversation);
   }
 
   close() {
+    this.#isClosed = true;
     this.#stop();
     clearTimeout(this.#muteTimer);
     this.node.remove();
@@ -178,19 +187,21 @@ export class ThreadView {
       this.#checkedFlag = summary.encrypted;
       this.#chat.checkKeys(this.#conversation);
     }
-    if (this.#atEnd && this.#conversation.account !== SYSTEM) this.#thread.trim(LOADED_MAX);
-    const { complete, last: end } = this.#thread;
-    const items = this.#thread.items.filter(({ state }) => end === undefined || state !== "growing");
+    const [{ items, timeline }, { hasOlder }] = [this.#thread, this.#thread.snapshot];
+    if (this.#atEnd && items.filter(({ mid }) => mid > 0).length > LOADED_MAX) timeline.showNewest(LOADED_MAX);
     const last = items.findLast(({ state }) => state === "sent" || state === "failed");
     /** @type {Item | undefined} */
     let previous;
     let isRun = false;
-    const rows = items.map((item) => {
+    const rows = this.#thread.rows.map((item) => {
+      if ("after" in item) {
+        isRun = false;
+        return item;
+      }
       const startsDay = !previous || daysAgo(previous.timestamp) !== daysAgo(item.timestamp);
       const follows = isRun && previous?.from === item.from && item.timestamp - previous.timestamp < RUN_GAP_MS;
       const startsUnread = item.mid === this.#firstUnread;
-      isRun = item.state !== "joined" && item.state !== "left";
-      if (isRun) previous = item;
+      [isRun, previous] = [true, item];
       return {
         item,
         summary,
@@ -201,12 +212,16 @@ export class ThreadView {
       };
     });
     this.#keepPosition(() => {
-      find(this.node, ".older", HTMLElement).hidden = complete;
+      find(this.node, ".older", HTMLElement).hidden = !hasOlder;
       this.#drawRows(rows);
-      setText(find(this.node, ".typing", HTMLElement), this.#chat.typing.text(this.#conversation));
+      setText(find(this.node, ".typing", HTMLElement), this.#chat.typingText(this.#conversation));
       this.#drawDock(summary);
     });
     this.#updateRead();
+  }
+
+  get #hasNewer() {
+    return this.#thread.snapshot.hasNewer;
   }
 
   /** @param {ConversationSummary} summary */
@@ -246,42 +261,45 @@ export class ThreadView {
     if (!this.node.checkVisibility()) return;
     const { scrollTop, scrollHeight, clientHeight } = this.#scroller;
     const isAtBottom = scrollHeight - scrollTop - clientHeight < AT_END_PX || (this.#atEnd && scrollTop >= this.#top);
-    this.#atEnd = isAtBottom && this.#thread.last === undefined;
+    this.#atEnd = isAtBottom && !this.#hasNewer;
     this.#top = scrollTop;
   }
 
   #scrollToEnd() {
     this.#scroller.scrollTop = this.#scroller.scrollHeight;
     this.#top = this.#scroller.scrollTop;
-    this.#atEnd = this.#thread.last === undefined;
+    this.#atEnd = !this.#hasNewer;
     this.#updateRead();
   }
 
   #scrolled() {
     this.#measure();
     const { scrollTop, scrollHeight, clientHeight } = this.#scroller;
-    if (!this.#loadFailed && !this.#thread.loading && this.#moves === 0) {
+    if (!this.#loadFailed && !this.#thread.snapshot.isLoading && this.#moves === 0) {
       const nearsEnd = scrollHeight - scrollTop - clientHeight < LOAD_AHEAD_PX;
-      if (nearsEnd && this.#thread.last !== undefined) this.#load("newer");
-      else if (scrollTop < LOAD_AHEAD_PX && !this.#atEnd && !this.#thread.complete) this.#load("older");
+      if (nearsEnd && this.#hasNewer) this.#load("newer");
+      else if (scrollTop < LOAD_AHEAD_PX && !this.#atEnd && this.#thread.snapshot.hasOlder) this.#load("older");
     }
     this.#updateRead();
   }
 
   /** A message counts as read once its end has been in view in a visible tab. */
   #updateRead() {
-    const [chat, { newest, items, last }] = [this.#chat, this.#thread];
+    const [chat, { newest, items }] = [this.#chat, this.#thread];
     const isVisible = !document.hidden && this.node.checkVisibility();
     if (!isVisible) this.#wasAway = this.node.isConnected;
     else if (this.#wasAway) {
       this.#wasAway = false;
-      if (this.#atEnd && this.#moves === 0 && newest > this.#seen) this.#showFirstUnread(true);
+      if (this.#atEnd && this.#moves === 0 && newest > this.#seen) this.#showFirstUnread();
     }
-    if (isVisible && this.#moves === 0) this.#seen = Math.max(this.#seen, this.#atEnd ? newest : this.#lastInView());
+    if (isVisible && this.#moves === 0) {
+      this.#seen = Math.max(this.#seen, this.#atEnd ? newest : this.#lastInView());
+      this.#thread.position = this.#atEnd ? undefined : this.#firstInView();
+    }
 
     const { readMid, unread } = chat.summary(this.#conversation);
     const others = items.filter(({ from, state }) => from !== chat.me && state === "sent");
-    const unseen = last === undefined ? others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length : unread;
+    const unseen = this.#hasNewer ? unread : others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length;
     this.#newer.hidden = this.#atEnd;
     setText(this.#newer, unseen > 0 ? t`${unseen < UNREAD_MAX ? unseen : "99+"} new ↓` : t`Latest ↓`);
 
@@ -298,7 +316,7 @@ export class ThreadView {
     if (this.#seen <= this.#marked || this.#rewinds !== this.#thread.rewinds) return;
     this.#marked = this.#seen;
     // The next change tries again.
-    this.#chat.markRead(this.#conversation, this.#seen).catch(() => {
+    this.#thread.timeline.markRead(this.#seen).catch(() => {
       this.#marked = 0;
     });
   }
@@ -309,9 +327,43 @@ export class ThreadView {
     return Number(rows.findLast((row) => row.getBoundingClientRect().bottom <= bottom)?.getAttribute("data-mid") ?? 0);
   }
 
-  /** Resolves to whether it succeeded. @param {Parameters<Chat["threads"]["load"]>[1]} which */
+  #firstInView() {
+    const { top } = this.#scroller.getBoundingClientRect();
+    const rows = [...this.#list.querySelectorAll("[data-state=sent]")];
+    const row = rows.find((each) => each.getBoundingClientRect().bottom > top);
+    return row && { mid: Number(row.getAttribute("data-mid")), offset: this.#offsetOf(row), rewinds: this.#rewinds };
+  }
+
+  /** @param {Element} row */
+  #offsetOf(row) {
+    return row.getBoundingClientRect().top - this.#scroller.getBoundingClientRect().top;
+  }
+
+  /** Puts a row at a distance from the top. Without one, it shows the end. @param {Element | null} row @param {number} offset */
+  #scrollTo(row, offset) {
+    if (!row) return this.#scrollToEnd();
+    this.#scroller.scrollTop += this.#offsetOf(row) - offset;
+    this.#atEnd = false;
+    this.#measure();
+  }
+
+  /** Moves the timeline, and resolves to whether it has its messages. @param {"newest" | "older" | "newer" | number} which */
   async #load(which) {
-    this.#loadFailed = !(await attempt(this.#chat.threads.load(this.#conversation, which)));
+    const [thread, { timeline }] = [this.#thread, this.#thread];
+    const load = async () => {
+      if (which === "older") timeline.loadOlder();
+      else if (which === "newer") await timeline.loadNewer();
+      else if (which === "newest") this.#hasNewer && timeline.showNewest();
+      else {
+        await thread.loaded().catch(() => {});
+        if (!this.#isClosed && !thread.items.some(({ mid }) => mid > 0 && mid === which))
+          await timeline.showAround(which);
+      }
+      await thread.loaded();
+    };
+    /** The view starts over after a rewind. @param {unknown} error */
+    const unlessRewound = (error) => (error instanceof TimError && error.reason === "rewind") || Promise.reject(error);
+    this.#loadFailed = this.#isClosed || !(await attempt(load().catch(unlessRewound)));
     return !this.#loadFailed;
   }
 
@@ -336,8 +388,7 @@ export class ThreadView {
     return this.#list.querySelector(`[data-mid="${mid}"]`);
   }
 
-  /** @param {boolean} isCurrent Whether the newest messages are loaded already. */
-  #showFirstUnread(isCurrent = false) {
+  #showFirstUnread() {
     const [chat, thread] = [this.#chat, this.#thread];
     /** @type {number | undefined} */
     let first;
@@ -346,9 +397,9 @@ export class ThreadView {
       if (!chat.synced) await chat.client.syncConversations().catch(() => {});
       const summary = chat.summary(this.#conversation);
       const isCounted = summary.unread < UNREAD_MAX;
-      const isLoaded = (isCounted && isCurrent) || (await this.#load(isCounted ? "newest" : summary.readMid));
+      const isLoaded = await this.#load(isCounted ? "newest" : summary.readMid);
       if (!isLoaded || summary.unread === 0) return;
-      const locate = () => thread.firstUnread(chat.me, summary, summary.preview?.mid ?? thread.newest);
+      const locate = () => thread.firstUnread(summary, summary.preview?.mid || thread.newest);
       // The count omits what the user had when it last wrote, and what predates its membership.
       for (let pages = 0; isCounted && !locate().isLoaded && pages < UNREAD_PAGES_MAX; pages++) {
         if (!(await this.#load("older"))) break;
@@ -358,19 +409,24 @@ export class ThreadView {
         : thread.items.find(({ mid, from }) => mid > summary.readMid && from !== chat.me)?.mid;
       this.#firstUnread = first;
     };
-    return this.#move(load, () => {
-      const row = this.#row(first);
-      if (!row) return this.#scrollToEnd();
-      const offset = row.getBoundingClientRect().top - this.#scroller.getBoundingClientRect().top;
-      this.#scroller.scrollTop += offset - DIVIDER_MARGIN_PX;
-      this.#atEnd = false;
-      this.#measure();
-    });
+    return this.#move(load, () => this.#scrollTo(this.#row(first), DIVIDER_MARGIN_PX));
+  }
+
+  #returnToPosition() {
+    if (!this.#thread.position) return;
+    const { mid, offset } = this.#thread.position;
+    const shown = this.#row(mid);
+    // The message may have been deleted since.
+    const nearest = () => this.#row(this.#thread.items.find((item) => item.mid >= mid)?.mid);
+    this.#move(
+      () => this.#load(mid),
+      () => shown?.isConnected || this.#scrollTo(nearest(), offset),
+    );
   }
 
   #showLatest() {
     this.#scrollToEnd();
-    if (this.#thread.last === undefined) return;
+    if (!this.#hasNewer) return;
     this.#move(
       () => this.#load("newest"),
       () => this.#scrollToEnd(),
@@ -380,14 +436,10 @@ export class ThreadView {
   /** After an outage, a reader in the middle stays there, and one at the end continues with what is new. */
   #catchUp() {
     const chat = this.#chat;
-    chat.threads.loadExtras(this.#conversation);
     if (this.#atEnd) {
       const sync = () => chat.client.syncConversations().catch(() => {});
       this.#move(sync, () => this.#showFirstUnread());
-    } else {
-      this.#thread.detach();
-      this.#load("newer");
-    }
+    } else this.#returnToPosition();
   }
 
   /** Drops the positions that a rewind has invalidated, and loads the newest messages. */
@@ -396,13 +448,12 @@ export class ThreadView {
     this.#seen = this.#marked = 0;
     this.#firstUnread = this.#checkedFlag = undefined;
     this.#atEnd = true;
-    this.#composer.dropTarget();
     this.#catchUp();
   }
 
   /** @param {number} mid */
   jumpTo(mid) {
-    const load = async () => this.#thread.find(mid) ?? this.#load(mid);
+    const load = () => this.#load(mid);
     return this.#move(load, () => {
       const bubble = this.#row(mid)?.querySelector(".bubble");
       if (!(bubble instanceof HTMLElement))
