@@ -30,6 +30,8 @@ mod driver;
 pub mod encryption;
 mod error;
 mod event;
+#[doc(hidden)]
+pub mod file_lock;
 mod http;
 mod login;
 pub mod messenger;

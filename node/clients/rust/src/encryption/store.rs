@@ -1,7 +1,7 @@
 //! Keeps a device's private keys in a file.
 
 use std::fmt;
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -45,11 +45,7 @@ impl DeviceStore {
     fn load(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(directory(path))?;
         let lock = private_file(&path.with_added_extension("lock"))?;
-        let is_shared = match lock.try_lock() {
-            Ok(()) => false,
-            Err(TryLockError::WouldBlock) => true,
-            Err(TryLockError::Error(error)) => return Err(error),
-        };
+        let is_shared = !crate::file_lock::try_lock(&lock)?;
         let state = match fs::read(path) {
             Ok(bytes) => State::parse(&bytes).map_err(io::Error::other)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => new_state(),
