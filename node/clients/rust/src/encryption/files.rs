@@ -4,6 +4,7 @@ use std::io;
 
 use tim_e2ee::{Attachment, FileDecryptor, FileEncryptor};
 use tim_wire::TimMessage;
+use tim_wire::complete::TimAttachment;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::{Encryption, Error, message};
@@ -74,6 +75,18 @@ impl Encryption {
             (Err(error), Ok(_) | Err(TransferError::Io(_))) => Err(TransferError::Io(error).into()),
             (_, Err(error)) => Err(error.into()),
         }
+    }
+
+    /// Like [`Client::reserve_upload`](crate::Client::reserve_upload), for the output of a [`FileEncryptor`].
+    ///
+    /// # Errors
+    /// See [`TransferError::Request`].
+    pub async fn reserve_upload(&self, chat: &Chat, file: &Attachment) -> Result<TimAttachment, Error> {
+        let size = tim_e2ee::encrypted_size(file.size);
+        Ok(self
+            .client()
+            .reserve_upload(chat, UPLOAD_NAME, UPLOAD_TYPE, size)
+            .await?)
     }
 
     /// Decrypts the file of a decrypted message to `output`.

@@ -104,25 +104,62 @@ impl Client {
         size: u64,
         content: impl AsyncRead + Unpin,
     ) -> Result<TimAttachment, TransferError> {
-        let request = TimRequest {
-            name: Some(shorten_name(name)),
-            media_type: Some(media_type.to_owned()),
-            size: Some(size.try_into().unwrap_or(i64::MAX)),
-            ..chat.request(op::UPLOAD)
-        };
-        let (attachment, endpoint) = self.access(request).await?;
-        let sent = match attachment.resumable {
-            Some(true) => Box::pin(self.send_pieces(&endpoint, size, content)).await,
-            _ => Box::pin(endpoint.stream(endpoint.request(Method::PUT), size, content))
-                .await
-                .map(drop),
-        };
-        if let Err(error) = sent {
+        let (attachment, endpoint) = self.access(upload_request(chat, name, media_type, size)).await?;
+        if let Err(error) = self.send_content(&endpoint, &attachment, 0, content).await {
             // If this fails too, the reservation expires.
             let _ = Box::pin(endpoint.fetch(endpoint.request(Method::DELETE))).await;
             return Err(error);
         }
         Ok(attachment)
+    }
+
+    /// The first half of [`Self::upload`]. Save the result to continue the upload with another client, as after a restart.
+    ///
+    /// # Errors
+    /// See [`TransferError::Request`].
+    pub async fn reserve_upload(
+        &self,
+        chat: &Chat,
+        name: &str,
+        media_type: &str,
+        size: u64,
+    ) -> Result<TimAttachment, TransferError> {
+        Ok(self.access(upload_request(chat, name, media_type, size)).await?.0)
+    }
+
+    /// Sends the part of a [reserved upload](Self::reserve_upload) that the server lacks. `content` starts at the file's first
+    /// byte. `progress` gets the number of bytes that have been sent, which falls if a connection loses some.
+    ///
+    /// # Errors
+    /// See [`TransferError`]. The reservation stays until it expires or is [cancelled](Self::cancel_upload).
+    pub async fn continue_upload(
+        &self,
+        upload: &TimAttachment,
+        mut content: impl AsyncRead + Unpin,
+        progress: impl Fn(u64) + Sync,
+    ) -> Result<(), TransferError> {
+        let endpoint = Endpoint {
+            progress: &progress,
+            ..self.endpoint(upload)?
+        };
+        let offset = match upload.resumable {
+            Some(true) => endpoint.offset().await?,
+            _ => 0,
+        };
+        progress(offset);
+        tokio::io::copy(&mut (&mut content).take(offset), &mut tokio::io::sink()).await?;
+        self.send_content(&endpoint, upload, offset, content).await
+    }
+
+    /// Deletes an upload that no message has, and releases its quota.
+    ///
+    /// # Errors
+    /// See [`TransferError`].
+    pub async fn cancel_upload(&self, upload: &TimAttachment) -> Result<(), TransferError> {
+        let endpoint = self.endpoint(upload)?;
+        Box::pin(endpoint.fetch(endpoint.request(Method::DELETE)))
+            .await
+            .map(drop)
     }
 
     /// Returns the attachment of the message `mid`, and a temporary URL of its content that includes the credential.
@@ -160,13 +197,31 @@ impl Client {
         Ok(attachment)
     }
 
+    async fn send_content<'a>(
+        &'a self,
+        endpoint: &Endpoint<'a>,
+        upload: &TimAttachment,
+        offset: u64,
+        content: impl AsyncRead + Unpin,
+    ) -> Result<(), TransferError> {
+        let size = upload.size.try_into().unwrap_or(0);
+        match upload.resumable {
+            Some(true) => Box::pin(self.send_pieces(endpoint, offset.min(size), size, content)).await,
+            _ => Box::pin(endpoint.stream(endpoint.request(Method::PUT), 0, size, content))
+                .await
+                .map(drop),
+        }
+    }
+
     async fn send_pieces<'a>(
         &'a self,
         first: &Endpoint<'a>,
+        offset: u64,
         size: u64,
         mut content: impl AsyncRead + Unpin,
     ) -> Result<(), TransferError> {
         let (mut endpoint, mut upload, host) = (first.clone(), Upload::new(), self.host());
+        upload.advance(offset);
         loop {
             let start = upload.offset;
             let piece = read_piece(&mut content, (size - start).min(PIECE_BYTES), size).await?;
@@ -192,17 +247,19 @@ impl Client {
     async fn access(&self, request: TimRequest) -> Result<(TimAttachment, Endpoint<'_>), TransferError> {
         let attachment = self.call_complete(request).await?.attachment;
         let attachment = attachment.ok_or_else(|| interrupted("the response has no attachment"))?;
+        let endpoint = self.endpoint(&attachment)?;
+        Ok((attachment, endpoint))
+    }
+
+    fn endpoint(&self, attachment: &TimAttachment) -> Result<Endpoint<'_>, TransferError> {
         // The path is valid only in the data centre that issued it.
         let (server, address) = self.address().ok_or(RequestError::Disconnected)?;
-        let path = attachment.path.clone();
-        Ok((
-            attachment,
-            Endpoint {
-                server,
-                address,
-                path,
-            },
-        ))
+        Ok(Endpoint {
+            server,
+            address,
+            path: attachment.path.clone(),
+            progress: &drop,
+        })
     }
 }
 
@@ -282,7 +339,8 @@ fn backoff(failures: u32) -> Duration {
 }
 
 /// Cuts a file name to the server's limit, between two characters.
-pub(crate) fn shorten_name(name: &str) -> String {
+#[must_use]
+pub fn shorten_name(name: &str) -> String {
     let is_extension = |dot: &usize| name[dot + 1..].chars().count() <= EXTENSION_CHARACTERS_MAX;
     let (stem, extension) = name.split_at(name.rfind('.').filter(is_extension).unwrap_or(name.len()));
     let kept = stem.floor_char_boundary(NAME_BYTES_MAX - extension.len());
@@ -303,6 +361,15 @@ fn upload_offset(response: &Response<Incoming>) -> Result<u64, TransferError> {
     let offset = response.headers().get(UPLOAD_OFFSET);
     let offset = offset.and_then(|value| value.to_str().ok()?.parse().ok());
     offset.ok_or_else(|| interrupted("the response has no Upload-Offset"))
+}
+
+fn upload_request(chat: &Chat, name: &str, media_type: &str, size: u64) -> TimRequest {
+    TimRequest {
+        name: Some(shorten_name(name)),
+        media_type: Some(media_type.to_owned()),
+        size: Some(size.try_into().unwrap_or(i64::MAX)),
+        ..chat.request(op::UPLOAD)
+    }
 }
 
 fn download_request(chat: &Chat, mid: i64) -> TimRequest {
@@ -333,6 +400,7 @@ struct Endpoint<'a> {
     address: &'a Address,
     /// Without the address's prefix.
     path: String,
+    progress: &'a (dyn Fn(u64) + Sync),
 }
 
 /// A successful response, and the task that drives its connection until it is dropped.
@@ -361,17 +429,18 @@ impl Endpoint<'_> {
         let request = request
             .header(CONTENT_TYPE, "application/offset+octet-stream")
             .header(UPLOAD_OFFSET, offset);
-        let (response, _) = Box::pin(self.stream(request, length, content)).await?;
+        let (response, _) = Box::pin(self.stream(request, offset, length, content)).await?;
         match upload_offset(&response)? == offset + length {
             true => Ok(()),
             false => Err(interrupted("the server kept only a part of the request")),
         }
     }
 
-    /// Sends a request with a body of `size` bytes.
+    /// Sends a request with a body of `size` bytes, which start at `offset` of the file.
     async fn stream(
         &self,
         request: Builder,
+        offset: u64,
         size: u64,
         mut content: impl AsyncRead + Unpin,
     ) -> Result<Exchange, TransferError> {
@@ -389,6 +458,7 @@ impl Endpoint<'_> {
                 if sent.map_err(|_| stalled(limit))?.is_err() {
                     break;
                 }
+                (self.progress)(offset + size - remaining);
             }
             chunks.close_channel();
             sleep(limit).await;
