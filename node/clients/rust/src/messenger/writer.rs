@@ -82,8 +82,13 @@ impl MessageWriter {
 
     /// Waits until a reader stops the message or the connection breaks, and returns whether it was a reader. It is cancel safe.
     pub async fn stopped(&self) -> bool {
+        self.stopped_owned().await
+    }
+
+    /// Like [`Self::stopped`], but the writer stays usable during the wait.
+    pub fn stopped_owned(&self) -> impl Future<Output = bool> + Send + use<> {
         let mut is_stopped = self.is_stopped.clone();
-        is_stopped.wait_for(|is_stopped| *is_stopped).await.is_ok()
+        async move { is_stopped.wait_for(|is_stopped| *is_stopped).await.is_ok() }
     }
 
     fn request(&self, op: &str) -> TimRequest {
