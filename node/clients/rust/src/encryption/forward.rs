@@ -43,7 +43,8 @@ impl Encryption {
             extend: forwarded_keys(original),
             ..Content::text(original.data_string.clone().unwrap_or_default())
         };
-        Box::pin(self.send_with_upload(to, content, upload.as_deref(), None)).await
+        let udtype = original.udtype.filter(|_| self.0.keeps_udtype);
+        Box::pin(self.send_with_upload(to, content, upload.as_deref(), None, udtype)).await
     }
 
     /// Sends a plain copy of a decrypted message, **which the server can read**. Its file is decrypted and uploaded again.

@@ -128,6 +128,7 @@ struct Shared {
     requests: Arc<AtomicU64>,
     /// The host that stored the grants of the outbound sessions.
     grants_host: AtomicUsize,
+    keeps_udtype: bool,
     mailboxes: Arc<Mutex<Pool>>,
 }
 
@@ -156,10 +157,11 @@ impl Encryption {
             store.keep_device_id().await?;
         }
         let confirm = std::mem::replace(&mut options.confirm, Confirm::ByApplication);
+        let keeps_udtype = messenger.keeps_udtype;
         let events_max = options.limits.events_max.max(1);
         let (client, events) = Client::connect_messenger(options, messenger).await?;
         client.order(Order::ReportDuplicates).await?;
-        let encryption = Self::new(client, store)?;
+        let encryption = Self::start(client, store, keeps_udtype)?;
         let events = events::decrypt(&encryption, events, confirm, events_max);
         Ok((encryption, events))
     }
@@ -169,6 +171,10 @@ impl Encryption {
     /// # Errors
     /// The store belongs to another account.
     pub fn new(client: Client, store: DeviceStore) -> Result<Self, Error> {
+        Self::start(client, store, false)
+    }
+
+    fn start(client: Client, store: DeviceStore, keeps_udtype: bool) -> Result<Self, Error> {
         let requests = Arc::<AtomicU64>::default();
         let (state, storage) = store.into_parts();
         let host = ClientHost::new(client.clone(), storage, Arc::clone(&requests));
@@ -180,6 +186,7 @@ impl Encryption {
             senders: Mutex::default(),
             requests,
             grants_host: AtomicUsize::default(),
+            keeps_udtype,
             mailboxes,
         }));
         rewinds::follow(&encryption);

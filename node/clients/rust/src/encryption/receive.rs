@@ -73,7 +73,7 @@ impl Encryption {
     ) -> Result<Vec<TimHistoryItem>, Error> {
         let batch = history_batch(&mut messages, self.client().node());
         let outcomes = self.decrypt(chat, &batch, false).await?;
-        apply_history(&mut messages, outcomes);
+        apply_history(&mut messages, outcomes, self.0.keeps_udtype);
         Ok(messages)
     }
 
@@ -109,7 +109,7 @@ impl Encryption {
             outcomes.extend(indexes.into_iter().zip(self.decrypt(&chat, &batch, live).await?));
         }
         for (index, outcome) in outcomes {
-            message::apply(&mut messages[index], outcome);
+            apply(&mut messages[index], outcome, self.0.keeps_udtype);
         }
         Ok(())
     }
@@ -139,7 +139,7 @@ impl Fetcher {
         let (batch, chat) = (history_batch(&mut messages, account), tim_e2ee::Chat::from(chat));
         let result = Box::pin(device.decrypt(&chat, &batch, false)).await;
         let outcomes = outcomes_of(&batch, result, !device.known_encrypted(&chat))?;
-        apply_history(&mut messages, outcomes);
+        apply_history(&mut messages, outcomes, false);
         Ok(messages)
     }
 }
@@ -181,12 +181,20 @@ fn history_batch(messages: &mut Vec<TimHistoryItem>, me: &str) -> Vec<Incoming> 
     batch
 }
 
+fn apply(target: &mut TimMessage, outcome: Outcome, keeps_udtype: bool) {
+    let udtype = target.udtype;
+    message::apply(target, outcome);
+    if keeps_udtype {
+        target.udtype = udtype;
+    }
+}
+
 /// Applies the outcomes of a [`history_batch`].
-fn apply_history(messages: &mut [TimHistoryItem], outcomes: Vec<Outcome>) {
+fn apply_history(messages: &mut [TimHistoryItem], outcomes: Vec<Outcome>, keeps_udtype: bool) {
     let mut outcomes = outcomes.into_iter();
     for item in messages {
         if let Some(outcome) = outcomes.next() {
-            message::apply(&mut item.message, outcome);
+            apply(&mut item.message, outcome, keeps_udtype);
         }
         if let Some(reactions) = &mut item.reactions {
             reactions.retain_mut(|reaction| apply_reaction(reaction, outcomes.next()));

@@ -43,7 +43,7 @@ impl Encryption {
     /// # Errors
     /// [`Error::Keys`] if the conversation is not encrypted, or the peer's identity has changed.
     pub async fn send(&self, chat: &Chat, content: Content) -> Result<EncryptedSent, Error> {
-        Box::pin(self.send_with_upload(chat, content, None, None)).await
+        Box::pin(self.send_with_upload(chat, content, None, None, None)).await
     }
 
     /// Like [`Self::send`], with an optional result of [`Self::upload`], under an `id` such as [`new_message_id`] returns.
@@ -56,13 +56,29 @@ impl Encryption {
         &self,
         chat: &Chat,
         id: i64,
+        content: Content,
+        file: Option<&UploadedFile>,
+    ) -> Result<EncryptedSent, Error> {
+        self.send_with_udtype(chat, id, content, file, None).await
+    }
+
+    /// Like [`Self::send_with_id`], with an [unauthenticated `udtype`](crate::messenger::MessengerOptions::unauthenticated_udtype).
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn send_with_udtype(
+        &self,
+        chat: &Chat,
+        id: i64,
         mut content: Content,
         file: Option<&UploadedFile>,
+        udtype: Option<i16>,
     ) -> Result<EncryptedSent, Error> {
         if let Some(file) = file {
             content.attachment = Some(file.attachment.clone());
         }
-        Box::pin(self.send_with_upload(chat, content, file.map(|file| file.id.as_str()), Some(id))).await
+        Box::pin(self.send_with_upload(chat, content, file.map(|file| file.id.as_str()), Some(id), udtype))
+            .await
     }
 
     /// Sends the result of [`Self::upload`] with a text, which may be empty.
@@ -79,7 +95,7 @@ impl Encryption {
             attachment: Some(file.attachment.clone()),
             ..Content::text(text)
         };
-        Box::pin(self.send_with_upload(chat, content, Some(&file.id), None)).await
+        Box::pin(self.send_with_upload(chat, content, Some(&file.id), None, None)).await
     }
 
     /// Replaces the text of this account's message, as returned by [`Self::fetch_message`].
@@ -140,6 +156,7 @@ impl Encryption {
         content: Content,
         upload: Option<&str>,
         id: Option<i64>,
+        udtype: Option<i16>,
     ) -> Result<EncryptedSent, Error> {
         let _sending = self.lock_sender(chat).await;
         let od_type = match content.kind {
@@ -154,6 +171,7 @@ impl Encryption {
             let encrypted = self.encrypt(&name, &content, id).await?;
             let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
             message.id = Some(id.unwrap_or_else(new_message_id));
+            message.udtype = udtype;
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
             // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject it.
             let is_counted =

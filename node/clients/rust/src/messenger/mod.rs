@@ -61,7 +61,8 @@ use crate::network::AddressLogin;
 use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, RequestError};
 
 pub use attachments::TransferError;
-pub(crate) use attachments::shorten_name;
+#[doc(hidden)]
+pub use attachments::shorten_name;
 pub use fetch::Fetcher;
 pub use forward::ForwardError;
 pub(crate) use forward::{forwarded, forwarded_keys};
@@ -196,6 +197,7 @@ pub struct MessengerOptions {
     failover: bool,
     local_store: bool,
     batched_reads: bool,
+    pub(crate) keeps_udtype: bool,
     address: Option<Box<AddressLogin>>,
 }
 
@@ -245,6 +247,15 @@ impl MessengerOptions {
     pub fn local_store(self) -> Self {
         Self {
             local_store: true,
+            ..self
+        }
+    }
+
+    /// Keeps `udtype` in decrypted messages. It is outside the ciphertext, so the server can read and change it.
+    #[must_use]
+    pub fn unauthenticated_udtype(self) -> Self {
+        Self {
+            keeps_udtype: true,
             ..self
         }
     }
