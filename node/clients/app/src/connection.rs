@@ -6,30 +6,31 @@
 mod deliveries;
 mod history;
 mod list_sync;
+pub(crate) mod login;
 mod outbox;
-mod presence;
+pub(crate) mod presence;
+mod profiles;
+pub(crate) mod server;
+mod upload;
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustls_platform_verifier::BuilderVerifierExt as _;
-use tim_client::encryption::e2ee::State as DeviceState;
-use tim_client::encryption::{DeviceStore, Encryption};
+use tim_client::encryption::Encryption;
 use tim_client::messenger::MessengerOptions;
 use tim_client::wire::Encoding;
-use tim_client::{Client, Confirm, Credentials, Events, Options, Server};
+use tim_client::{Client, Credentials, Events, RequestError, Server};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::deliveries::Exchange;
+use crate::complete::Event;
 use crate::state::{Shared, State};
-use crate::store::{Kind, Scope};
-use crate::{Config, ConversationId, Error, Event, ItemState, Result, Status};
+use crate::{Config, ConversationId, Error, ItemState, Options, Result, Status};
 
 pub(crate) const ENCODING: Encoding = Encoding::Thrift;
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -42,6 +43,8 @@ const JOBS_MAX: usize = 16;
 pub(crate) struct Core {
     pub(crate) shared: Arc<Shared>,
     pub(crate) config: Config,
+    pub(crate) options: Options,
+    pub(crate) login_options: MessengerOptions,
     pub(crate) server: Server,
     pub(crate) status: watch::Sender<Status>,
     /// The password or token of this run. It is used while there is no valid device credential.
@@ -62,6 +65,8 @@ pub(crate) struct Link {
     /// Set after the first attempt to sync the list, and after the last missed message.
     is_listed: watch::Sender<bool>,
     is_caught_up: watch::Sender<bool>,
+    /// Signals each batch of events.
+    received: watch::Sender<()>,
     /// Whether friends see the account as online.
     is_foreground: bool,
 }
@@ -74,55 +79,17 @@ enum Job {
     Verify,
     Reload,
     MarkRead,
-}
-
-pub(crate) fn server(config: &Config) -> Result<Server> {
-    let mut server: Server = config.server.parse().map_err(Error::invalid)?;
-    if let Some(authorities) = &config.certificate_authorities {
-        return server.trusting(authorities.as_bytes()).map_err(Error::invalid);
-    }
-    if server
-        .addresses
-        .iter()
-        .any(|address| address.to_string().starts_with("wss:"))
-    {
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let builder =
-            rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let builder = builder
-            .and_then(|builder| builder.with_platform_verifier())
-            .map_err(|error| {
-                Error::invalid(format!(
-                    "cannot use the platform's certificates ({error}); set certificate_authorities"
-                ))
-            })?;
-        server.tls = Some(Arc::new(builder.with_no_client_auth()));
-    }
-    Ok(server)
+    Pins,
 }
 
 fn backoff(failures: u32) -> Duration {
     tim_client::backoff::delay(BACKOFF_MIN, BACKOFF_MAX, failures, rand::random())
 }
 
-/// Returns the device's stored keys, or those of a new device.
-pub(crate) fn device_state(state: &State) -> Result<DeviceState> {
-    if let Some(saved) = state.store.get::<String>(Kind::Device, Scope::default())? {
-        return DeviceState::parse(saved.as_bytes()).map_err(Error::damaged);
-    }
-    let device = DeviceState::new(&format!("{:032x}", rand::random::<u128>()));
-    save_device(state, &device.to_bytes())?;
-    Ok(device)
-}
-
-fn save_device(state: &State, json: &[u8]) -> Result<()> {
-    let json = str::from_utf8(json).map_err(Error::invalid)?;
-    state.store.put(Kind::Device, Scope::default(), 0, &json)
-}
-
 impl Core {
     pub(crate) fn set_status(&self, status: Status) {
         if self.status.send_replace(status.clone()) != status {
+            tracing::info!(?status, "the connection has changed");
             let _ = self.shared.events.send(Event::Status { status });
         }
     }
@@ -149,7 +116,13 @@ impl Core {
             }
             let error = match session {
                 Ok(session) => Box::pin(self.serve(session)).await,
-                Err(Error::Rejected { .. }) => Error::LoginRequired,
+                Err(error)
+                    if matches!(error, Error::Rejected { .. })
+                        || error == Error::invalid(login::OTHER_ACCOUNT) =>
+                {
+                    tracing::warn!(%error, "cannot log in");
+                    Error::LoginRequired
+                }
                 Err(error) => error,
             };
             let reason = error.to_string();
@@ -168,99 +141,6 @@ impl Core {
         }
     }
 
-    async fn reconnect(&self, attempt: usize) -> Result<Session> {
-        let credential = self
-            .shared
-            .with(|state| Ok(state.account.credential.clone()))
-            .await?;
-        let secret = self.secret.lock().clone();
-        if credential.is_some() {
-            match self.connect(Credentials::none(), credential, attempt).await {
-                Err(Error::Rejected { .. }) => {}
-                outcome => return outcome,
-            }
-        }
-        self.connect(secret.ok_or(Error::LoginRequired)?, None, attempt)
-            .await
-    }
-
-    /// Logs in, and brings the store to the server's rewind epoch.
-    pub(crate) async fn connect(
-        &self,
-        secret: Credentials,
-        credential: Option<String>,
-        attempt: usize,
-    ) -> Result<Session> {
-        let needs_credential = credential.is_none() && matches!(secret, Credentials::Password { .. });
-        let mut options = Options::new(self.server.clone(), secret);
-        options
-            .server
-            .addresses
-            .rotate_left(attempt % self.server.addresses.len());
-        options.resource.clone_from(&self.config.device_name);
-        (options.encoding, options.reconnect, options.confirm) = (ENCODING, None, Confirm::ByApplication);
-        // The client's filter would confirm a duplicate whose first copy is not stored yet.
-        options.limits.remembered_max = 0;
-        let messenger = MessengerOptions::default().local_store().batched_reads();
-        let messenger = credential
-            .into_iter()
-            .fold(messenger, MessengerOptions::credential);
-        let (encryption, events) =
-            Box::pin(Encryption::connect(options, messenger, self.device().await?)).await?;
-        let (account, epoch) = (
-            encryption.client().node().to_owned(),
-            encryption.client().rewind_epoch(),
-        );
-        self.shared
-            .write(move |state| log_in(state, account, epoch))
-            .await?;
-        if needs_credential {
-            let credential = match encryption
-                .client()
-                .create_device_credential()
-                .await
-                .map_err(Error::from)
-            {
-                Err(Error::Rejected { .. }) => None,
-                created => Some(created?.token),
-            };
-            let store = |state: &mut State| {
-                state.account.credential = credential;
-                Ok(())
-            };
-            self.shared.write(store).await?;
-        }
-        let link = Link {
-            shared: Arc::clone(&self.shared),
-            encryption,
-            exchanges: Mutex::default(),
-            exchanging: tokio::sync::Mutex::default(),
-            is_listed: watch::Sender::default(),
-            is_caught_up: watch::Sender::default(),
-            is_foreground: !self.is_fetching.load(Ordering::Relaxed),
-        };
-        Ok((Arc::new(link), events))
-    }
-
-    async fn device(&self) -> Result<DeviceStore> {
-        let load = |state: &mut State| {
-            state.logins += 1;
-            Ok((device_state(state)?, state.logins))
-        };
-        let ((device, login), state) = (self.shared.with(load).await?, Arc::downgrade(&self.shared.state));
-        Ok(DeviceStore::with_storage(device, move |json| {
-            let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
-            let state = state.blocking_lock();
-            let current = state
-                .as_ref()
-                .filter(|state| state.logins == login)
-                .ok_or(Error::Closed);
-            current
-                .and_then(|state| save_device(state, json))
-                .map_err(io::Error::other)
-        }))
-    }
-
     /// Returns why the connection has ended.
     async fn serve(&self, (link, events): Session) -> Error {
         *self.link.lock() = Some(Arc::clone(&link));
@@ -271,6 +151,13 @@ impl Core {
         tasks.spawn(Arc::clone(&link).work());
         tasks.spawn(Arc::clone(&link).renew());
         tasks.spawn(Arc::clone(&link).announce_presence());
+        if link.is_foreground {
+            tasks.spawn(Arc::clone(&link).refresh_titles());
+        }
+        if self.fails_over() {
+            tasks.spawn(Arc::clone(&link).store_data_centers(self.server.clone()));
+        }
+        let _ = self.shared.details.send(None);
         tasks.spawn(verify_after_rewind(Arc::clone(&self.shared)));
         let error = loop {
             let is_connecting = *self.status.borrow() == Status::Connecting;
@@ -306,20 +193,6 @@ impl Core {
     }
 }
 
-fn log_in(state: &mut State, account: String, epoch: i64) -> Result<()> {
-    if state.account.id.is_empty() {
-        state.account.id = account;
-    } else if state.account.id != account {
-        return Err(Error::invalid(
-            "this store belongs to another account; use one store per account",
-        ));
-    } else if state.account.rewind_epoch != epoch {
-        state.rewind()?;
-    }
-    state.account.rewind_epoch = epoch;
-    Ok(())
-}
-
 /// The nodes notice a rewind one by one, so lost entries can still be delivered after its announcement.
 async fn verify_after_rewind(shared: Arc<Shared>) -> Result<()> {
     if !shared.with(|state| Ok(state.is_rewind_recent)).await? {
@@ -346,8 +219,60 @@ async fn retry<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F)
 }
 
 impl Link {
+    fn new(shared: Arc<Shared>, encryption: Encryption, is_foreground: bool) -> Self {
+        Self {
+            shared,
+            encryption,
+            exchanges: Mutex::default(),
+            exchanging: tokio::sync::Mutex::default(),
+            is_listed: watch::Sender::default(),
+            is_caught_up: watch::Sender::default(),
+            received: watch::Sender::default(),
+            is_foreground,
+        }
+    }
+
     pub(crate) fn client(&self) -> &Client {
         self.encryption.client()
+    }
+
+    /// Returns whether anything arrives in time after a request. A socket can stay open long after its network has gone.
+    pub(crate) async fn responds(&self, limit: Duration) -> bool {
+        let received = self.received.subscribe();
+        match timeout(limit, self.client().limits()).await {
+            Ok(response) => matches!(response, Ok(_) | Err(RequestError::Rejected(_))),
+            // The response may be waiting behind deliveries.
+            Err(_) => received.has_changed().unwrap_or(false),
+        }
+    }
+
+    /// Ends the connection without waiting for the server.
+    pub(crate) fn abandon(&self) {
+        tokio::spawn(self.client().clone().close());
+        self.exchanges.lock().clear();
+    }
+
+    /// Waits until all messages that the server has now are stored.
+    pub(crate) async fn catch_up_again(&self) -> Result<()> {
+        // The end of an earlier request would count for this one.
+        self.caught_up().await;
+        self.is_caught_up.send_replace(false);
+        self.client().request_offline().await?;
+        self.caught_up().await;
+        Ok(())
+    }
+
+    /// The route is needed when its server is down, so it is stored.
+    async fn store_data_centers(self: Arc<Self>, server: Server) -> Result<()> {
+        let route = || async { Ok(Box::pin(tim_client::route(&server, self.client().node())).await?) };
+        let Ok(found) = retry(route).await else {
+            return Ok(());
+        };
+        let store = move |state: &mut State| {
+            state.account.data_centers = found.iter().map(|found| found.address.to_string()).collect();
+            Ok(())
+        };
+        self.shared.write(store).await
     }
 
     async fn caught_up(&self) {
@@ -418,6 +343,7 @@ impl Link {
             Job::Verify => Box::pin(self.verify(id)).await,
             Job::Reload => Box::pin(self.reload(id)).await,
             Job::MarkRead => self.mark_read(id).await,
+            Job::Pins => Box::pin(self.load_pins(id)).await,
         }
     }
 }
@@ -425,13 +351,10 @@ impl Link {
 fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
     let mut jobs = Vec::new();
     for (id, live) in &state.live {
-        let has_gaps = state
-            .local
-            .get(id)
-            .is_none_or(|local| !local.timeline.gaps.is_empty());
-        if let Some(count) = live.window().filter(|_| has_gaps)
-            && state.window(id, count)?.gap_end.is_some()
-        {
+        if live.are_pins_stale && live.pins.is_some() && live.spans().next().is_some() {
+            jobs.push((id.clone(), Job::Pins));
+        }
+        if state.shown_gap(id)?.is_some() {
             jobs.push((id.clone(), Job::Verify));
         }
     }

@@ -1,13 +1,16 @@
 //! Converts the protocol's structs into records.
 
+use std::collections::{BTreeMap, HashMap};
+
 use tim_client::encryption::Protection as Mark;
 use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
-use tim_client::wire::complete::{TimConversation, contact, message as keys};
+use tim_client::wire::complete::{TimConversation, TimHistoryItem, contact, message as keys};
 use tim_client::wire::structs::operation;
 
+use crate::complete::{Conversation, Item};
 use crate::timeline_state::{Input, Message, Page, reaction_of};
-use crate::{Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, Result};
+use crate::{Attachment, Contact, ConversationId, Error, Protection, Reaction, Result};
 
 const PREVIEW_BYTES_MAX: usize = 256;
 
@@ -65,8 +68,24 @@ pub(crate) fn item(message: &TimMessage) -> Item {
         },
         is_forwarded: key(keys::FORWARDED).is_some(),
         is_incomplete: key(keys::INCOMPLETE).is_some(),
+        data: message
+            .data_binary
+            .as_deref()
+            .filter(|data| !data.is_empty())
+            .map(<[u8]>::to_vec),
+        udtype: message.udtype,
+        extend: app_keys(message.extend.as_ref()),
         ..Item::default()
     }
+}
+
+pub(crate) fn is_reserved(key: &str) -> bool {
+    key.starts_with("tim.") || key == keys::KEY_EPOCH
+}
+
+pub(crate) fn app_keys(extend: Option<&BTreeMap<String, String>>) -> HashMap<String, String> {
+    let entries = extend.cloned().into_iter().flatten();
+    entries.filter(|(key, _)| !is_reserved(key)).collect()
 }
 
 pub(crate) fn message(message: &TimMessage) -> Option<Message> {
@@ -92,21 +111,23 @@ pub(crate) fn input(delivery: &TimMessage, me: &str) -> Option<(Chat, Input)> {
     Some((chat, input))
 }
 
-pub(crate) fn page(page: HistoryPage, before: Option<i64>) -> Page {
-    let messages = page.messages.into_iter().filter_map(|entry| {
-        let mut message = message(&entry.message)?;
-        let reactions = entry.reactions.into_iter().flatten().map(|reaction| Reaction {
-            account: reaction.account,
-            text: reaction.text,
-            timestamp: reaction.timestamp,
-        });
-        (message.item.edited_at, message.item.reactions) = (entry.edited_at, reactions.collect());
-        message
-            .item
-            .reactions
-            .sort_by(|one, other| one.account.cmp(&other.account));
-        Some(message)
+pub(crate) fn history_item(entry: TimHistoryItem) -> Option<Message> {
+    let mut message = message(&entry.message)?;
+    let reactions = entry.reactions.into_iter().flatten().map(|reaction| Reaction {
+        account: reaction.account,
+        text: reaction.text,
+        timestamp: reaction.timestamp,
     });
+    (message.item.edited_at, message.item.reactions) = (entry.edited_at, reactions.collect());
+    message
+        .item
+        .reactions
+        .sort_by(|one, other| one.account.cmp(&other.account));
+    Some(message)
+}
+
+pub(crate) fn page(page: HistoryPage, before: Option<i64>) -> Page {
+    let messages = page.messages.into_iter().filter_map(history_item);
     Page {
         before,
         after: None,
@@ -120,6 +141,7 @@ pub(crate) fn preview(mut item: Item) -> Item {
         text.truncate(text.floor_char_boundary(PREVIEW_BYTES_MAX));
     }
     item.reactions.clear();
+    item.data = None;
     item
 }
 
@@ -164,6 +186,11 @@ pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conve
         is_invited: entry.invited == Some(true),
         is_pinned: entry.pinned,
         is_muted: entry.muted,
+        is_closed: entry.closed == Some(true),
+        is_announcement: entry.announcement == Some(true),
+        is_history_hidden: entry.history_hidden == Some(true),
+        muted_until: entry.muted_until,
+        invited_by: entry.invited_by.clone(),
         is_encrypted,
         ..Conversation::default()
     }

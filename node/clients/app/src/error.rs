@@ -2,7 +2,7 @@
 
 use rusqlite::ErrorCode as Sqlite;
 use tim_client::encryption::{self, e2ee};
-use tim_client::messenger::TransferError;
+use tim_client::messenger::{ForwardError, TransferError};
 use tim_client::wire::ErrorCode;
 use tim_client::{AccountError, Advice, ConnectError, Rejection, RequestError, SendError};
 
@@ -99,6 +99,18 @@ impl Error {
         )
     }
 
+    /// Returns the name of the cause of a failed item.
+    pub(crate) fn failure_code(&self) -> &str {
+        match self {
+            Self::Rejected { reason, .. } if reason.starts_with("TIM-") => {
+                reason.split([' ', ':']).next().unwrap_or(reason)
+            }
+            Self::Encryption { code, .. } => code,
+            Self::File { .. } => "fileLost",
+            _ => "other",
+        }
+    }
+
     pub(crate) fn is_rejection(&self, codes: &[ErrorCode]) -> bool {
         matches!(self, Self::Rejected { code, .. } if codes.iter().any(|known| known.number() == *code))
     }
@@ -160,11 +172,23 @@ impl From<TransferError> for Error {
         match error {
             TransferError::Request(error) => error.into(),
             TransferError::Io(error) => error.into(),
-            TransferError::Rejected { status, info } if status < 500 && status != 408 => Self::Rejected {
-                code: status.into(),
-                reason: info,
-            },
+            TransferError::Rejected { status, info } if !matches!(status, 408 | 409 | 429 | 500..) => {
+                Self::Rejected {
+                    code: status.into(),
+                    reason: info,
+                }
+            }
             error => Self::unavailable(error),
+        }
+    }
+}
+
+impl From<ForwardError> for Error {
+    fn from(error: ForwardError) -> Self {
+        match error {
+            ForwardError::Request(error) => error.into(),
+            ForwardError::Send(error) => error.into(),
+            error => Self::invalid(error),
         }
     }
 }

@@ -26,6 +26,8 @@
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 
 mod calls;
+mod compat;
+pub mod complete;
 mod connection;
 mod convert;
 mod diff;
@@ -33,7 +35,10 @@ mod error;
 #[cfg(feature = "uniffi")]
 mod foreign_error;
 mod list;
+mod logging;
+mod media;
 mod messenger;
+mod options;
 mod peek;
 mod records;
 mod sending;
@@ -43,18 +48,32 @@ mod timeline;
 mod timeline_state;
 pub mod transcript;
 
+pub use async_trait::async_trait;
 pub use calls::{
     Call, CallEnd, CallEvent, CallOutcome, CallPhase, CallRecord, CallSignal, Calls, IceConfiguration,
     IceServer,
 };
+pub use compat::{
+    Conversation, Event, Item, ListChange, Outgoing, Profile, TimelineChange, TimelineDetails,
+    TimelineSnapshot, peek,
+};
 pub use error::{Error, Result};
 pub use list::ConversationList;
+pub use logging::{LogLevel, Logger, set_logger};
+pub use media::Thumbnail;
+pub use messenger::account::{Logout, ServerInfo};
+pub use messenger::contacts::ProfileChange;
+pub use messenger::events::StoredEvent;
+pub use messenger::network::{Hosting, JoinMode, Network};
+pub use messenger::reports::{Report, ReportReason};
+pub use messenger::rooms::{Invitation, LinkPreview, Room, RoomChange, RoomLink};
+pub use messenger::search::Found;
 pub use messenger::{Messenger, generate_recovery_key, generate_store_key, repair_store};
-pub use peek::peek;
+pub use options::{Options, Standby, TokenError, TokenProvider};
+pub use peek::peek_with;
 pub use records::{
-    Attachment, Config, Contact, Conversation, ConversationId, Device, EncryptionStatus, Event, Identity,
-    Item, ItemState, ListChange, Outgoing, OutgoingFile, Profile, Protection, Reaction, Receipt, Repair,
-    Status, TimelineChange, TimelineDetails, TimelineSnapshot, Trust,
+    Attachment, Config, Contact, ConversationId, Device, EncryptionStatus, Identity, ItemState, OutgoingFile,
+    Protection, Reaction, Receipt, Repair, Status, Trust,
 };
 pub use timeline::{StreamWriter, Timeline};
 

@@ -1,28 +1,36 @@
 //! The entry point: one account's store and connection.
 
-mod contacts;
+pub(crate) mod account;
+pub(crate) mod contacts;
+pub(crate) mod events;
 mod keys;
+pub(crate) mod network;
+pub(crate) mod reports;
+pub(crate) mod rooms;
+pub(crate) mod search;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tim_client::Credentials;
 use tim_client::wire::Token;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, broadcast, watch};
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::keys::generate_recovery_key;
-use crate::connection::{self, Core, ENCODING, Session};
+use crate::complete::Event;
+use crate::connection::{Core, ENCODING, Link, Session, login, server};
 use crate::state::{Shared, State};
 use crate::store::{self, KEY_BYTES};
-use crate::{Config, ConversationId, ConversationList, Error, Event, Repair, Result, Status, Timeline};
+use crate::{Config, ConversationId, ConversationList, Error, Options, Repair, Result, Status, Timeline};
 
 /// The time limit for saving the encryption keys on the server before a disconnect.
 const KEY_SYNC_MAX: Duration = Duration::from_secs(2);
+/// An open connection that stays silent for this long after a request is replaced.
+const PROBE_MAX: Duration = Duration::from_secs(3);
 
 /// Returns a random key for [`Config::store_key`].
 #[must_use]
@@ -47,7 +55,11 @@ pub struct Messenger {
     /// The task that keeps the connection, if there is one. The lock orders logins, suspensions and fetches.
     task: Arc<Mutex<JoinSet<()>>>,
     events: Mutex<broadcast::Receiver<Event>>,
+    details: Mutex<broadcast::Receiver<Option<ConversationId>>>,
+    /// The position of the last stored event that this messenger has returned.
+    event_position: Mutex<i64>,
     is_closed: watch::Sender<bool>,
+    is_erased: AtomicBool,
     /// Another language drops its objects outside the runtime.
     runtime: tokio::runtime::Handle,
 }
@@ -57,34 +69,23 @@ impl Messenger {
     /// Opens or creates the store without waiting for the network. If it holds a login, it connects in the background.
     #[cfg_attr(feature = "uniffi", uniffi::constructor)]
     pub async fn open(config: Config) -> Result<Arc<Self>> {
-        let open = move || {
-            let server = connection::server(&config)?;
-            let state = State::open(Path::new(&config.store_path), &config.store_key)?;
-            Ok::<_, Error>((config, server, state))
+        Self::open_with(config, Options::default()).await
+    }
+
+    /// Like [`Self::open`], with options. With a token provider, it always connects.
+    #[cfg_attr(feature = "uniffi", uniffi::constructor)]
+    pub async fn open_with(config: Config, options: Options) -> Result<Arc<Self>> {
+        let messenger = Self::load(config, options).await?;
+        let has_login = |State { account, options, .. }: &mut State| {
+            let is_current = account
+                .credential_expires_at
+                .is_none_or(|end| end > crate::timeline::now());
+            Ok((account.credential.is_some() && is_current) || options.token_provider.is_some())
         };
-        let (config, server, state) = spawn_blocking(open).await??;
-        let has_login = state.account.credential.is_some();
-        let core = Arc::new(Core {
-            shared: Arc::new(Shared::new(state)),
-            config,
-            server,
-            status: watch::Sender::new(Status::LoginRequired),
-            secret: None.into(),
-            link: None.into(),
-            is_fetching: false.into(),
-        });
-        let (events, mut task) = (core.shared.events.subscribe().into(), JoinSet::new());
-        if has_login {
-            start(&core, &mut task, None);
+        if messenger.core.shared.with(has_login).await? {
+            start(&messenger.core, &mut *messenger.task.lock().await, None);
         }
-        let (task, is_closed) = (Arc::new(task.into()), watch::Sender::new(false));
-        Ok(Arc::new(Self {
-            core,
-            task,
-            events,
-            is_closed,
-            runtime: tokio::runtime::Handle::current(),
-        }))
+        Ok(Arc::new(messenger))
     }
 
     /// Creates an account, and logs in. A server with open registration needs no invitation code.
@@ -112,41 +113,11 @@ impl Messenger {
     }
 
     /// Logs in with a JWT, a login token or a bot's credential. It is not stored, so call this in each run.
+    ///
+    /// If the server is unreachable, the messenger is `Offline` and keeps trying. The call then fails only for a new store.
     pub async fn login_with_token(&self, token: String) -> Result<()> {
         let (token, name, domain) = (Token::Text(token), None, None);
         self.log_in(Credentials::Token { token, name, domain }).await
-    }
-
-    /// Removes this device from the account if there is a connection, closes the messenger and deletes the store.
-    /// It fails if messages are unsent, unless `discard_unsent` is set.
-    pub async fn logout(&self, discard_unsent: bool) -> Result<()> {
-        let load = |state: &mut State| {
-            let has_unsent = state
-                .local
-                .values()
-                .any(|local| !local.timeline.unsent.is_empty());
-            Ok((
-                has_unsent,
-                connection::device_state(state)?.device_id().to_owned(),
-            ))
-        };
-        let (has_unsent, device) = self.core.shared.with(load).await?;
-        if has_unsent && !discard_unsent {
-            return Err(Error::invalid(
-                "there are unsent messages; wait for them, or set discard_unsent",
-            ));
-        }
-        if let Ok(link) = self.core.link() {
-            // The server may end the session before it responds.
-            let _ = link.client().remove_device(&device).await;
-        }
-        self.close().await;
-        let path = &self.core.config.store_path;
-        tokio::fs::remove_file(path).await?;
-        for suffix in ["-journal", ".damaged", ".lock"] {
-            let _ = tokio::fs::remove_file(format!("{path}{suffix}")).await;
-        }
-        Ok(())
     }
 
     /// Returns the ID of the store's account, once it has logged in.
@@ -165,15 +136,18 @@ impl Messenger {
         self.core.status.borrow().clone()
     }
 
-    /// Waits for the next event since the messenger was opened. It is cancel safe.
-    pub async fn next_event(&self) -> Result<Event> {
-        let (mut events, mut is_closed) = (self.events.lock().await, self.is_closed.subscribe());
-        tokio::select! {
-            event = events.recv() => match event {
-                Err(RecvError::Lagged(_)) => Ok(Event::Overflow),
-                event => event.map_err(|_| Error::Closed),
-            },
-            _ = is_closed.wait_for(|is_closed| *is_closed) => Err(Error::Closed),
+    /// Waits until the server has accepted or refused the login, which `open` does not. It fails with `Unavailable` at the limit.
+    pub async fn is_logged_in(&self, timeout_millis: u32) -> Result<bool> {
+        let mut status = self.core.status.subscribe();
+        let is_known = |status: &Status| *status == Status::LoginRequired || self.core.link.lock().is_some();
+        match timeout(
+            Duration::from_millis(timeout_millis.into()),
+            status.wait_for(is_known),
+        )
+        .await
+        {
+            Ok(Ok(status)) => Ok(*status != Status::LoginRequired),
+            _ => Err(Error::unavailable("the login has no response yet")),
         }
     }
 
@@ -206,21 +180,21 @@ impl Messenger {
     }
 
     /// Disconnects, so that the server sends push notifications. Call it when the app enters the background.
+    ///
+    /// It also releases the store's lock, so that iOS does not end the app, and another process can open the store. While that
+    /// has it, this messenger's writes fail with `StoreInUse`, and `resume` waits.
     pub async fn suspend(&self) {
         let mut task = self.task.lock().await;
         if let Ok(link) = self.core.link() {
             let _ = timeout(KEY_SYNC_MAX, link.sync_keys()).await;
         }
-        stop(&self.core, &mut task).await;
+        suspend(&self.core, &mut task).await;
     }
 
-    /// Connects at once, unless there is a connection. Call it in the foreground, and when the network returns.
+    /// Connects at once, unless a connection responds within 3 s. Call it in the foreground, and when the network returns.
     pub async fn resume(&self) {
         let mut task = self.task.lock().await;
-        if self.core.link().is_err() {
-            stop(&self.core, &mut task).await;
-            start(&self.core, &mut task, None);
-        }
+        revive(&self.core, &mut task, PROBE_MAX).await;
     }
 
     /// Stores the missed messages after a push, and returns whether that has finished within the time limit.
@@ -230,29 +204,17 @@ impl Messenger {
         let (core, task) = (Arc::clone(&self.core), Arc::clone(&self.task));
         // In a task, so that a cancelled call leaves no connection behind.
         let fetch = tokio::spawn(async move {
-            let (mut task, mut status) = (task.lock().await, core.status.subscribe());
+            let (mut task, limit) = (task.lock().await, Duration::from_millis(timeout_millis.into()));
+            let deadline = Instant::now() + limit;
             let was_suspended = task.is_empty();
             core.is_fetching.store(was_suspended, Ordering::Relaxed);
-            if core.link().is_err() {
-                stop(&core, &mut task).await;
-                start(&core, &mut task, None);
-            }
-            let is_over = |status: &Status| matches!(status, Status::Online | Status::LoginRequired);
-            let _ = timeout(
-                Duration::from_millis(timeout_millis.into()),
-                status.wait_for(is_over),
-            )
-            .await
-            .is_ok();
-            let reached = status.borrow().clone();
+            let kept = revive(&core, &mut task, limit / 2).await;
+            let fetched = timeout_at(deadline, fetched(&core, kept)).await;
             if was_suspended {
-                stop(&core, &mut task).await;
+                suspend(&core, &mut task).await;
             }
             core.is_fetching.store(false, Ordering::Relaxed);
-            match reached {
-                Status::LoginRequired => Err(Error::LoginRequired),
-                reached => Ok(reached == Status::Online),
-            }
+            fetched.map_or(Ok(false), |fetched| fetched.map(|()| true))
         });
         fetch.await?
     }
@@ -281,10 +243,54 @@ impl Messenger {
 }
 
 impl Messenger {
+    /// Opens the store, and does not connect.
+    async fn load(config: Config, options: Options) -> Result<Self> {
+        let open = move || {
+            let (server, login_options) = (
+                server::at(&config.server, &config)?,
+                login::options(&config, &options)?,
+            );
+            let mut state = State::open(Path::new(&config.store_path), &config.store_key)?;
+            state.options = options.clone();
+            Ok::<_, Error>(Core {
+                shared: Arc::new(Shared::new(state)),
+                config,
+                options,
+                login_options,
+                server,
+                status: watch::Sender::new(Status::LoginRequired),
+                secret: None.into(),
+                link: None.into(),
+                is_fetching: false.into(),
+            })
+        };
+        let core = Arc::new(spawn_blocking(open).await??);
+        Ok(Self {
+            events: core.shared.events.subscribe().into(),
+            details: core.shared.details.subscribe().into(),
+            event_position: Mutex::default(),
+            core,
+            task: Arc::default(),
+            is_closed: watch::Sender::new(false),
+            is_erased: false.into(),
+            runtime: tokio::runtime::Handle::current(),
+        })
+    }
+
     async fn log_in(&self, secret: Credentials) -> Result<()> {
         let mut task = self.task.lock().await;
         stop(&self.core, &mut task).await;
         let session = Box::pin(self.core.connect(secret.clone(), None, 0)).await;
+        // These logins have no stored credential to start from.
+        let is_per_run = matches!(secret, Credentials::Token { .. }) || self.core.options.address.is_some();
+        if let (Err(error @ Error::Unavailable { .. }), true) = (&session, is_per_run) {
+            *self.core.secret.lock() = Some(secret);
+            self.core.set_status(Status::Offline {
+                reason: error.to_string(),
+            });
+            task.spawn(Arc::clone(&self.core).run(None));
+            return self.account().await?.map(drop).ok_or_else(|| error.clone());
+        }
         if session.is_ok() {
             *self.core.secret.lock() = Some(secret);
         }
@@ -323,5 +329,50 @@ async fn stop(core: &Core, task: &mut JoinSet<()>) {
     core.disconnect().await;
     if *core.status.borrow() != Status::LoginRequired {
         core.set_status(Status::Suspended);
+    }
+}
+
+async fn suspend(core: &Core, task: &mut JoinSet<()>) {
+    stop(core, task).await;
+    let unlock = |state: &mut State| {
+        state.store.unlock();
+        Ok(())
+    };
+    let _ = core.shared.with(unlock).await;
+}
+
+/// Returns the connection if it responds in time, and otherwise starts a new one.
+async fn revive(core: &Arc<Core>, task: &mut JoinSet<()>, limit: Duration) -> Option<Arc<Link>> {
+    if let Ok(link) = core.link()
+        && link.responds(limit.min(PROBE_MAX)).await
+    {
+        return Some(link);
+    }
+    task.shutdown().await;
+    if let Some(link) = core.link.lock().take() {
+        link.abandon();
+    }
+    core.disconnect().await;
+    start(core, task, None);
+    None
+}
+
+/// Waits until the missed messages are stored. A connection that was `kept` has requested them too early.
+async fn fetched(core: &Core, kept: Option<Arc<Link>>) -> Result<()> {
+    let mut status = core.status.subscribe();
+    if let Some(kept) = kept {
+        let is_replaced = |status: &Status| match &*core.link.lock() {
+            Some(link) => !Arc::ptr_eq(link, &kept),
+            None => *status != Status::Online,
+        };
+        tokio::select! {
+            Ok(()) = kept.catch_up_again() => return Ok(()),
+            _ = status.wait_for(is_replaced) => {}
+        }
+    }
+    let is_over = |status: &Status| matches!(status, Status::Online | Status::LoginRequired);
+    match status.wait_for(is_over).await.as_deref() {
+        Ok(Status::Online) => Ok(()),
+        _ => Err(Error::LoginRequired),
     }
 }

@@ -5,9 +5,11 @@ use std::path::Path;
 use tim_client::messenger::{Chat, Fetcher};
 use tokio::task::spawn_blocking;
 
+use crate::complete::Conversation;
+use crate::connection::{login, server};
 use crate::state::State;
 use crate::store::{Kind, Scope, Store};
-use crate::{Config, Conversation, ConversationId, Error, Result, connection, convert};
+use crate::{Config, ConversationId, Error, Options, Result, convert};
 
 /// The number of recent conversations that are checked, beside the pinned ones.
 const CONVERSATIONS_MAX: u32 = 10;
@@ -15,32 +17,42 @@ const CONVERSATIONS_MAX: u32 = 10;
 /// Returns the recent conversations whose newest message is unread and not stored yet, with decrypted previews.
 ///
 /// It is meant for a notification extension: it changes nothing, and works while a [`Messenger`](crate::Messenger) has the
-/// store open. After any error, show a generic notification.
+/// store open. After any error, show a generic notification. Without a stored credential, it uses the token provider.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
-pub async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
+pub async fn peek_with(config: Config, options: Options, timeout_millis: u32) -> Result<Vec<Conversation>> {
     let limit = std::time::Duration::from_millis(timeout_millis.into());
-    let peeked = tokio::time::timeout(limit, Box::pin(unread(config))).await;
+    let peeked = tokio::time::timeout(limit, Box::pin(unread(config, options))).await;
     peeked.map_err(Error::unavailable)?
 }
 
-async fn unread(config: Config) -> Result<Vec<Conversation>> {
+/// `peek_with` with the default options.
+#[cfg(feature = "uniffi")]
+#[uniffi::export(async_runtime = "tokio")]
+async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
+    peek_with(config, Options::default(), timeout_millis).await
+}
+
+async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
     let load = move || {
         let state = State::load(Store::open_read_only(
             Path::new(&config.store_path),
             &config.store_key,
         )?)?;
         let keys: Option<String> = state.store.get(Kind::Device, Scope::default())?;
-        let (credential, keys) = state
-            .account
-            .credential
-            .clone()
-            .zip(keys)
+        let keys = keys
+            .filter(|_| !state.account.id.is_empty())
             .ok_or(Error::LoginRequired)?;
-        let device = connection::device_state(&state)?;
-        let fetcher = Fetcher::with_credential(connection::server(&config)?, device.device_id(), &credential);
-        Ok::<_, Error>((fetcher, state.account.id, keys, state.local))
+        let (device, server) = (login::device_state(&state)?, server::at(&config.server, &config)?);
+        Ok::<_, Error>((server, device, state.account, keys, state.local))
     };
-    let (fetcher, account, keys, mut local) = spawn_blocking(load).await??;
+    let (mut server, device, account, keys, mut local) = spawn_blocking(load).await??;
+    if options.failover {
+        server::add_data_centers(&mut server, &account.data_centers);
+    }
+    let fetcher = match &account.credential {
+        Some(credential) => Fetcher::with_credential(server, device.device_id(), credential),
+        None => Fetcher::new(server, &options.new_token().await?),
+    };
     let mut unread = Vec::new();
     for entry in Box::pin(fetcher.conversations(CONVERSATIONS_MAX)).await? {
         let Some(chat) = Chat::of_item(&entry).filter(|_| entry.unread > 0) else {
@@ -63,7 +75,7 @@ async fn unread(config: Config) -> Result<Vec<Conversation>> {
         if conversation.is_encrypted || stored.is_encrypted {
             let page = Box::pin(fetcher.history_page(&chat, None, 1)).await?;
             let decrypted =
-                Box::pin(fetcher.decrypt(&account, keys.as_bytes(), &chat, page.messages)).await?;
+                Box::pin(fetcher.decrypt(&account.id, keys.as_bytes(), &chat, page.messages)).await?;
             conversation.preview = decrypted
                 .first()
                 .map(|entry| convert::preview(convert::item(&entry.message)));

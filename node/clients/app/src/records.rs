@@ -6,8 +6,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::CallRecord;
-
 /// The settings of a [`Messenger`](crate::Messenger).
 #[derive(Clone)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
@@ -78,44 +76,6 @@ pub enum Status {
     Suspended,
 }
 
-/// A notification for the whole app. Events are not stored.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant, reason = "generated bindings cannot hold a Box")]
-#[allow(clippy::exhaustive_enums, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
-pub enum Event {
-    /// The connection's state has changed.
-    Status {
-        /// The new state.
-        status: Status,
-    },
-    /// Another account's message was delivered and stored.
-    Message {
-        /// Its conversation.
-        conversation: ConversationId,
-        /// The message.
-        item: Item,
-    },
-    /// An account has sent a friend request.
-    FriendRequest {
-        /// The account.
-        account: String,
-    },
-    /// A queued message, edit, reaction or revocation has failed. A message or edit stays in its timeline.
-    SendFailed {
-        /// Its conversation.
-        conversation: ConversationId,
-        /// Its ID.
-        id: i64,
-        /// The cause.
-        reason: String,
-    },
-    /// The server may have lost recent messages. The list and the timelines are loaded again.
-    Rewind,
-    /// Events were dropped, because more than 1,024 were waiting.
-    Overflow,
-}
-
 /// The name of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
@@ -154,74 +114,6 @@ pub enum Contact {
     Blocked,
     /// The account's conversation with itself.
     Own,
-}
-
-/// An entry of the conversation list.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct Conversation {
-    /// Its name.
-    pub id: ConversationId,
-    /// The room's topic or the account's display name. Empty if there is none.
-    pub title: String,
-    /// The time of the latest activity.
-    pub timestamp: i64,
-    /// The newest message, with the start of its text.
-    pub preview: Option<Item>,
-    /// The number of unread messages, at most 100.
-    pub unread: u32,
-    /// How many of them mention this account.
-    pub mentions: u32,
-    /// The newest message that this account has read, or 0.
-    pub read_mid: i64,
-    /// The relationship with the other account.
-    pub contact: Contact,
-    /// The room's number of members.
-    pub members: u32,
-    /// Whether this account is the room's founder or a manager.
-    pub is_moderator: bool,
-    /// Whether this account is invited to the room, and has not answered.
-    pub is_invited: bool,
-    /// Whether it stays at the top of the list.
-    pub is_pinned: bool,
-    /// Whether its notifications are off.
-    pub is_muted: bool,
-    /// Whether it is end-to-end encrypted.
-    pub is_encrypted: bool,
-    /// The saved draft, or an empty text.
-    #[serde(skip)]
-    pub draft: String,
-    /// The number of queued and failed messages and changes.
-    #[serde(skip)]
-    pub unsent: u32,
-}
-
-/// A change to the conversation list. Apply changes in order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
-pub enum ListChange {
-    /// Insert an entry.
-    Insert {
-        /// Its position.
-        index: u32,
-        /// The entry.
-        conversation: Conversation,
-    },
-    /// Replace an entry.
-    Update {
-        /// Its position.
-        index: u32,
-        /// The entry.
-        conversation: Conversation,
-    },
-    /// Remove an entry.
-    Remove {
-        /// Its position.
-        index: u32,
-    },
 }
 
 /// The state of a timeline's item.
@@ -266,50 +158,6 @@ pub enum Protection {
     },
 }
 
-/// A message in a timeline. `sender` and `id` identify it in all its states.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct Item {
-    /// The sender's account ID.
-    pub sender: String,
-    /// Whether the server has marked the sender as a bot. A growing item lacks the mark.
-    pub is_bot: bool,
-    /// The ID that the sender has chosen.
-    pub id: i64,
-    /// Its number in the conversation, once the server has stored it.
-    pub mid: Option<i64>,
-    /// Its state.
-    pub state: ItemState,
-    /// When it was stored or queued.
-    pub timestamp: i64,
-    /// Its latest text.
-    pub text: Option<String>,
-    /// The `mid` of the quoted message.
-    pub reply_to: Option<i64>,
-    /// The mentioned account IDs, or `*` for everyone.
-    pub mentions: Vec<String>,
-    /// Its file.
-    pub attachment: Option<Attachment>,
-    /// Set if it stands for a call. Its text is then an English summary.
-    pub call: Option<CallRecord>,
-    /// The time of the latest edit.
-    pub edited_at: Option<i64>,
-    /// At most one per account.
-    pub reactions: Vec<Reaction>,
-    /// How it was protected.
-    pub protection: Protection,
-    /// Whether it was copied from another conversation.
-    pub is_forwarded: bool,
-    /// Whether the writer of a streamed message stopped early.
-    pub is_incomplete: bool,
-    /// In a failed edit: the `mid` of its message.
-    pub edit_of: Option<i64>,
-    /// In the system conversation: the room that the sender wants to join.
-    pub join_request: Option<String>,
-}
-
 /// A message's file. Its name and type come from the sender, so do not trust them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
@@ -347,94 +195,7 @@ pub struct Receipt {
     pub mid: i64,
 }
 
-/// The state of a timeline apart from its items.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct TimelineDetails {
-    /// The accounts that are typing.
-    pub typing: Vec<String>,
-    /// The other accounts' read positions.
-    pub receipts: Vec<Receipt>,
-    /// Whether `load_older` may find more messages.
-    pub has_older: bool,
-    /// Whether the items have been compared with the server's history since the last login.
-    pub is_synced: bool,
-}
-
-/// The content of a timeline.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct TimelineSnapshot {
-    /// Oldest first.
-    pub items: Vec<Item>,
-    /// The rest.
-    pub details: TimelineDetails,
-}
-
-/// A change to a timeline. Apply changes in order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
-pub enum TimelineChange {
-    /// Insert an item.
-    Insert {
-        /// Its position.
-        index: u32,
-        /// The item.
-        item: Item,
-    },
-    /// Replace an item.
-    Update {
-        /// Its position.
-        index: u32,
-        /// The item.
-        item: Item,
-    },
-    /// Remove an item.
-    Remove {
-        /// Its position.
-        index: u32,
-    },
-    /// Replace the details.
-    Details {
-        /// The new details.
-        details: TimelineDetails,
-    },
-}
-
-/// A message to send.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct Outgoing {
-    /// The text, which may be empty beside a file.
-    #[cfg_attr(feature = "uniffi", uniffi(default = ""))]
-    pub text: String,
-    /// The `mid` of the quoted message.
-    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
-    pub reply_to: Option<i64>,
-    /// Up to 50 account IDs, or `*` for everyone.
-    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
-    pub mentions: Vec<String>,
-    /// A file to upload.
-    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
-    pub file: Option<OutgoingFile>,
-}
-
-impl Outgoing {
-    /// Returns a message that has only a text.
-    #[must_use]
-    pub fn text(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            ..Self::default()
-        }
-    }
-}
-
-/// A file to send. It is not copied, so keep it until the message is sent.
+/// A file to send. The outbox takes a copy of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
@@ -443,20 +204,6 @@ pub struct OutgoingFile {
     pub path: String,
     /// Its media type, such as `image/png`.
     pub media_type: String,
-}
-
-/// An account's public details.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct Profile {
-    /// The account's ID.
-    pub account: String,
-    /// Its display name, which may be empty.
-    pub name: String,
-    /// Whether it is a bot.
-    pub is_bot: bool,
 }
 
 /// Whether this device can use end-to-end encryption.

@@ -8,8 +8,9 @@ use tim_client::wire::extension::message as keys;
 use tim_client::wire::structs::operation;
 use tim_client::{Client, SendError, Sent};
 
+use crate::complete::Item;
 use crate::timeline_state::{Action, Unsent};
-use crate::{Item, ItemState, Protection};
+use crate::{ItemState, Protection, convert};
 
 /// Sends an entry without encryption, and returns it as the server has stored it.
 pub(crate) async fn send_plain(
@@ -18,9 +19,9 @@ pub(crate) async fn send_plain(
     unsent: &Unsent,
     upload: Option<String>,
 ) -> Result<Item, SendError> {
-    let (mut extend, item) = (BTreeMap::new(), &unsent.item);
+    let (mut extend, item) = (app_keys(&unsent.item), &unsent.item);
     if unsent.action == Action::Message {
-        extend = mentions(item);
+        extend.extend(mentions(item));
         extend.extend(
             item.reply_to
                 .map(|mid| (keys::REPLY_TO.to_owned(), mid.to_string())),
@@ -31,6 +32,8 @@ pub(crate) async fn send_plain(
         id: Some(item.id),
         mid: unsent.action.target(),
         data_string: item.text.clone(),
+        data_binary: item.data.clone().map(Into::into),
+        udtype: item.udtype,
         extend: Some(extend).filter(|extend| !extend.is_empty()),
         ..chat.message(match unsent.action {
             Action::Message => operation::NORMAL,
@@ -43,7 +46,8 @@ pub(crate) async fn send_plain(
     let mut item = stored(unsent, sent, Protection::Plain);
     // A send hook may have replaced the content.
     if echo.data_string.is_some() || echo.data_binary.is_some() {
-        item.text = echo.data_string;
+        let new = convert::item(&echo);
+        (item.text, item.data, item.extend) = (new.text, new.data, new.extend);
     }
     Ok(item)
 }
@@ -59,6 +63,10 @@ pub(crate) fn stored(unsent: &Unsent, sent: Sent, protection: Protection) -> Ite
         edit_of: None,
         ..unsent.item.clone()
     }
+}
+
+pub(crate) fn app_keys(item: &Item) -> BTreeMap<String, String> {
+    item.extend.clone().into_iter().collect()
 }
 
 pub(crate) fn mentions(item: &Item) -> BTreeMap<String, String> {

@@ -1,22 +1,26 @@
 //! The state that all handles and tasks share. It changes only in transactions, which reach the store or leave no trace.
 
+pub(crate) mod events;
+mod shared;
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicU8;
 use std::sync::{Arc, Weak};
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Mutex, Notify, broadcast, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use crate::calls::CallInbox;
+pub(crate) use self::shared::Shared;
+use crate::complete::{Conversation, Event, Item};
+use crate::store::files::LocalFile;
 use crate::store::{Kind, Scope, Store, StoredMessages};
 use crate::timeline_state::{Action, END, Input, Message, Messages as _, TimelineState, Unsent};
-use crate::{Conversation, ConversationId, Error, Event, Item, ItemState, Protection, Result, convert};
+use crate::{ConversationId, ItemState, Options, Protection, Result, convert, media};
 
-const EVENTS_MAX: usize = 1024;
 /// The server's limit for `unread`.
-const UNREAD_MAX: u32 = 100;
+pub(crate) const UNREAD_MAX: u32 = 100;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -24,6 +28,13 @@ pub(crate) struct Account {
     /// Empty until the first login.
     pub(crate) id: String,
     pub(crate) credential: Option<String>,
+    pub(crate) credential_expires_at: Option<i64>,
+    /// The login name, for a new credential after a change of the password.
+    pub(crate) name: Option<String>,
+    /// The URLs of the deployment's data centres.
+    pub(crate) data_centers: Vec<String>,
+    /// The position of the newest stored event.
+    pub(crate) last_event: i64,
     pub(crate) rewind_epoch: i64,
     /// The provider and the address.
     pub(crate) push: Option<(String, String)>,
@@ -48,22 +59,61 @@ pub(crate) struct Listed {
     pub(crate) unsent_read_mid: Option<i64>,
 }
 
+/// The details of a conversation that the server cannot replace.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Notes {
+    pub(crate) draft_reply_to: Option<i64>,
+    /// Its last title in the server's list, while it has a draft or unsent messages.
+    pub(crate) title: String,
+}
+
+/// The stored messages that a timeline shows: the newest `count` up to the `mid` in `end`.
+#[derive(Clone, Copy)]
+pub(crate) struct Span {
+    pub(crate) count: usize,
+    pub(crate) end: i64,
+}
+
+impl Span {
+    pub(crate) const fn newest(count: usize) -> Self {
+        Self { count, end: END }
+    }
+}
+
 /// The part of a conversation that a failed transaction restores.
 #[derive(Clone, Default)]
 pub(crate) struct Local {
     pub(crate) timeline: TimelineState,
     pub(crate) listed: Option<Listed>,
     pub(crate) draft: String,
+    pub(crate) notes: Notes,
     /// The highest `mid` that an event has announced. Unset until the conversation is first changed.
     announced: Option<i64>,
+}
+
+impl Local {
+    pub(crate) fn has_own_content(&self) -> bool {
+        !self.timeline.unsent.is_empty() || !self.draft.is_empty()
+    }
+
+    pub(crate) fn unlist(&mut self) {
+        if let Some(listed) = self
+            .listed
+            .take()
+            .filter(|listed| !listed.conversation.title.is_empty())
+        {
+            self.notes.title = listed.conversation.title;
+        }
+    }
 }
 
 /// The part of a conversation that is never stored.
 #[derive(Default)]
 pub(crate) struct Live {
     pub(crate) changed: watch::Sender<()>,
-    /// The number of messages that each open timeline shows.
-    pub(crate) windows: Vec<Weak<AtomicUsize>>,
+    /// One for each open timeline.
+    pub(crate) windows: Vec<Weak<parking_lot::Mutex<Span>>>,
     /// Held from [`Input::Request`] until its response is applied.
     pub(crate) request: Arc<Mutex<()>>,
     /// When each account's indicator ends.
@@ -71,12 +121,34 @@ pub(crate) struct Live {
     pub(crate) receipts: BTreeMap<String, i64>,
     /// Whether all pages of receipts have been fetched since a timeline was last opened.
     pub(crate) has_all_receipts: bool,
+    /// Set once a timeline has requested them.
+    pub(crate) pins: Option<Vec<Item>>,
+    pub(crate) are_pins_stale: bool,
+    /// The ID of the message whose file was last uploaded, and the percentage sent.
+    pub(crate) upload: Option<(i64, Arc<AtomicU8>)>,
 }
 
 impl Live {
-    pub(crate) fn window(&self) -> Option<usize> {
-        let open = self.windows.iter().filter_map(Weak::upgrade);
-        open.map(|window| window.load(Ordering::Relaxed)).max()
+    pub(crate) fn spans(&self) -> impl Iterator<Item = Span> {
+        self.windows
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(|span| *span.lock())
+    }
+
+    /// Drops the pinned messages that an input erases, and notes if it may change the others.
+    fn update_pins(&mut self, input: &Input) {
+        let Some(pins) = &mut self.pins else { return };
+        match input {
+            Input::Erase(mid) => pins.retain(|item| item.mid != Some(*mid)),
+            Input::Floor(mid) => pins.retain(|item| item.mid > Some(*mid)),
+            Input::Reset | Input::Rewind => pins.clear(),
+            _ => {}
+        }
+        self.are_pins_stale |= match input {
+            Input::Edit(mid, _) | Input::Reaction(mid, _) => pins.iter().any(|item| item.mid == Some(*mid)),
+            input => matches!(input, Input::Erase(_) | Input::Stale(_) | Input::Reset),
+        };
     }
 }
 
@@ -86,6 +158,12 @@ pub(crate) struct State {
     pub(crate) local: HashMap<ConversationId, Local>,
     pub(crate) live: HashMap<ConversationId, Live>,
     pub(crate) receipts_on_demand: bool,
+    pub(crate) options: Options,
+    /// The status texts of the accounts that are online, and the own one.
+    pub(crate) presence: HashMap<String, String>,
+    pub(crate) own_presence: Option<String>,
+    pub(crate) list_changed: watch::Sender<()>,
+    pub(crate) events_stored: watch::Sender<()>,
     /// Counts the logins, so that only the latest one saves the device's keys.
     pub(crate) logins: u64,
     /// Set from a rewind until the timelines have been verified a second time.
@@ -105,7 +183,7 @@ impl State {
         Self::load(Store::open(path, key)?)
     }
 
-    pub(crate) fn load(store: Store) -> Result<Self> {
+    fn read(store: &Store) -> Result<(Account, HashMap<ConversationId, Local>)> {
         let mut local = HashMap::<_, Local>::new();
         for listed in store.all::<Listed>(Kind::Conversation)? {
             let entry = local.entry(listed.conversation.id.clone()).or_default();
@@ -119,10 +197,26 @@ impl State {
         for (id, draft) in store.all(Kind::Draft)? {
             local.entry(id).or_default().draft = draft;
         }
+        for (id, notes) in store.all(Kind::Notes)? {
+            local.entry(id).or_default().notes = notes;
+        }
+        Ok((
+            store.get(Kind::Account, Scope::default())?.unwrap_or_default(),
+            local,
+        ))
+    }
+
+    pub(crate) fn load(mut store: Store) -> Result<Self> {
+        let (account, local) = store.read_if_changed(Self::read)?.unwrap_or_default();
         Ok(Self {
-            account: store.get(Kind::Account, Scope::default())?.unwrap_or_default(),
+            account,
             store,
             local,
+            options: Options::default(),
+            presence: HashMap::new(),
+            own_presence: None,
+            list_changed: watch::Sender::default(),
+            events_stored: watch::Sender::default(),
             live: HashMap::new(),
             receipts_on_demand: false,
             logins: 0,
@@ -132,6 +226,51 @@ impl State {
             events: Vec::new(),
             is_list_stale: false,
         })
+    }
+
+    /// Reads what another messenger has written while this one was suspended.
+    fn refresh(&mut self) -> Result<()> {
+        if let Some(stored) = self.store.read_if_changed(Self::read)? {
+            (self.account, self.local) = stored;
+            self.distrust_all();
+            self.events_stored.send_replace(());
+        }
+        Ok(())
+    }
+
+    /// Makes this messenger the store's only writer.
+    pub(crate) fn lock(&mut self) -> Result<()> {
+        if self.store.is_locked() {
+            return Ok(());
+        }
+        self.store.lock()?;
+        self.refresh().inspect_err(|_| self.store.unlock())
+    }
+
+    fn delete_orphans(&self) {
+        let queued = self.local.values().flat_map(|local| &local.timeline.unsent);
+        if let Err(error) = self
+            .store
+            .delete_orphans(queued.filter_map(|unsent| unsent.file.as_ref()))
+        {
+            tracing::warn!(%error, "cannot delete unused files");
+        }
+    }
+
+    /// Caches the file of a message, unless that has been erased or replaced meanwhile.
+    pub(crate) fn cache(&self, id: &ConversationId, item: &Item, file: LocalFile) -> Result<()> {
+        let (messages, mid, bytes_max) = (
+            self.messages(id),
+            item.mid.unwrap_or(0),
+            self.options.media_cache_bytes,
+        );
+        let is_stored = messages
+            .get(mid)?
+            .is_some_and(|stored| stored.id == item.id && stored.attachment.is_some());
+        if is_stored && file.key.size < bytes_max {
+            self.store.cache(messages.scope, mid, item, file)?;
+        }
+        self.store.trim_cache(bytes_max)
     }
 
     pub(crate) fn messages(&self, id: &ConversationId) -> StoredMessages<'_> {
@@ -144,7 +283,8 @@ impl State {
         if local.announced.is_none() {
             let newest = messages(&self.store, id).range(1..=END, 1)?.pop();
             local.timeline.newest = newest.and_then(|item| item.mid).unwrap_or(0);
-            local.announced = Some(local.timeline.newest);
+            let announced = self.store.get(Kind::Announced, self.store.scope(id))?;
+            local.announced = announced.or(Some(local.timeline.newest));
         }
         self.undo.entry(id.clone()).or_insert_with(|| local.clone());
         Ok(local)
@@ -157,6 +297,9 @@ impl State {
             self.local.entry(id.clone()).or_default(),
             messages(&self.store, id),
         );
+        if let Some(live) = self.live.get_mut(id) {
+            live.update_pins(&input);
+        }
         local.timeline.apply(&mut stored, input)?;
         local.announced = local.announced.min(Some(local.timeline.newest));
         let Some(Listed {
@@ -191,7 +334,9 @@ impl State {
         }
         // A history page may have stored it first.
         let is_news = item.sender != me && (is_unknown || Some(mid) > local.announced);
-        local.announced = local.announced.max(Some(mid));
+        if is_news {
+            local.announced = local.announced.max(Some(mid));
+        }
         let is_unlisted = local.listed.is_none();
         let entry = &mut local.listed.get_or_insert_default().conversation;
         if is_unlisted {
@@ -201,26 +346,22 @@ impl State {
             if item.sender == me {
                 (entry.unread, entry.mentions) = (0, 0);
             } else if mid > entry.read_mid {
-                let is_mention = item
-                    .mentions
-                    .iter()
-                    .any(|account| *account == me || account == "*");
                 entry.unread = UNREAD_MAX.min(entry.unread + 1);
-                entry.mentions = UNREAD_MAX.min(entry.mentions + u32::from(is_mention));
+                entry.mentions = UNREAD_MAX.min(entry.mentions + u32::from(is_mention(&item, &me)));
             }
             (entry.timestamp, entry.preview) = (item.timestamp, Some(convert::preview(item.clone())));
         }
         self.is_list_stale |= is_unlisted;
         if is_news {
-            let conversation = id.clone();
+            let (conversation, item) = (id.clone(), media::decode(item));
             self.events.push(Event::Message { conversation, item });
         }
         Ok(())
     }
 
-    /// Returns the newest stored messages, whether older ones are stored, and the newest gap among them.
-    pub(crate) fn window(&self, id: &ConversationId, count: usize) -> Result<Window> {
-        let mut items = self.messages(id).range(1..=END, count + 1)?;
+    /// Returns the messages of a span, whether older ones are stored, and the newest gap among them.
+    pub(crate) fn window(&self, id: &ConversationId, Span { count, end }: Span) -> Result<Window> {
+        let mut items = self.messages(id).range(1..=end, count + 1)?;
         let has_more = items.len() > count;
         if has_more {
             items.remove(0);
@@ -231,8 +372,13 @@ impl State {
             .and_then(|item| item.mid);
         let gap = match (id, self.local.get(id)) {
             (ConversationId::System, _) => None,
-            (_, Some(local)) => local.timeline.gaps.last().map(|(_, end)| *end),
-            (_, None) => Some(END),
+            (_, Some(local)) => local
+                .timeline
+                .gaps
+                .iter()
+                .rfind(|gap| gap.0 <= end)
+                .map(|gap| gap.1.min(end)),
+            (_, None) => Some(end),
         };
         Ok(Window {
             items,
@@ -241,11 +387,30 @@ impl State {
         })
     }
 
+    /// Returns the end of a gap that an open timeline shows.
+    pub(crate) fn shown_gap(&self, id: &ConversationId) -> Result<Option<i64>> {
+        if self
+            .local
+            .get(id)
+            .is_some_and(|local| local.timeline.gaps.is_empty())
+        {
+            return Ok(None);
+        }
+        for span in self.live.get(id).into_iter().flat_map(Live::spans) {
+            if let Some(end) = self.window(id, span)?.gap_end {
+                return Ok(Some(end));
+            }
+        }
+        Ok(None)
+    }
+
     /// Discards what the server assigns again after a rewind.
     pub(crate) fn rewind(&mut self) -> Result<()> {
         self.store.clear(Kind::SyncToken)?;
         for id in self.server_conversations() {
-            self.edit(&id)?.listed = None;
+            let local = self.edit(&id)?;
+            local.unlist();
+            local.notes.draft_reply_to = None;
             self.apply(&id, Input::Rewind)?;
             let live = self.live.entry(id).or_default();
             live.receipts.clear();
@@ -267,7 +432,12 @@ impl State {
         for local in self.local.values_mut() {
             local.timeline.disconnected();
         }
-        self.live.values().for_each(|live| live.changed.send_replace(()));
+        for live in self.live.values_mut() {
+            live.are_pins_stale = true;
+            live.changed.send_replace(());
+        }
+        self.presence.clear();
+        self.list_changed.send_replace(());
     }
 
     pub(crate) fn server_conversations(&self) -> Vec<ConversationId> {
@@ -286,10 +456,24 @@ impl State {
                 &mut new.timeline.unsent,
                 &mut self.events,
             );
+            if !new.has_own_content() {
+                new.notes.title.clear();
+            }
+            match &new.notes {
+                notes if *notes == old.notes => {}
+                notes if *notes == Notes::default() => self.store.remove(Kind::Notes, scope, 0..=0)?,
+                notes => self.store.put(Kind::Notes, scope, 0, &(id, notes))?,
+            }
+            // A message that a history page has stored still needs its event after a restart.
+            if (new.announced, new.timeline.newest) != (old.announced, old.timeline.newest) {
+                self.store
+                    .put(Kind::Announced, scope, 0, &new.announced.unwrap_or(0))?;
+            }
             let (before, after) = (&old.timeline.unsent, &new.timeline.unsent);
             for gone in before.iter().filter(|unsent| find(after, unsent).is_none()) {
                 self.store
                     .remove(Kind::Unsent, scope, gone.number..=gone.number)?;
+                self.store.has_orphans.update(|had| had || gone.file.is_some());
             }
             for unsent in after.iter().filter(|unsent| find(before, unsent) != Some(unsent)) {
                 self.store
@@ -305,8 +489,7 @@ impl State {
                 "" => self.store.remove(Kind::Draft, scope, 0..=0)?,
                 draft => self.store.put(Kind::Draft, scope, 0, &(id, draft))?,
             }
-            has_list_changed |=
-                new.listed != old.listed || new.draft != old.draft || before.len() != after.len();
+            has_list_changed |= new.listed != old.listed || new.draft != old.draft || before != after;
         }
         Ok(has_list_changed)
     }
@@ -316,6 +499,12 @@ pub(crate) struct Window {
     pub(crate) items: Vec<Item>,
     pub(crate) has_older: bool,
     pub(crate) gap_end: Option<i64>,
+}
+
+pub(crate) fn is_mention(item: &Item, me: &str) -> bool {
+    item.mentions
+        .iter()
+        .any(|account| account == me || account == "*")
 }
 
 fn messages<'a>(store: &'a Store, id: &ConversationId) -> StoredMessages<'a> {
@@ -351,97 +540,4 @@ fn report_failures(id: &ConversationId, before: &[Unsent], after: &mut Vec<Unsen
         }
         matches!(unsent.action, Action::Message | Action::Edit(_))
     });
-}
-
-/// The state, and the signals of its changes.
-pub(crate) struct Shared {
-    /// Empty once the messenger is closed.
-    pub(crate) state: Arc<Mutex<Option<State>>>,
-    pub(crate) events: broadcast::Sender<Event>,
-    pub(crate) calls: CallInbox,
-    pub(crate) list_changed: watch::Sender<()>,
-    /// Starts a sync of the list.
-    pub(crate) list_stale: Notify,
-    /// Makes the connection look for messages to send and gaps to fill.
-    pub(crate) work: Notify,
-}
-
-impl Shared {
-    pub(crate) fn new(state: State) -> Self {
-        Self {
-            state: Arc::new(Mutex::new(Some(state))),
-            events: broadcast::Sender::new(EVENTS_MAX),
-            calls: CallInbox::default(),
-            list_changed: watch::Sender::default(),
-            list_stale: Notify::new(),
-            work: Notify::new(),
-        }
-    }
-
-    /// Runs `work` on a thread that may block. Calls run in order, also if their callers are cancelled meanwhile.
-    pub(crate) async fn with<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut State) -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let mut state = Arc::clone(&self.state).lock_owned().await;
-        tokio::task::spawn_blocking(move || work(state.as_mut().ok_or(Error::Closed)?)).await?
-    }
-
-    /// Like [`Self::with`], in a transaction. Its changes are announced once they are durable.
-    pub(crate) async fn write<T: Send + 'static>(
-        self: &Arc<Self>,
-        work: impl FnOnce(&mut State) -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let shared = Arc::clone(self);
-        self.with(move |state| shared.transact(state, work)).await
-    }
-
-    pub(crate) async fn apply(self: &Arc<Self>, id: &ConversationId, input: Input) -> Result<()> {
-        let id = id.clone();
-        self.write(move |state| state.apply(&id, input)).await
-    }
-
-    fn transact<T>(&self, state: &mut State, work: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
-        let account = state.account.clone();
-        let result = state.store.execute("BEGIN").and_then(|()| {
-            let (value, has_list_changed) = (work(state)?, state.persist()?);
-            if state.account != account {
-                state
-                    .store
-                    .put(Kind::Account, Scope::default(), 0, &state.account)?;
-            }
-            state.store.execute("COMMIT")?;
-            Ok((value, has_list_changed))
-        });
-        let (undo, events) = (std::mem::take(&mut state.undo), std::mem::take(&mut state.events));
-        let is_list_stale = std::mem::take(&mut state.is_list_stale);
-        let (value, has_list_changed) = match result {
-            Ok(committed) => committed,
-            Err(error) => {
-                // SQLite has already rolled back after some errors.
-                let _ = state.store.execute("ROLLBACK");
-                state.local.extend(undo);
-                state.account = account;
-                return Err(error);
-            }
-        };
-        for live in undo.keys().filter_map(|id| state.live.get(id)) {
-            live.changed.send_replace(());
-        }
-        if has_list_changed {
-            self.list_changed.send_replace(());
-        }
-        if is_list_stale {
-            self.list_stale.notify_one();
-        }
-        events.into_iter().for_each(|event| drop(self.events.send(event)));
-        self.work.notify_one();
-        Ok(value)
-    }
-
-    /// Closes the store, and ends the waits of all handles.
-    pub(crate) async fn close(&self) {
-        self.state.lock().await.take();
-        self.list_changed.send_replace(());
-    }
 }

@@ -1,11 +1,14 @@
 //! One account's SQLite file. Each value is encrypted with AES-256-GCM, and conversations are named by keyed hashes.
 
+pub(crate) mod files;
+mod index;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::cell::Cell;
+use std::fs::{self, File, OpenOptions};
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hmac;
@@ -13,14 +16,17 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Row, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::complete::Item;
 use crate::timeline_state::Messages;
-use crate::{Error, Item, Repair, Result};
+use crate::{Error, ItemState, Repair, Result};
 
 pub(crate) const KEY_BYTES: usize = 32;
-const VERSION: i64 = 1;
+/// Version 2 has the search index, and copies of the queued files.
+const VERSION: i64 = 2;
 /// The journal is truncated and deleted content is overwritten, so that an erased message leaves both files.
 const SETTINGS: &str =
     "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON;";
+const STATEMENTS_MAX: usize = 32;
 const COLUMNS: &str =
     "(kind INTEGER NOT NULL, scope BLOB NOT NULL, number INTEGER NOT NULL, value BLOB NOT NULL,
     UNIQUE (kind, scope, number))";
@@ -33,10 +39,17 @@ pub(crate) enum Kind {
     Unsent = 3,
     Draft = 4,
     SystemMessage = 5,
+    Event = 6,
+    Notes = 7,
     SyncToken = 64,
     Conversation = 65,
     Message = 66,
     Profile = 67,
+    Announced = 68,
+    Index = 69,
+    Media = 70,
+    Room = 71,
+    Members = 72,
 }
 
 impl Kind {
@@ -95,7 +108,12 @@ fn context(kind: u8, scope: Scope, number: i64) -> Aad<Vec<u8>> {
 pub(crate) struct Store {
     database: Connection,
     keys: Keys,
-    _lock: Option<File>,
+    path: PathBuf,
+    lock: Option<File>,
+    /// SQLite's marker of other connections' writes, when the state was last read.
+    data_version: Option<i64>,
+    /// Set once a file may have lost the row that refers to it.
+    pub(crate) has_orphans: Cell<bool>,
 }
 
 impl Store {
@@ -104,26 +122,76 @@ impl Store {
         // SQLite gives the journal the permissions of this file.
         private_file(path)?;
         let database = Connection::open(path)?;
-        match database.pragma_query_value(None, "user_version", |row| row.get(0))? {
+        let version = database.pragma_query_value(None, "user_version", |row| row.get(0))?;
+        match version {
             0 => database.execute_batch(&format!(
                 "{SETTINGS} BEGIN; CREATE TABLE own {COLUMNS}; CREATE TABLE cache {COLUMNS};
                  CREATE TABLE key_check (value BLOB NOT NULL); INSERT INTO key_check VALUES (x'{}');
                  PRAGMA user_version = {VERSION}; COMMIT",
                 (keys.check.as_ref().iter()).fold(String::new(), |hex, byte| format!("{hex}{byte:02x}")),
             ))?,
-            VERSION if has_other_key(&database, &keys)? => return Err(Error::WrongKey),
-            VERSION => database.execute_batch(SETTINGS)?,
+            1..=VERSION if has_other_key(&database, &keys)? => return Err(Error::WrongKey),
+            1..=VERSION => database.execute_batch(SETTINGS)?,
             _ => {
                 return Err(Error::invalid(
                     "a newer version has written this store; upgrade the app",
                 ));
             }
         }
-        Ok(Self {
+        let store = Self::new(database, keys, path, Some(lock));
+        if version == 1 {
+            store.execute("BEGIN")?;
+            store.build_index()?;
+            store.execute(&format!("PRAGMA user_version = {VERSION}; COMMIT"))?;
+        }
+        Ok(store)
+    }
+
+    fn new(database: Connection, keys: Keys, path: &Path, lock: Option<File>) -> Self {
+        database.set_prepared_statement_cache_capacity(STATEMENTS_MAX);
+        Self {
             database,
             keys,
-            _lock: Some(lock),
-        })
+            path: path.to_owned(),
+            lock,
+            data_version: None,
+            has_orphans: Cell::new(true),
+        }
+    }
+
+    pub(crate) const fn is_locked(&self) -> bool {
+        self.lock.is_some()
+    }
+
+    /// Takes the lock back after [`Self::unlock`].
+    pub(crate) fn lock(&mut self) -> Result<()> {
+        // Another messenger may have logged out meanwhile.
+        if !self.path.try_exists()? {
+            return Err(Error::Closed);
+        }
+        self.lock = Some(lock(&self.path)?);
+        Ok(())
+    }
+
+    /// Lets another messenger open the store.
+    pub(crate) fn unlock(&mut self) {
+        self.lock = None;
+    }
+
+    /// Makes the reads share one transaction until the result is dropped.
+    pub(crate) fn snapshot(&self) -> Result<rusqlite::Transaction<'_>> {
+        Ok(self.database.unchecked_transaction()?)
+    }
+
+    /// Runs `read` on a snapshot, the first time and whenever another messenger has written since.
+    pub(crate) fn read_if_changed<T>(&mut self, read: impl FnOnce(&Self) -> Result<T>) -> Result<Option<T>> {
+        let _snapshot = self.database.unchecked_transaction()?;
+        let version = self
+            .database
+            .pragma_query_value(None, "data_version", |row| row.get(0))?;
+        let value = (version != self.data_version).then(|| read(self)).transpose()?;
+        self.data_version = version;
+        Ok(value)
     }
 
     /// Opens a store that a messenger may be using.
@@ -135,11 +203,7 @@ impl Store {
         if has_other_key(&database, &keys)? {
             return Err(Error::WrongKey);
         }
-        Ok(Self {
-            database,
-            keys,
-            _lock: None,
-        })
+        Ok(Self::new(database, keys, path, None))
     }
 
     /// Runs a statement without parameters, such as `BEGIN`.
@@ -153,7 +217,15 @@ impl Store {
     }
 
     pub(crate) fn put(&self, kind: Kind, scope: Scope, number: i64, value: &impl Serialize) -> Result<()> {
-        let mut value = serde_json::to_vec(value).map_err(Error::invalid)?;
+        self.put_bytes(
+            kind,
+            scope,
+            number,
+            serde_json::to_vec(value).map_err(Error::invalid)?,
+        )
+    }
+
+    fn put_bytes(&self, kind: Kind, scope: Scope, number: i64, mut value: Vec<u8>) -> Result<()> {
         let context = context(kind as u8, scope, number);
         let nonce = self.keys.values.seal_in_place_append_tag(context, &mut value);
         value.extend(nonce.map_err(Error::invalid)?.as_ref());
@@ -187,11 +259,37 @@ impl Store {
         self.select(kind, "ORDER BY scope, number", [])
     }
 
+    /// Returns the first `limit` rows with a higher number.
+    pub(crate) fn after<T: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        scope: Scope,
+        number: i64,
+        limit: u32,
+    ) -> Result<Vec<T>> {
+        self.select(
+            kind,
+            "AND scope = ? AND number > ? ORDER BY number LIMIT ?",
+            params![scope.0, number, limit],
+        )
+    }
+
     fn select<T: DeserializeOwned>(
         &self,
         kind: Kind,
         rest: &str,
         values: impl rusqlite::Params,
+    ) -> Result<Vec<T>> {
+        self.scan(kind, rest, values, |_, value| parse(&value))
+    }
+
+    /// Maps each row with its decrypted value.
+    fn scan<T>(
+        &self,
+        kind: Kind,
+        rest: &str,
+        values: impl rusqlite::Params,
+        mut map: impl FnMut(&Row<'_>, Vec<u8>) -> Result<T>,
     ) -> Result<Vec<T>> {
         let sql = format!(
             "SELECT * FROM {} WHERE kind = {} {rest}",
@@ -199,12 +297,35 @@ impl Store {
             kind as u8
         );
         let mut statement = self.database.prepare_cached(&sql)?;
-        let decode = |row: &Row<'_>| serde_json::from_slice(&self.keys.decrypt(row)?).map_err(Error::damaged);
-        statement.query_and_then(values, decode)?.collect()
+        statement
+            .query_and_then(values, |row| map(row, self.keys.decrypt(row)?))?
+            .collect()
     }
 }
 
-/// The messages of one conversation.
+fn parse<T: DeserializeOwned>(value: &[u8]) -> Result<T> {
+    serde_json::from_slice(value).map_err(Error::damaged)
+}
+
+/// Stores bytes as base64, instead of as a list of numbers.
+pub(crate) mod base64_field {
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de};
+
+    pub(crate) fn serialize<S: Serializer>(bytes: &Option<Vec<u8>>, output: S) -> Result<S::Ok, S::Error> {
+        bytes
+            .as_ref()
+            .map(|bytes| BASE64_STANDARD.encode(bytes))
+            .serialize(output)
+    }
+
+    pub(crate) fn deserialize<'a, D: Deserializer<'a>>(input: D) -> Result<Option<Vec<u8>>, D::Error> {
+        let bytes = Option::<String>::deserialize(input)?.map(|text| BASE64_STANDARD.decode(text));
+        bytes.transpose().map_err(de::Error::custom)
+    }
+}
+
+/// The messages of one conversation. Its index and cached files follow each change.
 pub(crate) struct StoredMessages<'a> {
     pub(crate) store: &'a Store,
     pub(crate) kind: Kind,
@@ -226,11 +347,20 @@ impl Messages for StoredMessages<'_> {
     }
 
     fn put(&mut self, mid: i64, item: &Item) -> Result<()> {
+        if item.state == ItemState::Erased {
+            self.store.uncache(self.scope, mid..=mid)?;
+        }
+        self.store.index(self.scope, mid, item)?;
         self.store.put(self.kind, self.scope, mid, item)
     }
 
     fn remove(&mut self, mids: RangeInclusive<i64>) -> Result<()> {
-        self.store.remove(self.kind, self.scope, mids)
+        self.store.remove(self.kind, self.scope, mids.clone())?;
+        if self.store.database.changes() > 0 {
+            self.store.unindex(self.scope, &mids)?;
+            self.store.uncache(self.scope, mids)?;
+        }
+        Ok(())
     }
 }
 
@@ -267,6 +397,7 @@ pub(crate) fn repair(path: &Path, key: &[u8]) -> Result<Repair> {
             copied => is_complete &= copied?,
         }
     }
+    new.build_index()?;
     new.execute("COMMIT")?;
     let unsent_kept = new.all::<serde::de::IgnoredAny>(Kind::Unsent)?.len() as u32;
     drop((old, new));
@@ -300,13 +431,20 @@ fn copy_rows(old: &Connection, new: &Store, order: &str) -> Result<bool> {
 
 fn lock(path: &Path) -> Result<File> {
     let file = private_file(&path.with_added_extension("lock"))?;
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(Error::StoreInUse),
-        Err(TryLockError::Error(error)) if error.kind() != std::io::ErrorKind::Unsupported => {
-            Err(error.into())
-        }
-        _ => Ok(file),
+    tim_client::file_lock::try_lock(&file)?
+        .then_some(file)
+        .ok_or(Error::StoreInUse)
+}
+
+/// Deletes a closed store with its files.
+pub(crate) fn erase(path: &str) -> Result<()> {
+    fs::remove_file(path)?;
+    // The store had the only keys of these files.
+    let _ = fs::remove_dir_all(files::directory(path.as_ref()));
+    for suffix in ["-journal", ".damaged", ".lock"] {
+        let _ = fs::remove_file(format!("{path}{suffix}"));
     }
+    Ok(())
 }
 
 fn private_file(path: &Path) -> Result<File> {

@@ -1,26 +1,27 @@
 //! One conversation's messages as a snapshot and changes, and the actions on them.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+mod actions;
+mod paging;
+mod streams;
+
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use tim_client::encryption::Protection as Mark;
-use tim_client::messenger::{MessageKey, MessageWriter};
 use tim_client::new_message_id;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+pub use self::streams::StreamWriter;
+use crate::complete::{Item, Outgoing, TimelineChange, TimelineDetails, TimelineSnapshot};
 use crate::connection::Core;
 use crate::diff::{Step, diff};
-use crate::state::State;
-use crate::timeline_state::{Action, Input, Messages as _, Unsent};
-use crate::{
-    Attachment, ConversationId, Error, Item, ItemState, Outgoing, Receipt, Result, TimelineChange,
-    TimelineDetails, TimelineSnapshot,
-};
+use crate::state::{Span, State, UNREAD_MAX, is_mention};
+use crate::store::files::{self, NewFile};
+use crate::timeline_state::{Action, END, Input, Messages as _, Unsent};
+use crate::{ConversationId, Error, ItemState, Receipt, Result, convert, media};
 
 const PAGE_SIZE: usize = 50;
 const WINDOW_MAX: usize = 10_000;
@@ -40,8 +41,7 @@ pub(crate) fn now() -> i64 {
 pub struct Timeline {
     core: Arc<Core>,
     id: ConversationId,
-    /// The number of stored messages to show.
-    window: Arc<AtomicUsize>,
+    window: Arc<Mutex<Span>>,
     changed: watch::Receiver<()>,
     shown: Mutex<TimelineSnapshot>,
 }
@@ -49,14 +49,16 @@ pub struct Timeline {
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
     /// Returns the stored content, which later changes refer to.
-    pub async fn snapshot(&self) -> Result<TimelineSnapshot> {
+    #[cfg_attr(feature = "uniffi", uniffi::method(name = "snapshot"))]
+    pub async fn snapshot_complete(&self) -> Result<TimelineSnapshot> {
         let (snapshot, _) = self.read().await?;
         self.shown.lock().clone_from(&snapshot);
         Ok(snapshot)
     }
 
     /// Waits for the changes since the last result of this handle, which starts empty. It is cancel safe.
-    pub async fn next(&self) -> Result<Vec<TimelineChange>> {
+    #[cfg_attr(feature = "uniffi", uniffi::method(name = "next"))]
+    pub async fn next_complete(&self) -> Result<Vec<TimelineChange>> {
         let mut changed = self.changed.clone();
         loop {
             changed.mark_unchanged();
@@ -80,24 +82,6 @@ impl Timeline {
         }
     }
 
-    /// Shows 50 more messages, up to 10,000, and returns whether there may be older ones. With a connection, it waits until
-    /// they are fetched.
-    pub async fn load_older(&self) -> Result<bool> {
-        let (id, window) = (self.id.clone(), Arc::clone(&self.window));
-        let widen = move |state: &mut State| {
-            window.store(
-                WINDOW_MAX.min(window.load(Ordering::Relaxed) + PAGE_SIZE),
-                Ordering::Relaxed,
-            );
-            state.edit(&id).map(drop)
-        };
-        self.core.shared.write(widen).await?;
-        if let Ok(link) = self.core.link() {
-            Box::pin(link.verify(&self.id)).await?;
-        }
-        Ok(self.read().await?.0.details.has_older)
-    }
-
     /// Fetches the read positions of all members. Up to 100 members, they stay current without it.
     pub async fn load_receipts(&self) -> Result<()> {
         let link = self.core.link()?;
@@ -105,36 +89,48 @@ impl Timeline {
     }
 
     /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after a restart.
-    pub async fn send(&self, message: Outgoing) -> Result<i64> {
+    #[cfg_attr(feature = "uniffi", uniffi::method(name = "send"))]
+    pub async fn send_complete(&self, message: Outgoing) -> Result<i64> {
         let mut unsent = entry(Action::Message, Some(message.text));
         (unsent.item.reply_to, unsent.item.mentions) = (message.reply_to, message.mentions);
-        if let Some(file) = message.file {
-            let metadata = tokio::fs::metadata(&file.path).await?;
-            let name = Path::new(&file.path).file_name().filter(|_| metadata.is_file());
-            let name = name.ok_or_else(|| Error::invalid("only a regular file can be sent"))?;
-            unsent.item.attachment = Some(Attachment {
-                name: name.to_string_lossy().into_owned(),
-                media_type: file.media_type,
-                size: metadata.len(),
-            });
-            unsent.path = Some(std::path::absolute(file.path)?.to_string_lossy().into_owned());
-        }
-        self.queue(unsent).await
+        (unsent.item.data, unsent.item.udtype, unsent.item.extend) =
+            (message.data, message.udtype, message.extend);
+        let directory = files::directory(self.core.config.store_path.as_ref());
+        let copy = match message.file {
+            Some(file) => Some(NewFile::copy(file.path.into(), file.media_type, directory).await?),
+            None => None,
+        };
+        unsent.item.attachment = copy.as_ref().map(|copy| copy.file.attachment());
+        media::encode(&mut unsent.item, message.voice_millis, message.thumbnail)?;
+        self.queue(unsent, copy).await
     }
 
-    /// Queues a new text for this account's message, and returns the edit's ID.
+    /// Queues a new text for this account's message, and returns the edit's ID. Its data and keys stay.
     pub async fn edit(&self, mid: i64, text: String) -> Result<i64> {
-        self.queue(entry(Action::Edit(mid), Some(text))).await
+        self.queue(entry(Action::Edit(mid), Some(text)), None).await
+    }
+
+    /// Like [`Self::edit`], but replaces the message's data and keys too, and with them its thumbnail or duration.
+    pub async fn edit_content(
+        &self,
+        mid: i64,
+        text: String,
+        data: Option<Vec<u8>>,
+        extend: HashMap<String, String>,
+    ) -> Result<i64> {
+        let mut unsent = entry(Action::Edit(mid), Some(text));
+        (unsent.item.data, unsent.item.extend, unsent.replaces_content) = (data, extend, true);
+        self.queue(unsent, None).await
     }
 
     /// Queues this account's reaction to a message, and returns its ID. An empty text removes it.
     pub async fn react(&self, mid: i64, text: String) -> Result<i64> {
-        self.queue(entry(Action::React(mid), Some(text))).await
+        self.queue(entry(Action::React(mid), Some(text)), None).await
     }
 
     /// Queues the erasure of a message for all members, and returns its ID.
     pub async fn revoke(&self, mid: i64) -> Result<i64> {
-        self.queue(entry(Action::Revoke(mid), None)).await
+        self.queue(entry(Action::Revoke(mid), None), None).await
     }
 
     /// Queues a failed item again, under the same ID.
@@ -158,15 +154,31 @@ impl Timeline {
 
     /// Marks all stored messages as read. The server is notified once there is a connection.
     pub async fn mark_read(&self) -> Result<()> {
+        self.mark_read_up_to(END).await
+    }
+
+    /// Like [`Self::mark_read`], but leaves the messages after `mid` unread.
+    pub async fn mark_read_up_to(&self, mid: i64) -> Result<()> {
         let id = self.id.clone();
         let mark = move |state: &mut State| {
+            let (me, mut later) = (
+                &state.account.id,
+                state
+                    .messages(&id)
+                    .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?,
+            );
+            later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
+            let (unread, mentions) = (
+                later.len() as u32,
+                later.iter().filter(|item| is_mention(item, me)).count() as u32,
+            );
             let local = state.edit(&id)?;
-            let (newest, Some(listed)) = (local.timeline.newest, &mut local.listed) else {
+            let (newest, Some(listed)) = (local.timeline.newest.min(mid), &mut local.listed) else {
                 return Ok(());
             };
             let entry = &mut listed.conversation;
-            if newest > entry.read_mid || (newest > 0 && entry.unread > 0) {
-                (entry.unread, entry.mentions, entry.read_mid) = (0, 0, newest);
+            if newest > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
+                (entry.unread, entry.mentions, entry.read_mid) = (unread, mentions, newest);
                 listed.unsent_read_mid = Some(newest).filter(|_| id != ConversationId::System);
             }
             Ok(())
@@ -179,18 +191,32 @@ impl Timeline {
         let id = self.id.clone();
         self.core
             .shared
-            .write(move |state| Ok(state.edit(&id)?.draft.clone()))
+            .with(move |state| Ok(state.local.entry(id).or_default().draft.clone()))
             .await
     }
 
     /// Saves a draft on this device. An empty text deletes it.
     pub async fn set_draft(&self, text: String) -> Result<()> {
-        check_size(&text)?;
+        check_size(text.len())?;
         let id = self.id.clone();
         self.core
             .shared
             .write(move |state| state.edit(&id).map(|local| local.draft = text))
             .await
+    }
+
+    /// Returns the `mid` that the draft replies to. A rewind removes it.
+    pub async fn draft_reply_to(&self) -> Result<Option<i64>> {
+        let id = self.id.clone();
+        let load = move |state: &mut State| Ok(state.local.entry(id).or_default().notes.draft_reply_to);
+        self.core.shared.with(load).await
+    }
+
+    /// Saves or removes the draft's reply target.
+    pub async fn set_draft_reply_to(&self, mid: Option<i64>) -> Result<()> {
+        let id = self.id.clone();
+        let store = move |state: &mut State| state.edit(&id).map(|local| local.notes.draft_reply_to = mid);
+        self.core.shared.write(store).await
     }
 
     /// Shows the others that this account is typing. Call it every 3 s. Without a connection it does nothing.
@@ -200,54 +226,18 @@ impl Timeline {
         };
         Ok(link.client().send_typing(&chat).await?)
     }
-
-    /// Writes the file of a message to `path`, which exists only once the content is complete and authentic.
-    pub async fn download(&self, mid: i64, path: String) -> Result<()> {
-        let (chat, link, partial) = (self.id.chat()?, self.core.link()?, format!("{path}.part"));
-        let message = Box::pin(link.encryption.fetch_message(&chat, mid)).await?;
-        let message = message
-            .ok_or_else(|| Error::invalid("the message no longer exists"))?
-            .message;
-        let mut file = tokio::fs::File::create(&partial).await?;
-        let download = async {
-            if Mark::of(&message) == Mark::Plain {
-                Box::pin(link.client().download(&chat, mid, .., &mut file)).await?;
-            } else {
-                Box::pin(link.encryption.download(&chat, &message, &mut file)).await?;
-            }
-            tokio::io::AsyncWriteExt::flush(&mut file).await?;
-            Ok(tokio::fs::rename(&partial, path).await?)
-        };
-        let result = download.await;
-        let _ = tokio::fs::remove_file(partial).await;
-        result
-    }
-
-    /// Starts a message that grows on the recipients' devices. It needs a connection and a plain conversation.
-    pub async fn start_stream(&self) -> Result<Arc<StreamWriter>> {
-        let (chat, link) = (self.id.chat()?, self.core.link()?);
-        if link.encryption.device().await.known_encrypted(&(&chat).into()) {
-            return Err(Error::invalid("a streamed message cannot be encrypted; use send"));
-        }
-        let writer = link.client().start_message(&chat, BTreeMap::new()).await?;
-        Ok(Arc::new(StreamWriter(Some(writer).into())))
-    }
-
-    /// Stops a growing item. In a room, that needs a leader, or the author of the message that it replies to.
-    pub async fn stop_stream(&self, sender: String, id: i64) -> Result<()> {
-        let (chat, link) = (self.id.chat()?, self.core.link()?);
-        let message = MessageKey {
-            chat,
-            account: sender,
-            id,
-        };
-        Ok(link.client().stop_stream(&message).await?)
-    }
 }
 
 impl Timeline {
     pub(crate) async fn open(core: Arc<Core>, id: ConversationId) -> Result<Self> {
-        let window = Arc::new(AtomicUsize::new(PAGE_SIZE));
+        let id = match id {
+            // An address may have its checksum.
+            ConversationId::Direct { account } => ConversationId::Direct {
+                account: tim_client::network::to_account(&account).into_owned(),
+            },
+            id => id,
+        };
+        let window = Arc::new(Mutex::new(Span::newest(PAGE_SIZE)));
         let (name, handle) = (id.clone(), Arc::downgrade(&window));
         let register = |state: &mut State| {
             let live = state.live.entry(name).or_default();
@@ -267,15 +257,16 @@ impl Timeline {
         })
     }
 
-    async fn queue(&self, mut unsent: Unsent) -> Result<i64> {
+    async fn queue(&self, mut unsent: Unsent, copy: Option<NewFile>) -> Result<i64> {
         self.id.chat()?;
-        check_size(unsent.item.text.as_deref().unwrap_or_default())?;
+        check_content(&mut unsent.item)?;
         let (id, message_id) = (self.id.clone(), unsent.item.id);
         let queue = move |state: &mut State| {
             if state.account.id.is_empty() {
                 return Err(Error::LoginRequired);
             }
             unsent.item.sender.clone_from(&state.account.id);
+            unsent.file = copy.map(|copy| state.store.keep(copy)).transpose()?;
             if let Action::Edit(mid) = unsent.action {
                 let original = state.messages(&id).get(mid)?.unwrap_or_default();
                 let item = &mut unsent.item;
@@ -297,13 +288,13 @@ impl Timeline {
 
     /// Also returns when the next typing indicator ends.
     async fn read(&self) -> Result<(TimelineSnapshot, Option<Instant>)> {
-        let (id, count) = (self.id.clone(), self.window.load(Ordering::Relaxed));
-        self.core.shared.with(move |state| read(state, &id, count)).await
+        let (id, span) = (self.id.clone(), *self.window.lock());
+        self.core.shared.with(move |state| read(state, &id, span)).await
     }
 }
 
-fn read(state: &mut State, id: &ConversationId, count: usize) -> Result<(TimelineSnapshot, Option<Instant>)> {
-    let window = state.window(id, count)?;
+fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineSnapshot, Option<Instant>)> {
+    let window = state.window(id, span)?;
     let (local, live) = (
         state.local.entry(id.clone()).or_default(),
         state.live.entry(id.clone()).or_default(),
@@ -320,10 +311,23 @@ fn read(state: &mut State, id: &ConversationId, count: usize) -> Result<(Timelin
             .into_iter()
             .map(|(account, mid)| Receipt { account, mid })
             .collect(),
-        has_older: window.has_older && count < WINDOW_MAX,
+        has_older: window.has_older && span.count < WINDOW_MAX,
+        has_newer: span.end < END,
+        pins: live.pins.clone().unwrap_or_default(),
         is_synced: window.gap_end.is_none(),
     };
-    let items = local.timeline.items(window.items);
+    let items = local.timeline.items(window.items).into_iter();
+    let mut items: Vec<Item> = items
+        .filter(|item| item.mid.is_some() || !details.has_newer)
+        .map(media::decode)
+        .collect();
+    for item in items
+        .iter_mut()
+        .filter(|item| item.state == ItemState::Sending && item.attachment.is_some())
+    {
+        let upload = live.upload.as_ref().filter(|(id, _)| *id == item.id);
+        item.upload_percent = Some(upload.map_or(0, |(_, percent)| percent.load(Ordering::Relaxed)));
+    }
     Ok((
         TimelineSnapshot { items, details },
         live.typing.values().min().copied(),
@@ -345,44 +349,25 @@ fn entry(action: Action, text: Option<String>) -> Unsent {
     }
 }
 
-fn check_size(text: &str) -> Result<()> {
-    if text.len() > TEXT_BYTES_MAX {
-        return Err(Error::invalid("the text exceeds 1 MiB; send it as a file"));
+fn check_content(item: &mut Item) -> Result<()> {
+    if let Some(key) = item.extend.keys().find(|key| convert::is_reserved(key)) {
+        return Err(Error::invalid(format!(
+            "the key {key} of extend is reserved; choose another"
+        )));
+    }
+    item.data.take_if(|data| data.is_empty());
+    let texts = item.extend.keys().chain(item.extend.values()).chain(&item.text);
+    check_size(
+        texts
+            .map(String::len)
+            .chain(item.data.as_ref().map(Vec::len))
+            .sum(),
+    )
+}
+
+fn check_size(bytes: usize) -> Result<()> {
+    if bytes > TEXT_BYTES_MAX {
+        return Err(Error::invalid("the content exceeds 1 MiB; send it as a file"));
     }
     Ok(())
-}
-
-/// Writes a streamed message. If the connection breaks, the server stores the text so far as incomplete.
-#[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
-pub struct StreamWriter(tokio::sync::Mutex<Option<MessageWriter>>);
-
-#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
-impl StreamWriter {
-    /// Appends text. It fails with `TIM-P180` once a reader has stopped the message.
-    pub async fn write(&self, text: String) -> Result<()> {
-        Ok(self
-            .0
-            .lock()
-            .await
-            .as_mut()
-            .ok_or_else(finished)?
-            .write(&text)
-            .await?)
-    }
-
-    /// Stores the message, and returns its `mid`.
-    pub async fn finish(&self) -> Result<i64> {
-        let writer = self.0.lock().await.take().ok_or_else(finished)?;
-        Ok(writer.finish().await?)
-    }
-
-    /// Stores the text so far as incomplete, and returns its `mid`, unless it has no text or has ended already.
-    pub async fn abort(&self) -> Result<Option<i64>> {
-        let writer = self.0.lock().await.take().ok_or_else(finished)?;
-        Ok(writer.abort().await?)
-    }
-}
-
-fn finished() -> Error {
-    Error::invalid("this streamed message is finished; start another")
 }

@@ -11,7 +11,9 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use tim_client::encryption::e2ee;
 
-use crate::{Item, ItemState, Protection, Reaction, Result};
+use crate::complete::Item;
+use crate::store::files::LocalFile;
+use crate::{Error, ItemState, Protection, Reaction, Result};
 
 /// The open end of a range of `mid` values.
 pub(crate) const END: i64 = i64::MAX;
@@ -100,12 +102,27 @@ pub(crate) struct Unsent {
     pub(crate) item: Item,
     /// A failed entry is shown after this `mid`.
     pub(crate) anchor: Option<i64>,
-    /// The path of the file to upload.
+    /// The file to upload.
+    pub(crate) file: Option<LocalFile>,
+    /// Version 0.4.0 queued the path of the original instead.
     pub(crate) path: Option<String>,
+    pub(crate) reservation: Option<Reservation>,
+    /// Whether an edit replaces the data and the keys too.
+    pub(crate) replaces_content: bool,
     /// It was queued in an encrypted conversation.
     pub(crate) must_encrypt: bool,
     /// Set before it is first sent. From then on, the server may have it.
     pub(crate) attempt: Option<Attempt>,
+}
+
+/// An upload that has begun, and continues on the next connection.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Reservation {
+    pub(crate) is_encrypted: bool,
+    pub(crate) id: String,
+    pub(crate) path: String,
+    pub(crate) size: i64,
+    pub(crate) resumable: Option<bool>,
 }
 
 /// The choices that a resend must repeat, because the server recognises a duplicate by its content.
@@ -139,7 +156,7 @@ pub(crate) enum Input {
     Reset,
     Rewind,
     Queue(Box<Unsent>),
-    Fail(i64, String),
+    Fail(i64, Error),
     Cancel(i64),
     Grow(Item),
     Discard(String, i64),
@@ -209,8 +226,10 @@ impl TimelineState {
                 self.drop_from(stored, 1)?;
             }
             Input::Queue(unsent) => self.queue(*unsent),
-            Input::Fail(id, reason) => {
+            Input::Fail(id, error) => {
                 if let Some(unsent) = self.unsent.iter_mut().find(|unsent| unsent.item.id == id) {
+                    let reason = error.to_string();
+                    unsent.item.failure_code = Some(error.failure_code().to_owned());
                     (unsent.item.state, unsent.anchor) = (ItemState::Failed { reason }, Some(self.newest));
                 }
             }
@@ -242,6 +261,9 @@ impl TimelineState {
             match (items.iter_mut().find(is_target), unsent.action) {
                 (Some(target), Action::Edit(_)) => {
                     (target.text, target.edited_at) = (item.text.clone(), Some(item.timestamp));
+                    if unsent.replaces_content {
+                        (target.data, target.extend) = (item.data.clone(), item.extend.clone());
+                    }
                 }
                 (Some(target), Action::React(_)) => {
                     target
@@ -276,6 +298,7 @@ impl TimelineState {
     fn queue(&mut self, mut unsent: Unsent) {
         unsent.number = self.unsent.last().map_or(0, |last| last.number + 1);
         (unsent.item.state, unsent.anchor) = (ItemState::Sending, None);
+        unsent.item.failure_code = None;
         self.unsent.retain(|queued| !is_same(&queued.item, &unsent.item));
         self.unsent.push(unsent);
     }
@@ -353,6 +376,7 @@ impl TimelineState {
                 // Its target may now be another message. The text of an edit stays for the user.
                 let reason = "the server may have lost the message that this change refers to".to_owned();
                 (unsent.item.state, unsent.item.edit_of) = (ItemState::Failed { reason }, None);
+                unsent.item.failure_code = Some("targetLost".to_owned());
                 if let Action::Edit(_) = unsent.action {
                     (unsent.action, unsent.attempt) = (Action::Message, None);
                 }
@@ -408,7 +432,7 @@ fn edit(item: &mut Item, new: Item) {
     if new.protection != Protection::Plain {
         (item.attachment, item.reply_to, item.mentions) = (new.attachment, new.reply_to, new.mentions);
     }
-    item.call = new.call;
+    (item.call, item.data, item.extend) = (new.call, new.data, new.extend);
     (item.text, item.edited_at, item.protection) = (new.text, Some(new.timestamp), new.protection);
     item.is_incomplete = false;
 }

@@ -15,7 +15,7 @@ use tim_client::wire::structs::operation;
 
 pub use self::connection::{Connection, SendOptions, Stored};
 use crate::timeline_state::{Input, Message, TimelineState, Unsent, is_same};
-use crate::{Item, Protection, convert};
+use crate::{Item, Protection, complete, convert};
 
 /// The messages per conversation that later deliveries are compared with.
 const RECENT_MAX: usize = 50;
@@ -64,11 +64,11 @@ pub struct Line {
 
 impl Line {
     fn into_unsent(self, sender: &str) -> Unsent {
-        let item = Item {
+        let item = complete::Item {
             sender: sender.to_owned(),
             id: self.id,
             text: Some(self.text),
-            ..Item::default()
+            ..complete::Item::default()
         };
         Unsent {
             item,
@@ -82,7 +82,9 @@ impl Line {
 #[derive(Debug, Default)]
 struct Log {
     timeline: TimelineState,
-    recent: BTreeMap<i64, Item>,
+    recent: BTreeMap<i64, complete::Item>,
+    /// The timeline's outbox as the released records that [`Transcript::unsent`] lends.
+    unsent: Vec<Item>,
     is_held: bool,
     last_sent: Option<i64>,
     /// A read position that the server lacks.
@@ -107,9 +109,21 @@ impl Log {
         !is_duplicate && !is_unchanged
     }
 
+    fn take_unsent(&mut self) -> Vec<Unsent> {
+        self.unsent.clear();
+        std::mem::take(&mut self.timeline.unsent)
+    }
+
     fn apply(&mut self, input: Input) {
         // Only a store can fail.
         let _ = self.timeline.apply(&mut self.recent, input);
+        let mut known = std::mem::take(&mut self.unsent).into_iter();
+        let lend = |Unsent { item, .. }: &Unsent| {
+            known
+                .find(|known| known.id == item.id)
+                .unwrap_or_else(|| item.clone().into())
+        };
+        self.unsent = self.timeline.unsent.iter().map(lend).collect();
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_first();
         }
@@ -164,6 +178,7 @@ impl Transcript {
             let log = self.log(&chat);
             log.read = log.read.max(item.mid);
         }
+        let item = item.into();
         Some(Entry { kind, item })
     }
 
@@ -200,7 +215,7 @@ impl Transcript {
     /// Returns the queued lines, in order within each conversation.
     pub fn unsent(&self) -> impl Iterator<Item = (&Chat, &Item)> {
         let logs = self.logs.iter();
-        logs.flat_map(|(chat, log)| log.timeline.unsent.iter().map(move |unsent| (chat, &unsent.item)))
+        logs.flat_map(|(chat, log)| log.unsent.iter().map(move |item| (chat, item)))
     }
 
     /// Returns the oldest line that is not held, unless one is in flight. It is in flight until [`Self::finish`].
@@ -232,7 +247,7 @@ impl Transcript {
                 log.last_sent = Some(mid);
                 log.apply(Input::Message(Message {
                     mid,
-                    item: item.clone(),
+                    item: item.clone().into(),
                     is_hidden: false,
                 }));
             }
@@ -247,7 +262,7 @@ impl Transcript {
 
     /// Removes a conversation's lines. One in flight may still be stored.
     pub fn cancel_all(&mut self, chat: &Chat) {
-        self.log(chat).timeline.unsent.clear();
+        self.log(chat).take_unsent();
     }
 
     /// Moves a conversation's lines to another, for a recipient whose account ID has become known.
@@ -258,7 +273,7 @@ impl Transcript {
         if let Some(line) = self.in_flight.as_mut().filter(|line| line.chat == *from) {
             line.chat.clone_from(to);
         }
-        for unsent in std::mem::take(&mut self.log(from).timeline.unsent) {
+        for unsent in self.log(from).take_unsent() {
             self.log(to).apply(Input::Queue(Box::new(unsent)));
         }
     }

@@ -10,10 +10,11 @@ use tim_client::wire::structs::operation::NORMAL;
 use tokio::sync::{Mutex, broadcast};
 
 use super::signal::Signal;
+use crate::complete::Item;
 use crate::connection::Link;
 use crate::state::State;
 use crate::timeline_state::{Input, Message};
-use crate::{ConversationId, Error, Item, Protection, Result};
+use crate::{ConversationId, Error, Protection, Result};
 
 const RECEIVED_MAX: usize = 256;
 

@@ -13,9 +13,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::{ENCODING, Link};
+use crate::complete::Item;
 use crate::state::State;
 use crate::timeline_state::{END, Input, Message, Messages as _};
-use crate::{ConversationId, Error, Item, ItemState, Result, convert};
+use crate::{ConversationId, Error, ItemState, Result, convert};
 
 /// The most events that share a transaction.
 const BATCH_MAX: usize = 256;
@@ -48,6 +49,7 @@ impl Link {
                 event = events.next() => batch.push(event.ok_or_else(|| Error::unavailable("disconnected"))?),
                 silent = growing.expired() => changes.extend(silent.into_iter().map(|key| Change::Stream(key, None))),
             }
+            self.received.send_if_modified(|()| !batch.is_empty());
             batch.extend(std::iter::from_fn(|| events.try_next()).take(BATCH_MAX));
             let (mut confirmations, mut is_caught_up) = (Vec::new(), false);
             for event in batch {
@@ -84,9 +86,7 @@ impl Link {
                 }
             }
             for change in &changes {
-                if let Change::Message(message) = change {
-                    self.pass_to_calls(message).await;
-                }
+                self.pass_on(change).await;
             }
             if !changes.is_empty() {
                 let store =
@@ -101,6 +101,19 @@ impl Link {
             }
             ended.map_or(Ok(()), Err)?;
         }
+    }
+
+    /// Notifies the readers that do not follow the store.
+    async fn pass_on(&self, change: &Change) {
+        let changed = match change {
+            Change::Message(message) => return self.pass_to_calls(message).await,
+            Change::Update(Update::Changed { chat }) => chat.clone().map(ConversationId::from),
+            Change::Update(Update::Profile { account }) => Some(ConversationId::Direct {
+                account: account.clone(),
+            }),
+            _ => return,
+        };
+        let _ = self.shared.details.send(changed);
     }
 
     /// Sends requests that have no ID, and returns their responses or the first rejection.
@@ -227,7 +240,7 @@ fn apply_notice(state: &mut State, notice: &TimMessage) -> Result<()> {
     match notice.bn_type.filter(|_| item.sender != state.account.id) {
         Some(business::ADD_ROSTER) => state
             .events
-            .push(crate::Event::FriendRequest { account: item.sender }),
+            .push(crate::complete::Event::FriendRequest { account: item.sender }),
         Some(business::ADD_ROOM) => {
             item.join_request = notice.room_node().map(str::to_owned);
             add_system_message(state, item)?;
@@ -240,6 +253,10 @@ fn apply_notice(state: &mut State, notice: &TimMessage) -> Result<()> {
 /// The device numbers these itself, because they have no history.
 fn add_system_message(state: &mut State, mut item: Item) -> Result<()> {
     let id = ConversationId::System;
+    // A queued system message names its recipient as the sender.
+    if item.sender == state.account.id {
+        item.sender.clear();
+    }
     let recent = state.messages(&id).range(1..=END, SYSTEM_DUPLICATES_MAX)?;
     if recent
         .iter()
@@ -289,6 +306,7 @@ fn apply_update(state: &mut State, update: Update) -> Result<()> {
                 state.apply(&chat.into(), Input::Stale(0))?;
             }
         }
+        Update::Pins { chat } => state.live.entry(chat.into()).or_default().are_pins_stale = true,
         Update::Profile { account } => {
             let id = ConversationId::Direct { account };
             if let Some(listed) = &mut state.edit(&id)?.listed {

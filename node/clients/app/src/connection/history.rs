@@ -5,9 +5,10 @@ use tim_client::wire::complete::{TimRequest, op};
 use tokio::sync::OwnedMutexGuard;
 
 use super::Link;
+use crate::complete::Item;
 use crate::state::State;
 use crate::timeline_state::{END, Input, Messages as _, Page};
-use crate::{ConversationId, Error, Result, convert};
+use crate::{ConversationId, Error, Result, convert, media};
 
 pub(super) const PAGE_SIZE: u32 = 100;
 /// Larger rooms send no `read` events, and their receipts take several pages.
@@ -27,10 +28,7 @@ impl Link {
             let _requesting = self.lock_request(id).await?;
             let name = id.clone();
             let start = move |state: &mut State| {
-                let count = state.live.get(&name).and_then(|live| live.window());
-                let end = count.map_or(Ok(None), |count| {
-                    state.window(&name, count).map(|window| window.gap_end)
-                })?;
+                let end = state.shown_gap(&name)?;
                 if end.is_some() {
                     state.apply(&name, Input::Request)?;
                 }
@@ -49,25 +47,81 @@ impl Link {
         }
     }
 
-    /// Replaces the stored messages with the newest page. Deleting them first would empty the screen, and would discard
-    /// the first messages of every new conversation.
+    /// Replaces one page of the stored messages that predate the revision. Deleting them instead would discard the first
+    /// messages of every new conversation, and all of them at the first login with a new credential.
     pub(super) async fn reload(&self, id: &ConversationId) -> Result<()> {
-        let _requesting = self.lock_request(id).await?;
-        self.shared.apply(id, Input::Stale(0)).await?;
-        self.shared.apply(id, Input::Request).await?;
-        let (page, id) = (self.page(id, None, PAGE_SIZE).await?, id.clone());
-        let replace = move |state: &mut State| {
-            state.apply(&id, Input::Page(page))?;
-            let local = state.edit(&id)?;
-            let gap_end = local.timeline.gaps.last().map_or(0, |gap| gap.1);
-            // If the gap is still open, another change has invalidated the page, and the job runs again.
-            let Some(listed) = local.listed.as_mut().filter(|_| gap_end < END) else {
-                return Ok(());
-            };
-            listed.must_reload = false;
-            state.messages(&id).remove(1..=gap_end)
+        let (_requesting, name) = (self.lock_request(id).await?, id.clone());
+        let start = move |state: &mut State| {
+            for (start, end) in state.edit(&name)?.timeline.gaps.clone().into_iter().rev() {
+                if let Some(newest) = state.messages(&name).range(start..=end, 1)?.pop() {
+                    state.apply(&name, Input::Request)?;
+                    return Ok(Some(newest.mid.filter(|_| end < END).map(|mid| mid + 1)));
+                }
+            }
+            if let Some(listed) = &mut state.edit(&name)?.listed {
+                listed.must_reload = false;
+            }
+            Ok(None)
         };
-        self.shared.write(replace).await
+        let Some(before) = self.shared.write(start).await? else {
+            return Ok(());
+        };
+        let page = self.page(id, before, PAGE_SIZE).await?;
+        self.shared.apply(id, Input::Page(page)).await
+    }
+
+    /// Stores the messages after `mid`. Returns their `mid` values, and whether more follow.
+    pub(crate) async fn load_after(
+        &self,
+        id: &ConversationId,
+        mid: i64,
+        limit: u32,
+    ) -> Result<(Vec<i64>, bool)> {
+        let _requesting = self.lock_request(id).await?;
+        self.shared.apply(id, Input::Request).await?;
+        let page = Box::pin(self.encryption.history_after(&id.chat()?, mid, limit)).await?;
+        let page = Page {
+            after: Some(mid),
+            ..convert::page(page, None)
+        };
+        let found = (
+            page.messages.iter().map(|message| message.mid).collect(),
+            page.more,
+        );
+        self.shared.apply(id, Input::Page(page)).await.map(|()| found)
+    }
+
+    /// Fetches one message without storing it.
+    pub(crate) async fn look_up(&self, id: &ConversationId, mid: i64) -> Result<Option<Item>> {
+        let found = self
+            .page(id, Some(mid.saturating_add(1)), 1)
+            .await?
+            .messages
+            .pop();
+        Ok(found.filter(|found| found.mid == mid).map(|found| found.item))
+    }
+
+    pub(crate) async fn load_pins(&self, id: &ConversationId) -> Result<()> {
+        let (chat, _requesting, name) = (id.chat()?, self.lock_request(id).await?, id.clone());
+        let start = move |state: &mut State| {
+            state.live.entry(name).or_default().are_pins_stale = false;
+            Ok(())
+        };
+        self.shared.with(start).await?;
+        let pins = match Box::pin(self.encryption.pins(&chat)).await.map_err(Error::from) {
+            Err(Error::Rejected { .. }) => Ok(Vec::new()),
+            pins => pins,
+        };
+        let id = id.clone();
+        let store = move |state: &mut State| {
+            let live = state.live.entry(id).or_default();
+            live.are_pins_stale |= pins.is_err();
+            let pins = pins?.into_iter().filter_map(convert::history_item);
+            live.pins = Some(pins.map(|message| media::decode(message.item)).collect());
+            live.changed.send_replace(());
+            Ok(())
+        };
+        self.shared.write(store).await
     }
 
     pub(super) async fn lock_request(&self, id: &ConversationId) -> Result<OwnedMutexGuard<()>> {

@@ -1,23 +1,21 @@
-//! Keeps the stored conversation list, read positions and profiles equal to the server's.
+//! Keeps the stored conversation list and read positions equal to the server's.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tim_client::Event;
 use tim_client::messenger::{Chat, Markers, Revision};
+use tim_client::wire::ErrorCode;
 use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
-use tim_client::wire::{ErrorCode, TimUserBean};
 use tokio::time::{sleep, timeout};
 
 use super::Link;
 use crate::state::{Listed, State};
 use crate::store::{Kind, Scope};
 use crate::timeline_state::{END, Input, Messages as _};
-use crate::{ConversationId, Error, Profile, Result, convert};
+use crate::{ConversationId, Error, Result, convert};
 
 const PAGE_SIZE: i32 = 100;
-const PROFILES_PER_REQUEST: usize = 100;
 /// Events can be lost, and retention sends none.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after a sync, in which further reasons for one accumulate.
@@ -34,7 +32,7 @@ impl Link {
             let synced = self.sync_list().await;
             self.is_listed.send_replace(true);
             let synced = match synced {
-                Ok(()) => self.load_titles().await,
+                Ok(()) => self.load_titles(false).await,
                 failed => failed,
             };
             match synced {
@@ -87,50 +85,6 @@ impl Link {
         }
     }
 
-    async fn load_titles(self: &Arc<Self>) -> Result<()> {
-        let untitled = |state: &mut State| {
-            let untitled = state.local.iter().filter_map(|(id, local)| match id {
-                ConversationId::Direct { account } if !local.listed.as_ref()?.has_title => {
-                    Some(account.clone())
-                }
-                _ => None,
-            });
-            Ok(untitled.collect::<Vec<_>>())
-        };
-        self.load_profiles(&self.shared.with(untitled).await?).await
-    }
-
-    /// Fetches and stores profiles. An account that does not exist gets an empty one.
-    pub(crate) async fn load_profiles(self: &Arc<Self>, accounts: &[String]) -> Result<()> {
-        for accounts in accounts.chunks(PROFILES_PER_REQUEST) {
-            let (accounts, requested) = (accounts.to_vec(), accounts.to_vec());
-            let responses = self.exchange(|client| async move {
-                let accounts: Vec<&str> = requested.iter().map(String::as_str).collect();
-                client.request_profiles(&accounts).await
-            });
-            let responses = responses.await?;
-            let store = move |state: &mut State| {
-                for account in accounts {
-                    let found = responses.iter().find_map(|event| match event {
-                        Event::Nodes(nodes) => nodes.usermap.as_ref()?.get(&account),
-                        _ => None,
-                    });
-                    store_profile(
-                        state,
-                        Profile {
-                            account,
-                            name: found.and_then(|bean| bean.nick_name.clone()).unwrap_or_default(),
-                            is_bot: found.is_some_and(TimUserBean::is_bot),
-                        },
-                    )?;
-                }
-                Ok(())
-            };
-            self.shared.write(store).await?;
-        }
-        Ok(())
-    }
-
     pub(super) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
         let name = id.clone();
         let pending = move |state: &mut State| {
@@ -160,21 +114,6 @@ impl Link {
     }
 }
 
-fn store_profile(state: &mut State, profile: Profile) -> Result<()> {
-    state
-        .store
-        .put(Kind::Profile, state.store.scope(&profile.account), 0, &profile)?;
-    let id = ConversationId::Direct {
-        account: profile.account,
-    };
-    if state.local.contains_key(&id)
-        && let Some(listed) = &mut state.edit(&id)?.listed
-    {
-        (listed.conversation.title, listed.has_title) = (profile.name, true);
-    }
-    Ok(())
-}
-
 /// Starts over after the server has refused the token.
 fn discard_list(state: &mut State) -> Result<()> {
     state.store.clear(Kind::SyncToken)?;
@@ -185,7 +124,10 @@ fn discard_list(state: &mut State) -> Result<()> {
 }
 
 fn unlist(state: &mut State, id: &ConversationId) -> Result<()> {
-    state.edit(id)?.listed = None;
+    state.edit(id)?.unlist();
+    for kind in [Kind::Room, Kind::Members] {
+        state.store.remove(kind, state.store.scope(id), 0..=0)?;
+    }
     state.apply(id, Input::Reset)
 }
 
@@ -270,7 +212,7 @@ mod tests {
     use tim_client::wire::TimMessage;
 
     use super::*;
-    use crate::Item;
+    use crate::complete::Item;
     use crate::timeline_state::Message;
 
     #[test]
@@ -311,7 +253,14 @@ mod tests {
             apply_entry(state, &id, &entry).unwrap();
             let must_reload =
                 std::mem::take(&mut state.edit(&id).unwrap().listed.as_mut().unwrap().must_reload);
-            (state.window(&id, 9).unwrap().items.len(), must_reload)
+            (
+                state
+                    .window(&id, crate::state::Span::newest(9))
+                    .unwrap()
+                    .items
+                    .len(),
+                must_reload,
+            )
         };
         assert_eq!(list(&mut state, Some("a"), None), (0, false));
         for mid in 1..=3 {

@@ -3,14 +3,15 @@
 use tim_catalogue::protocol::ENCRYPTION_REQUIRED;
 use tim_client::encryption::{Content, Encryption, Kind, UploadedFile};
 use tim_client::messenger::Chat;
-use tim_client::wire::ErrorCode;
+use tim_client::wire::{ErrorCode, TimMessage};
 
 use super::Link;
 use super::history::PAGE_SIZE;
+use crate::complete::Item;
 use crate::sending::{self, mentions};
 use crate::state::State;
 use crate::timeline_state::{Action, Attempt, Input, Message, Unsent, reaction_of};
-use crate::{ConversationId, Error, Item, ItemState, Protection, Result};
+use crate::{ConversationId, Error, ItemState, Protection, Result, convert};
 
 /// How far back history is searched for a message that cannot be resent unchanged.
 const SEARCHED_PAGES_MAX: usize = 20;
@@ -57,9 +58,8 @@ impl Link {
                 .await
                 .map(drop),
             Err(error) => {
-                self.shared
-                    .apply(id, Input::Fail(message_id, error.to_string()))
-                    .await
+                tracing::warn!(code = error.failure_code(), "cannot send a queued item");
+                self.shared.apply(id, Input::Fail(message_id, error)).await
             }
             Ok(()) => Ok(()),
         }
@@ -88,7 +88,9 @@ impl Link {
                     after: newest,
                     ..Attempt::default()
                 };
-                Box::pin(self.upload(&chat, &unsent, &mut attempt)).await?;
+                if !Box::pin(self.upload(id, &unsent, &mut attempt)).await? {
+                    return Ok(());
+                }
                 attempt
             }
         };
@@ -99,7 +101,7 @@ impl Link {
     async fn submit(
         &self,
         id: &ConversationId,
-        unsent: Unsent,
+        mut unsent: Unsent,
         attempt: Attempt,
         is_resend: bool,
     ) -> Result<()> {
@@ -107,15 +109,18 @@ impl Link {
         let _requesting = self.lock_request(id).await?;
         let (saved, reply_to) = (Some(attempt.clone()), attempt.reply_to);
         let current = self
-            .change(id, unsent.item.id, |unsent| unsent.attempt = saved)
+            .change(id, unsent.item.id, |unsent| {
+                (unsent.attempt, unsent.reservation) = (saved, None)
+            })
             .await?;
         // The user or a rewind may have changed it during the upload.
         if current.is_none_or(|item| item.state != ItemState::Sending || item.reply_to != reply_to) {
             return Ok(());
         }
         self.shared.apply(id, Input::Request).await?;
+        let original = Box::pin(self.complete_edit(&chat, &mut unsent, is_encrypted)).await?;
         let item = if is_encrypted && !matches!(unsent.action, Action::Revoke(_)) {
-            Box::pin(self.send_encrypted(&chat, &unsent, attempt)).await?
+            Box::pin(self.send_encrypted(&chat, &unsent, attempt, original)).await?
         } else {
             sending::send_plain(self.client(), &chat, &unsent, attempt.upload).await?
         };
@@ -131,6 +136,7 @@ impl Link {
         let finish = move |state: &mut State| {
             state.apply(&id, Input::Cancel(item.id))?;
             state.is_list_stale |= is_resend || matches!(unsent.action, Action::Revoke(_));
+            let file = unsent.file.map(|file| (item.clone(), file));
             match (page, unsent.action) {
                 (Some(page), _) => state.apply(&id, Input::Page(page))?,
                 (None, Action::Message) => state.deliver(
@@ -145,13 +151,14 @@ impl Link {
                 (None, Action::React(_)) => state.apply(&id, Input::Reaction(mid, reaction_of(&item)))?,
                 (None, Action::Revoke(_)) => state.apply(&id, Input::Erase(mid))?,
             }
-            state.apply(&id, Input::Replay)
+            state.apply(&id, Input::Replay)?;
+            file.map_or(Ok(()), |(item, file)| state.cache(&id, &item, file))
         };
         self.shared.write(finish).await
     }
 
     /// Changes an entry of the outbox, and returns its item unless it has left.
-    async fn change(
+    pub(super) async fn change(
         &self,
         id: &ConversationId,
         message_id: i64,
@@ -185,39 +192,44 @@ impl Link {
         ))
     }
 
-    async fn upload(&self, chat: &Chat, unsent: &Unsent, attempt: &mut Attempt) -> Result<()> {
-        let (Some(path), Some(file)) = (&unsent.path, &unsent.item.attachment) else {
-            return Ok(());
+    /// Gives an edit of the text the data and keys of its message, which it returns. The device may lack them.
+    async fn complete_edit(
+        &self,
+        chat: &Chat,
+        unsent: &mut Unsent,
+        is_encrypted: bool,
+    ) -> Result<Option<TimMessage>> {
+        let (Action::Edit(mid), true) = (unsent.action, is_encrypted || !unsent.replaces_content) else {
+            return Ok(None);
         };
-        let content = tokio::fs::File::open(path).await?;
-        if content.metadata().await?.len() != file.size {
-            return Err(Error::invalid(
-                "the file has changed since it was queued; send it again",
-            ));
+        let original = self
+            .encryption
+            .fetch_message(chat, mid)
+            .await?
+            .map(|entry| entry.message);
+        if let Some(kept) = original
+            .as_ref()
+            .filter(|_| !unsent.replaces_content)
+            .map(convert::item)
+        {
+            (unsent.item.data, unsent.item.extend) = (kept.data, kept.extend);
         }
-        if attempt.is_encrypted {
-            let upload = self
-                .encryption
-                .upload(chat, &file.name, &file.media_type, file.size, content);
-            let (id, key) = Box::pin(upload).await?.into_parts();
-            (attempt.upload, attempt.file_key) = (Some(id), Some(key));
-        } else {
-            let upload = self
-                .client()
-                .upload(chat, &file.name, &file.media_type, file.size, content);
-            attempt.upload = Some(Box::pin(upload).await?.id);
-        }
-        Ok(())
+        Ok(original)
     }
 
-    async fn send_encrypted(&self, chat: &Chat, unsent: &Unsent, attempt: Attempt) -> Result<Item> {
+    async fn send_encrypted(
+        &self,
+        chat: &Chat,
+        unsent: &Unsent,
+        attempt: Attempt,
+        original: Option<TimMessage>,
+    ) -> Result<Item> {
         let (item, text) = (&unsent.item, unsent.item.text.as_deref().unwrap_or_default());
-        let content = match unsent.action {
-            Action::Edit(mid) => {
-                let original = self.encryption.fetch_message(chat, mid).await?;
+        let mut content = match unsent.action {
+            Action::Edit(_) => {
                 let original =
                     original.ok_or_else(|| Error::invalid("the edited message no longer exists"))?;
-                Encryption::edit_content(&original.message, text)?
+                Encryption::edit_content(&original, text)?
             }
             Action::React(mid) => Content {
                 kind: Kind::Reaction,
@@ -230,13 +242,15 @@ impl Link {
                 ..Content::text(text)
             },
         };
+        content.data = item.data.clone().unwrap_or_default();
+        content.extend.extend(sending::app_keys(item));
         let file = attempt
             .upload
             .zip(attempt.file_key)
             .map(|(id, key)| UploadedFile::from_parts(id, key));
         let outcome = self
             .encryption
-            .send_with_id(chat, item.id, content, file.as_ref())
+            .send_with_udtype(chat, item.id, content, file.as_ref(), item.udtype)
             .await?;
         Ok(sending::stored(unsent, outcome.sent, Protection::Verified))
     }

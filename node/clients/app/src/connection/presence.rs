@@ -1,4 +1,4 @@
-//! Shows the account as online to its friends. The server announces only that it has gone offline.
+//! Exchanges presence with friends. The server announces only that it has gone offline.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -14,49 +14,74 @@ const REQUEST: i8 = 1;
 const RESPONSE: i8 = 2;
 /// The server's limit for `toList`.
 const RECIPIENTS_MAX: usize = 1000;
+pub(crate) const STATUS_BYTES_MAX: usize = 1024;
 
 impl Link {
     /// Notifies all friends, and then each new one, whose request may have preceded the list's change.
     pub(super) async fn announce_presence(self: Arc<Self>) -> Result<()> {
         let mut changed = self.shared.list_changed.subscribe();
         let mut known = self.shared.with(friends).await?;
-        self.send_presence(None, None).await;
+        let request = self
+            .shared
+            .with(|state| Ok(state.options.presence.then_some(REQUEST)))
+            .await?;
+        self.send_presence(request, None).await?;
         while changed.changed().await.is_ok() {
             let current = self.shared.with(friends).await?;
             let added: Vec<String> = current.difference(&known).cloned().collect();
             for accounts in added.chunks(RECIPIENTS_MAX) {
-                self.send_presence(None, Some(accounts.to_vec())).await;
+                self.send_presence(request, Some(accounts.to_vec())).await?;
             }
             known = current;
         }
         Ok(())
     }
 
-    /// Responds to a friend's request. Any account can send one, and must not learn from it who is online.
+    /// Notes a friend's presence, and responds to its request. Any account can send one, and must not learn from it who is online.
     pub(super) async fn respond_to_presence(&self, presence: TimPresence) -> Result<()> {
-        let (Some(REQUEST), Some(from)) = (presence.sub_status, presence.from_tid) else {
+        let Some(from) = presence.from_tid else {
             return Ok(());
         };
         let account = from.node.clone();
-        let id = ConversationId::Direct { account };
-        let is_allowed = move |state: &mut State| Ok(state.local.get(&id).is_some_and(is_friend));
-        if self.shared.with(is_allowed).await? {
-            self.send_presence(Some(RESPONSE), Some(vec![from.node])).await;
+        let note = move |state: &mut State| {
+            let id = ConversationId::Direct {
+                account: account.clone(),
+            };
+            let is_allowed = state.local.get(&id).is_some_and(is_friend);
+            if is_allowed && state.options.presence {
+                let mut status = presence.status.unwrap_or_default();
+                status.truncate(status.floor_char_boundary(STATUS_BYTES_MAX));
+                match presence.offline {
+                    Some(true) => state.presence.remove(&account),
+                    _ => state.presence.insert(account, status),
+                };
+                state.list_changed.send_replace(());
+            }
+            Ok(is_allowed)
+        };
+        if self.shared.with(note).await? && presence.sub_status == Some(REQUEST) {
+            self.send_presence(Some(RESPONSE), Some(vec![from.node])).await?;
         }
         Ok(())
     }
 
     /// Without `to_list`, it goes to all friends.
-    async fn send_presence(&self, sub_status: Option<i8>, to_list: Option<Vec<String>>) {
+    pub(crate) async fn send_presence(
+        &self,
+        sub_status: Option<i8>,
+        to_list: Option<Vec<String>>,
+    ) -> Result<()> {
         let presence = TimPresence {
             sub_status,
             to_list,
+            status: self.shared.with(|state| Ok(state.own_presence.clone())).await?,
             ..TimPresence::default()
         };
         if self.is_foreground {
             // It fails only without a connection, and the next one starts over.
             let _ = self.client().send_presence(&presence).await;
         }
+        Ok(())
     }
 }
 

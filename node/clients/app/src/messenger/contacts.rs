@@ -1,16 +1,43 @@
-//! Friends, profiles, rooms and preferences. Their results appear in the conversation list.
+//! Friends, profiles and preferences. Their results appear in the conversation list.
 
-use tim_client::messenger::Chat;
-use tim_client::wire::structs::{business, node_kind};
+use std::collections::HashMap;
+
 use tim_client::wire::{ErrorCode, TimUserBean};
 use tim_client::{Client, Event, SendError};
 
 use super::Messenger;
+use crate::complete::Profile;
+use crate::connection::presence::STATUS_BYTES_MAX;
 use crate::state::State;
 use crate::store::Kind;
-use crate::{ConversationId, Error, Profile, Result};
+use crate::{ConversationId, Error, Result};
 
-/// These calls need a connection, except for [`Self::profiles`].
+/// The fields of the own profile to replace. A profile has at most 64 KiB, and every account can read it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct ProfileChange {
+    /// The display name.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub name: Option<String>,
+    /// The picture. The chat page shows only a `data:` URL.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub avatar: Option<String>,
+    /// The region.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub area: Option<String>,
+    /// The birthday.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub birthday: Option<String>,
+    /// The app's code for the gender.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub gender: Option<i8>,
+    /// The app's own keys.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub extend: Option<HashMap<String, String>>,
+}
+
+/// These calls need a connection, except for `profiles` and `set_presence`.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the ID of the account with exactly this login name.
@@ -19,9 +46,13 @@ impl Messenger {
     }
 
     /// Returns accounts' profiles: the current ones, or without a connection those that were fetched before.
-    pub async fn profiles(&self, accounts: Vec<String>) -> Result<Vec<Profile>> {
+    #[cfg_attr(feature = "uniffi", uniffi::method(name = "profiles"))]
+    pub async fn profiles_complete(&self, accounts: Vec<String>) -> Result<Vec<Profile>> {
         if let Ok(link) = self.core.link() {
-            link.load_profiles(&accounts).await?;
+            match link.load_profiles(&accounts).await {
+                Err(Error::Unavailable { .. }) => {}
+                loaded => loaded?,
+            }
         }
         let load = move |State { store, .. }: &mut State| {
             let stored = accounts
@@ -34,11 +65,52 @@ impl Messenger {
 
     /// Sets this account's display name.
     pub async fn set_name(&self, name: String) -> Result<()> {
+        self.update_profile(ProfileChange {
+            name: Some(name),
+            ..ProfileChange::default()
+        })
+        .await
+    }
+
+    /// Changes this account's profile.
+    pub async fn update_profile(&self, change: ProfileChange) -> Result<()> {
         let profile = TimUserBean {
-            nick_name: Some(name),
+            nick_name: change.name,
+            cover: change.avatar,
+            area: change.area,
+            birthday: change.birthday,
+            gender: change.gender,
+            extend: change.extend.map(|keys| keys.into_iter().collect()),
             ..TimUserBean::default()
         };
         self.change(|client| async move { client.change_profile(profile).await })
+            .await
+    }
+
+    /// Sets the status text that friends see while this messenger is online. It has at most 1,024 bytes.
+    pub async fn set_presence(&self, status: String) -> Result<()> {
+        if status.len() > STATUS_BYTES_MAX {
+            return Err(Error::invalid("the status exceeds 1,024 bytes; shorten it"));
+        }
+        self.core
+            .shared
+            .with(|state| Ok(state.own_presence.replace(status)))
+            .await?;
+        match self.core.link() {
+            Ok(link) => link.send_presence(None, None).await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Returns the IDs of all friends, including those whose conversation is deleted.
+    pub async fn friends(&self) -> Result<Vec<String>> {
+        self.ids(|client| async move { client.request_roster().await })
+            .await
+    }
+
+    /// Returns the IDs of the blocked accounts.
+    pub async fn blocked(&self) -> Result<Vec<String>> {
+        self.ids(|client| async move { client.request_blocked().await })
             .await
     }
 
@@ -63,85 +135,6 @@ impl Messenger {
     pub async fn block(&self, account: String) -> Result<()> {
         self.change(|client| async move { client.block(&account).await })
             .await
-    }
-
-    /// Creates a room, and returns its ID. Joining a private room needs approval, and only a private room can be encrypted.
-    pub async fn create_room(&self, topic: String, is_private: bool) -> Result<String> {
-        let create = |client: Client| async move { client.create_room(&topic, is_private).await };
-        let responses = self.core.link()?.exchange(create).await?;
-        self.core.shared.list_stale.notify_one();
-        let room = responses.into_iter().find_map(|event| match event {
-            Event::Ack(ack) if ack.t == Some(business::NEW_ROOM.into()) => ack.n,
-            _ => None,
-        });
-        room.ok_or_else(|| Error::unavailable("the new room was not acknowledged"))
-    }
-
-    /// Joins an open room, or requests to join a private one.
-    pub async fn join_room(&self, room: String) -> Result<()> {
-        self.change(|client| async move { client.join_room(&room, "").await })
-            .await
-    }
-
-    /// Leaves a room, and deletes its messages from this device.
-    pub async fn leave_room(&self, room: String) -> Result<()> {
-        self.change(|client| async move { client.leave_room(&room).await })
-            .await
-    }
-
-    /// Accepts or declines an invitation to a room.
-    pub async fn answer_invitation(&self, room: String, accept: bool) -> Result<()> {
-        let link = self.core.link()?;
-        match accept {
-            true => Ok(link.client().accept_invitation(&room).await?),
-            false => Ok(link.client().decline_invitation(&room).await?),
-        }
-    }
-
-    /// Adds or invites an account to a room, or approves its request to join.
-    pub async fn add_member(&self, room: String, account: String) -> Result<()> {
-        let link = self.core.link()?;
-        // Stays locked, because another admission would drop an account that has not joined yet.
-        let mut device = link.encryption.device().await;
-        if Box::pin(device.is_encrypted(&(&Chat::Room(room.clone())).into())).await? {
-            Box::pin(device.admit(&room, std::slice::from_ref(&account))).await?;
-        }
-        let pull = |client: Client| async move { client.pull_into_room(&room, &account).await };
-        let response = link.send_exchange(pull).await?;
-        // The response waits behind deliveries, which need the device.
-        drop(device);
-        response.await.map(drop)
-    }
-
-    /// Removes an account from a room.
-    pub async fn remove_member(&self, room: String, account: String) -> Result<()> {
-        let (link, name) = (self.core.link()?, room.clone());
-        self.change(|client| async move { client.kick_from_room(&name, &account).await })
-            .await?;
-        let mut device = link.encryption.device().await;
-        if device.known_encrypted(&(&Chat::Room(room.clone())).into()) {
-            match Box::pin(device.admit(&room, &[])).await {
-                Err(tim_client::encryption::e2ee::Error::NotFounder) => {}
-                signed => signed?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the IDs of a room's members.
-    pub async fn members(&self, room: String) -> Result<Vec<String>> {
-        let request = |client: Client| async move { client.request_room_members(&room).await };
-        let lists = self
-            .core
-            .link()?
-            .exchange(request)
-            .await?
-            .into_iter()
-            .filter_map(|event| match event {
-                Event::Nodes(nodes) if nodes.ntype == node_kind::ROOM_USERS => nodes.nodelist,
-                _ => None,
-            });
-        Ok(lists.flatten().collect())
     }
 
     /// Keeps a conversation at the top of the list, or stops doing so.
@@ -177,7 +170,20 @@ impl Messenger {
 }
 
 impl Messenger {
-    async fn change<F>(&self, send: impl FnOnce(Client) -> F) -> Result<()>
+    /// Sends a request whose response is a list of accounts or rooms.
+    pub(super) async fn ids<F>(&self, send: impl FnOnce(Client) -> F) -> Result<Vec<String>>
+    where
+        F: Future<Output = Result<(), SendError>> + Send + 'static,
+    {
+        let responses = self.core.link()?.exchange(send).await?.into_iter();
+        let lists = responses.filter_map(|event| match event {
+            Event::Nodes(nodes) => nodes.nodelist,
+            _ => None,
+        });
+        Ok(lists.flatten().collect())
+    }
+
+    pub(super) async fn change<F>(&self, send: impl FnOnce(Client) -> F) -> Result<()>
     where
         F: Future<Output = Result<(), SendError>> + Send + 'static,
     {

@@ -44,6 +44,21 @@ impl Messenger {
         self.core.shared.write(State::verify_again).await
     }
 
+    /// Replaces the account's identity with that of a new recovery key, after the old one is lost.
+    ///
+    /// Other devices need the new key, and contacts must accept the change. Only history that a device could read stays readable.
+    pub async fn reset_encryption(&self, recovery_key: String) -> Result<()> {
+        let (link, key) = (self.core.link()?, recovery_key.parse()?);
+        let mut device = link.encryption.device().await;
+        Box::pin(device.reset(&key, &self.core.config.device_name)).await?;
+        self.core.shared.write(State::verify_again).await
+    }
+
+    /// Returns the text that contacts compare to verify this account, once the device has keys.
+    pub async fn fingerprint(&self) -> Result<Option<String>> {
+        Ok(self.core.link()?.encryption.device().await.fingerprint())
+    }
+
     /// Encrypts a conversation for good. A room must be new, private and founded by this account.
     pub async fn encrypt(&self, conversation: ConversationId) -> Result<()> {
         Ok(Box::pin(self.core.link()?.encryption.enable(&conversation.chat()?)).await?)

@@ -1,5 +1,7 @@
 //! The store through the public interface, without a server.
 
+mod features;
+
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -7,7 +9,7 @@ use rand::{Rng as _, SeedableRng as _};
 use tempfile::TempDir;
 
 use super::*;
-use crate::state::{Listed, Shared, State};
+use crate::state::{Listed, Shared, Span, State};
 use crate::timeline_state::{Input, Message, Page};
 use crate::{Config, ConversationId, ItemState, Messenger, Outgoing, repair_store};
 
@@ -158,7 +160,7 @@ async fn page_restores_an_erased_message_unless_it_predates_the_erasure() {
                 is_hidden: false,
             };
             let messages = state
-                .window(&room(0), 9)?
+                .window(&room(0), Span::newest(9))?
                 .items
                 .into_iter()
                 .map(message)
@@ -171,7 +173,7 @@ async fn page_restores_an_erased_message_unless_it_predates_the_erasure() {
                 state.apply(&room(0), input)?;
             }
             Ok(state
-                .window(&room(0), 9)?
+                .window(&room(0), Span::newest(9))?
                 .items
                 .into_iter()
                 .map(|item| item.state)
@@ -203,7 +205,7 @@ async fn a_full_disk_fails_the_transaction_and_changes_nothing() {
     assert_eq!(shared.write(write).await, Err(Error::DiskFull));
     let left = |state: &mut State| {
         Ok((
-            state.window(&room(0), 9)?.items.len(),
+            state.window(&room(0), Span::newest(9))?.items.len(),
             state.local[&room(0)].timeline.unsent.len(),
         ))
     };
@@ -288,4 +290,10 @@ async fn full_benchmark_of_a_large_store() {
     );
     assert_eq!((list.len(), page.len()), (1000, 50));
     assert!(kibibytes < 50 * 1024);
+    for (text, count) in [("missing", 0), ("typical TEXT", 50)] {
+        let started = Instant::now();
+        let found = messenger.search(text.into(), None, 50, 0).await.unwrap();
+        println!("search for {text:?}: {:?} (target 200 ms)", started.elapsed());
+        assert_eq!(found.len(), count);
+    }
 }

@@ -66,7 +66,7 @@ fn input(name: &str, step: &Value) -> Input {
             item,
             ..Unsent::default()
         })),
-        "fail" => Input::Fail(item.id, String::new()),
+        "fail" => Input::Fail(item.id, Error::invalid("")),
         "cancel" => Input::Cancel(item.id),
         "grow" => Input::Grow(Item {
             state: ItemState::Growing,

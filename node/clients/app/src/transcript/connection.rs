@@ -66,14 +66,16 @@ impl Connection {
                 } else {
                     Box::pin(encryption.send(&chat, content)).await?
                 };
-                let item = sending::stored(&unsent, outcome.sent, Protection::Verified);
+                let item = sending::stored(&unsent, outcome.sent, Protection::Verified).into();
                 let excluded = outcome.excluded;
                 return Ok(Stored { item, excluded });
             }
         } else if unsent.must_encrypt {
             return Err(Error::Keys(e2ee::Error::NotReady(Status::NotSetUp)));
         }
-        let item = sending::send_plain(&self.client, &chat, &unsent, None).await?;
+        let item = sending::send_plain(&self.client, &chat, &unsent, None)
+            .await?
+            .into();
         let excluded = Vec::new();
         Ok(Stored { item, excluded })
     }
@@ -89,7 +91,7 @@ impl Connection {
             (None, Chat::Room(room)) => self.client.room_history(room, None, count).await?,
             (None, Chat::Peer(account)) => self.client.history(account, None, count).await?,
         };
-        Ok(messages.iter().rev().map(convert::item).collect())
+        Ok(messages.iter().rev().map(convert::item).map(Item::from).collect())
     }
 
     /// Returns a message, unless it is erased or hidden from this account.
@@ -98,6 +100,6 @@ impl Connection {
             Some(encryption) => Box::pin(encryption.fetch_message(chat, mid)).await?,
             None => Box::pin(self.client.fetch_message(chat, mid)).await?,
         };
-        Ok(entry.map(|entry| convert::item(&entry.message)))
+        Ok(entry.map(|entry| convert::item(&entry.message).into()))
     }
 }

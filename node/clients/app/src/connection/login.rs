@@ -1,0 +1,181 @@
+//! Logs in with the stored credential, this run's secret, or a token from the app.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tim_client::encryption::e2ee::State as DeviceState;
+use tim_client::encryption::{DeviceStore, Encryption};
+use tim_client::messenger::MessengerOptions;
+use tim_client::network::AddressLogin;
+use tim_client::wire::ErrorCode;
+use tim_client::{Client, Confirm, Credentials, Options};
+
+use super::{Core, ENCODING, Link, Session, server};
+use crate::state::State;
+use crate::store::{Kind, Scope};
+use crate::{Error, Result};
+
+pub(super) const OTHER_ACCOUNT: &str = "this store belongs to another account; use one store per account";
+
+/// Returns the device's stored keys, or those of a new device.
+pub(crate) fn device_state(state: &State) -> Result<DeviceState> {
+    if let Some(saved) = state.store.get::<String>(Kind::Device, Scope::default())? {
+        return DeviceState::parse(saved.as_bytes()).map_err(Error::damaged);
+    }
+    let device = DeviceState::new(&format!("{:032x}", rand::random::<u128>()));
+    save_device(state, &device.to_bytes())?;
+    Ok(device)
+}
+
+fn save_device(state: &State, json: &[u8]) -> Result<()> {
+    let json = str::from_utf8(json).map_err(Error::invalid)?;
+    state.store.put(Kind::Device, Scope::default(), 0, &json)
+}
+
+impl Core {
+    pub(super) async fn reconnect(&self, attempt: usize) -> Result<Session> {
+        let load = |state: &mut State| Ok(state.account.credential.clone());
+        if let Some(credential) = self.shared.with(load).await? {
+            match self.connect(Credentials::none(), Some(credential), attempt).await {
+                // The next run then knows without a connection that it needs a login.
+                Err(error) if error.is_rejection(&[ErrorCode::Token]) => {
+                    self.shared
+                        .write(|state| Ok(state.account.credential.take()))
+                        .await?;
+                }
+                Err(Error::Rejected { .. }) => {}
+                outcome => return outcome,
+            }
+        }
+        let secret = self.secret.lock().clone();
+        if let Some(secret) = secret {
+            match self.connect(secret, None, attempt).await {
+                // While the provider is down, each repetition would count as a failed login.
+                Err(Error::Rejected { .. }) if self.options.token_provider.is_some() => {
+                    *self.secret.lock() = None
+                }
+                outcome => return outcome,
+            }
+        }
+        let token = self.options.new_token().await?;
+        *self.secret.lock() = Some(token.clone());
+        self.connect(token, None, attempt).await
+    }
+
+    /// Logs in, and brings the store to the server's rewind epoch.
+    pub(crate) async fn connect(
+        &self,
+        secret: Credentials,
+        credential: Option<String>,
+        attempt: usize,
+    ) -> Result<Session> {
+        let name = match &secret {
+            Credentials::Password { name, .. } if credential.is_none() => Some(name.clone()),
+            _ => None,
+        };
+        let mut options = Options::new(self.server.clone(), secret);
+        options
+            .server
+            .addresses
+            .rotate_left(attempt % self.server.addresses.len());
+        if self.fails_over() {
+            let urls = self
+                .shared
+                .with(|state| Ok(state.account.data_centers.clone()))
+                .await?;
+            server::add_data_centers(&mut options.server, &urls);
+        }
+        options.resource.clone_from(&self.config.device_name);
+        (options.encoding, options.reconnect, options.confirm) = (ENCODING, None, Confirm::ByApplication);
+        // The client's filter would confirm a duplicate whose first copy is not stored yet.
+        options.limits.remembered_max = 0;
+        let messenger = credential
+            .into_iter()
+            .fold(self.login_options.clone(), MessengerOptions::credential);
+        let (encryption, events) =
+            Box::pin(Encryption::connect(options, messenger, self.device().await?)).await?;
+        let client = encryption.client();
+        let (account, epoch) = (client.node().to_owned(), client.rewind_epoch());
+        self.shared
+            .write(move |state| log_in(state, account, epoch))
+            .await?;
+        if name.is_some() && self.options.address.is_none() {
+            self.renew_credential(client, name).await?;
+        }
+        let is_foreground = !self.is_fetching.load(Ordering::Relaxed);
+        Ok((
+            Arc::new(Link::new(Arc::clone(&self.shared), encryption, is_foreground)),
+            events,
+        ))
+    }
+
+    /// Replaces the stored credential. Returns whether the server has issued one.
+    pub(crate) async fn renew_credential(&self, client: &Client, name: Option<String>) -> Result<bool> {
+        let created = match client.create_device_credential().await.map_err(Error::from) {
+            Err(Error::Rejected { .. }) => None,
+            created => Some(created?),
+        };
+        let store = |State { account, .. }: &mut State| {
+            (account.credential, account.credential_expires_at) =
+                created.map(|created| (created.token, created.expires_at)).unzip();
+            account.name = name;
+            Ok(account.credential.is_some())
+        };
+        self.shared.write(store).await
+    }
+
+    /// An address fails over between its hosts instead.
+    pub(super) const fn fails_over(&self) -> bool {
+        self.options.failover && self.options.address.is_none()
+    }
+
+    async fn device(&self) -> Result<DeviceStore> {
+        let load = |state: &mut State| {
+            state.lock()?;
+            state.logins += 1;
+            Ok((device_state(state)?, state.logins))
+        };
+        let ((device, login), state) = (self.shared.with(load).await?, Arc::downgrade(&self.shared.state));
+        Ok(DeviceStore::with_storage(device, move |json| {
+            let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
+            let state = state.blocking_lock();
+            let current = state
+                .as_ref()
+                .filter(|state| state.logins == login && state.store.is_locked())
+                .ok_or(Error::Closed);
+            current
+                .and_then(|state| save_device(state, json))
+                .map_err(io::Error::other)
+        }))
+    }
+}
+
+/// Returns the options that all logins of a messenger share.
+pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Result<MessengerOptions> {
+    let messenger = MessengerOptions::default()
+        .local_store()
+        .batched_reads()
+        .unauthenticated_udtype();
+    match (options.address.as_ref().map(AddressLogin::new), &options.standby) {
+        (None, None) => Ok(messenger),
+        (None, Some(_)) => Err(Error::invalid("only an address has a standby; set address too")),
+        (Some(login), None) => Ok(messenger.address(login)),
+        (Some(login), Some(standby)) => {
+            let owner = Credentials::password(&standby.name, &standby.password, &config.domain);
+            Ok(messenger.address(login.standby(server::at(&standby.server, config)?, owner)))
+        }
+    }
+}
+
+fn log_in(state: &mut State, account: String, epoch: i64) -> Result<()> {
+    if state.account.id.is_empty() {
+        state.account.id = account;
+    } else if state.account.id != account {
+        return Err(Error::invalid(OTHER_ACCOUNT));
+    } else if state.account.rewind_epoch != epoch {
+        state.rewind()?;
+    }
+    state.account.rewind_epoch = epoch;
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! Stores profiles, and the titles that direct conversations take from them.
+
+use std::sync::Arc;
+
+use tim_client::Event;
+use tim_client::wire::TimUserBean;
+
+use super::{Link, retry};
+use crate::complete::Profile;
+use crate::state::State;
+use crate::store::Kind;
+use crate::{ConversationId, Result, convert};
+
+const PROFILES_PER_REQUEST: usize = 100;
+
+impl Link {
+    /// The server reports a changed profile only to connected devices.
+    pub(super) async fn refresh_titles(self: Arc<Self>) -> Result<()> {
+        match retry(|| self.load_titles(true)).await {
+            Err(error) if error.is_of_store() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Loads the profiles of the conversations that have a title, or of those that lack one.
+    pub(super) async fn load_titles(self: &Arc<Self>, has_title: bool) -> Result<()> {
+        let accounts = move |state: &mut State| {
+            let accounts = state.local.iter().filter_map(|(id, local)| match id {
+                ConversationId::Direct { account } if local.listed.as_ref()?.has_title == has_title => {
+                    Some(account.clone())
+                }
+                _ => None,
+            });
+            Ok(accounts.collect::<Vec<_>>())
+        };
+        self.load_profiles(&self.shared.with(accounts).await?).await
+    }
+
+    /// Fetches and stores profiles. An account that does not exist gets an empty one.
+    pub(crate) async fn load_profiles(self: &Arc<Self>, accounts: &[String]) -> Result<()> {
+        for accounts in accounts.chunks(PROFILES_PER_REQUEST) {
+            let (accounts, requested) = (accounts.to_vec(), accounts.to_vec());
+            let responses = self.exchange(|client| async move {
+                let accounts: Vec<&str> = requested.iter().map(String::as_str).collect();
+                client.request_profiles(&accounts).await
+            });
+            let responses = responses.await?;
+            let store = move |state: &mut State| {
+                for account in accounts {
+                    let found = responses.iter().find_map(|event| match event {
+                        Event::Nodes(nodes) => nodes.usermap.as_ref()?.get(&account),
+                        _ => None,
+                    });
+                    store_profile(state, profile(account, found.cloned().unwrap_or_default()))?;
+                }
+                Ok(())
+            };
+            self.shared.write(store).await?;
+        }
+        Ok(())
+    }
+}
+
+fn profile(account: String, bean: TimUserBean) -> Profile {
+    Profile {
+        account,
+        is_bot: bean.is_bot(),
+        name: bean.nick_name.unwrap_or_default(),
+        avatar: bean.cover.unwrap_or_default(),
+        area: bean.area.unwrap_or_default(),
+        birthday: bean.birthday.unwrap_or_default(),
+        gender: bean.gender.unwrap_or(0),
+        extend: convert::app_keys(bean.extend.as_ref()),
+    }
+}
+
+fn store_profile(state: &mut State, profile: Profile) -> Result<()> {
+    let scope = state.store.scope(&profile.account);
+    if state.store.get(Kind::Profile, scope)?.as_ref() != Some(&profile) {
+        state.store.put(Kind::Profile, scope, 0, &profile)?;
+    }
+    let id = ConversationId::Direct {
+        account: profile.account,
+    };
+    if state.local.contains_key(&id)
+        && let Some(listed) = &mut state.edit(&id)?.listed
+    {
+        (listed.conversation.title, listed.has_title) = (profile.name, true);
+    }
+    Ok(())
+}

@@ -1,0 +1,204 @@
+//! The account's password and devices, logging out, and deleting the account.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tim_client::Credentials;
+use tim_client::private::PrivateOptions;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::timeout;
+
+use super::{Messenger, revive, stop};
+use crate::connection::login;
+use crate::state::State;
+use crate::{Device, Error, Result, Status, store};
+
+/// The result of a logout.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct Logout {
+    /// If false, the device may stay listed and be woken. Delete its push token, or remove it on another device.
+    pub device_removed: bool,
+}
+
+/// The limits and push providers of the server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct ServerInfo {
+    /// The size limit of a file. 0 if attachments are off.
+    pub attachment_bytes_max: i64,
+    /// The size limit of all of the account's files.
+    pub attachment_quota_bytes: i64,
+    /// Their current size.
+    pub attachment_used_bytes: i64,
+    /// Any of `apns`, `fcm` and `web`.
+    pub push_providers: Vec<String>,
+    /// The key for a Web Push subscription.
+    pub vapid_key: Option<String>,
+}
+
+/// These calls need a connection, except for the logout.
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
+impl Messenger {
+    /// Removes this device with its credential and push registration, if the server can be reached in time. In any case, it
+    /// then closes the messenger and deletes the store. It also works on a suspended or closed messenger.
+    ///
+    /// It fails if messages are unsent, unless `discard_unsent` is set.
+    #[cfg_attr(
+        feature = "uniffi",
+        uniffi::method(name = "logout", default(timeout_millis = 5000))
+    )]
+    pub async fn logout_complete(&self, discard_unsent: bool, timeout_millis: u32) -> Result<Logout> {
+        let limit = Duration::from_millis(timeout_millis.into());
+        if !*self.is_closed.borrow() {
+            return Box::pin(self.log_out(discard_unsent, limit)).await;
+        }
+        // The path may have been reused since this messenger's logout.
+        if self.is_erased.load(Ordering::Relaxed) {
+            return Err(Error::Closed);
+        }
+        let reopened = Self::load(self.core.config.clone(), self.core.options.clone()).await?;
+        reopened.core.secret.lock().clone_from(&self.core.secret.lock());
+        let outcome = Box::pin(reopened.log_out(discard_unsent, limit)).await;
+        self.is_erased.store(outcome.is_ok(), Ordering::Relaxed);
+        outcome
+    }
+
+    /// Changes the password, which logs out the account's other devices.
+    pub async fn change_password(&self, old_password: String, new_password: String) -> Result<()> {
+        let (link, new) = (self.core.link()?, new_password.clone());
+        link.exchange(|client| async move { client.change_password(&old_password, &new).await })
+            .await?;
+        let name = self
+            .core
+            .shared
+            .with(|state| Ok(state.account.name.clone()))
+            .await?;
+        let secret = name
+            .as_ref()
+            .map(|name| Credentials::password(name, &new_password, &self.core.config.domain));
+        if secret.is_some() {
+            self.core.secret.lock().clone_from(&secret);
+        }
+        // The change has revoked the credential. If both attempts fail, the next connection gets a new one.
+        if self.core.renew_credential(link.client(), name).await != Ok(true)
+            && let Some(secret) = secret
+        {
+            let _ = self.log_in(secret).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes the account with its messages for good, closes the messenger and deletes the store.
+    ///
+    /// `password` can be a JWT. An external user database also needs the login name, which defaults to that of `login`.
+    #[cfg_attr(feature = "uniffi", uniffi::method(default(name = None)))]
+    pub async fn delete_account(&self, password: String, name: Option<String>) -> Result<()> {
+        let (mut task, link) = (self.task.lock().await, self.core.link()?);
+        let load = |State { account, .. }: &mut State| {
+            Ok(name
+                .or(account.name.clone())
+                .unwrap_or_else(|| account.id.clone()))
+        };
+        let name = self.core.shared.with(load).await?;
+        Box::pin(
+            link.encryption
+                .delete_account(&name, &password, PrivateOptions::default()),
+        )
+        .await?;
+        self.erase(&mut task).await
+    }
+
+    /// Returns the devices that are logged in, latest login first.
+    pub async fn devices(&self) -> Result<Vec<Device>> {
+        let devices = self.core.link()?.client().devices().await?.into_iter();
+        Ok(devices
+            .map(|device| Device {
+                id: device.id,
+                name: device.resource.unwrap_or_default(),
+                is_current: device.current,
+            })
+            .collect())
+    }
+
+    /// Logs a device out. If it has encryption keys, call `remove_encryption_device` instead.
+    pub async fn remove_device(&self, id: String) -> Result<()> {
+        Ok(self.core.link()?.client().remove_device(&id).await?)
+    }
+
+    /// Returns the server's limits and push providers.
+    pub async fn server_info(&self) -> Result<ServerInfo> {
+        let link = self.core.link()?;
+        let (limits, push) = tokio::try_join!(link.client().limits(), link.client().push_providers())?;
+        Ok(ServerInfo {
+            attachment_bytes_max: limits.attachment_bytes_max,
+            attachment_quota_bytes: limits.attachment_quota_bytes,
+            attachment_used_bytes: limits.attachment_used_bytes,
+            push_providers: push.providers,
+            vapid_key: push.vapid_key,
+        })
+    }
+}
+
+impl Messenger {
+    async fn log_out(&self, discard_unsent: bool, limit: Duration) -> Result<Logout> {
+        let mut task = self.task.lock().await;
+        // Only in memory, so that it works on a full disk.
+        let prepare = move |state: &mut State| {
+            if !discard_unsent
+                && state
+                    .local
+                    .values()
+                    .any(|local| !local.timeline.unsent.is_empty())
+            {
+                return Err(Error::invalid(
+                    "there are unsent messages; wait for them, or set discard_unsent",
+                ));
+            }
+            state.lock()?;
+            let device = login::device_state(state)?.device_id().to_owned();
+            state
+                .local
+                .values_mut()
+                .for_each(|local| local.timeline.unsent.clear());
+            state.account.push = None;
+            Ok(device)
+        };
+        let device = self.core.shared.with(prepare).await?;
+        let removal = timeout(limit, self.remove_own_device(&mut task, &device, limit));
+        let device_removed = removal.await == Ok(true);
+        if !device_removed {
+            tracing::warn!("the logout has not removed this device from its account");
+        }
+        self.erase(&mut task).await.map(|()| Logout { device_removed })
+    }
+
+    async fn remove_own_device(&self, task: &mut JoinSet<()>, device: &str, limit: Duration) -> bool {
+        self.core.is_fetching.store(true, Ordering::Relaxed);
+        revive(&self.core, task, limit / 2).await;
+        let mut status = self.core.status.subscribe();
+        let is_known = |status: &Status| *status != Status::Connecting || self.core.link.lock().is_some();
+        let _ = status.wait_for(is_known).await;
+        let Ok(link) = self.core.link() else { return false };
+        // The server may end the session before it responds.
+        link.client().remove_device(device).await.is_ok()
+            || status
+                .wait_for(|status| *status == Status::LoginRequired)
+                .await
+                .is_ok()
+    }
+
+    async fn erase(&self, task: &mut JoinSet<()>) -> Result<()> {
+        stop(&self.core, task).await;
+        self.core.secret.lock().take();
+        self.core.set_status(Status::LoginRequired);
+        self.core.shared.close().await;
+        self.is_closed.send_replace(true);
+        let path = self.core.config.store_path.clone();
+        spawn_blocking(move || store::erase(&path)).await??;
+        self.is_erased.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}

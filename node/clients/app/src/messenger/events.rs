@@ -1,0 +1,150 @@
+//! Notifications for the whole app.
+
+use std::time::Duration;
+
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Mutex, broadcast};
+
+use super::Messenger;
+use crate::complete::{Event, Item};
+use crate::state::State;
+use crate::state::events::EventRow;
+use crate::store::Kind;
+use crate::timeline_state::Messages as _;
+use crate::{ConversationId, Error, ItemState, Result, media};
+
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// An event that is returned again after each restart, until it is acknowledged.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct StoredEvent {
+    /// The argument of `acknowledge`. Positions increase.
+    pub position: i64,
+    /// Any event but a status.
+    pub event: Event,
+}
+
+/// The waits are cancel safe.
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
+impl Messenger {
+    /// Waits for the next event since the messenger was opened. A crash loses the waiting ones.
+    #[cfg_attr(feature = "uniffi", uniffi::method(name = "next_event"))]
+    pub async fn next_event_complete(&self) -> Result<Event> {
+        Ok(self.receive(&self.events).await?.unwrap_or(Event::Overflow))
+    }
+
+    /// Waits for the next stored event, from the first that is not acknowledged. It needs the option `durable_events`.
+    ///
+    /// A message has its latest content, and is skipped if it has been erased.
+    pub async fn next_stored_event(&self) -> Result<StoredEvent> {
+        if !self.core.options.durable_events {
+            return Err(Error::invalid(
+                "events are not stored; open the messenger with durable_events",
+            ));
+        }
+        let mut last = self.event_position.lock().await;
+        loop {
+            let after = *last;
+            let load =
+                move |state: &mut State| Ok((state.event_after(after)?, state.events_stored.subscribe()));
+            let (row, mut stored) = self.core.shared.with(load).await?;
+            let Some((position, row)) = row else {
+                let _ = stored.changed().await;
+                continue;
+            };
+            let event = match Box::pin(self.resolve(row)).await {
+                Err(Error::Unavailable { .. } | Error::LoginRequired) => {
+                    tokio::time::sleep(LOOKUP_INTERVAL).await;
+                    continue;
+                }
+                event => event?,
+            };
+            *last = position;
+            if let Some(event) = event {
+                return Ok(StoredEvent { position, event });
+            }
+        }
+    }
+
+    /// Deletes the stored events up to this position. Call it once they are handled.
+    pub async fn acknowledge(&self, position: i64) -> Result<()> {
+        self.core
+            .shared
+            .write(move |state| state.remove_events(position))
+            .await
+    }
+
+    /// Waits until a profile, a room or its members may have changed, and returns their conversation, or nothing for any.
+    pub async fn next_details_change(&self) -> Result<Option<ConversationId>> {
+        Ok(self.receive(&self.details).await?.flatten())
+    }
+}
+
+impl Messenger {
+    /// Returns nothing if values were dropped.
+    async fn receive<T: Clone>(&self, values: &Mutex<broadcast::Receiver<T>>) -> Result<Option<T>> {
+        let (mut values, mut is_closed) = (values.lock().await, self.is_closed.subscribe());
+        tokio::select! {
+            value = values.recv() => match value {
+                Err(RecvError::Closed) => Err(Error::Closed),
+                value => Ok(value.ok()),
+            },
+            _ = is_closed.wait_for(|is_closed| *is_closed) => Err(Error::Closed),
+        }
+    }
+
+    async fn resolve(&self, row: EventRow) -> Result<Option<Event>> {
+        Ok(Some(match row {
+            EventRow::Message {
+                conversation,
+                mid,
+                id,
+                rewind_epoch,
+            } => {
+                let item = self.announced_item(&conversation, mid, rewind_epoch).await?;
+                let item = item.filter(|item| item.id == id && item.state == ItemState::Sent);
+                return Ok(item
+                    .map(media::decode)
+                    .map(|item| Event::Message { conversation, item }));
+            }
+            EventRow::FriendRequest { account } => Event::FriendRequest { account },
+            EventRow::SendFailed {
+                conversation,
+                id,
+                reason,
+            } => Event::SendFailed {
+                conversation,
+                id,
+                reason,
+            },
+            EventRow::Rewind => Event::Rewind,
+            EventRow::Overflow => Event::Overflow,
+        }))
+    }
+
+    /// A rewind or a repair empties the store, so only the server knows whether the message still exists.
+    async fn announced_item(&self, id: &ConversationId, mid: i64, rewind_epoch: i64) -> Result<Option<Item>> {
+        let name = id.clone();
+        let load = move |state: &mut State| {
+            let is_repaired = state
+                .store
+                .get::<i64>(Kind::Announced, state.store.scope(&name))?
+                .is_none();
+            Ok((
+                state.messages(&name).get(mid)?,
+                is_repaired || state.account.rewind_epoch != rewind_epoch,
+            ))
+        };
+        match (self.core.shared.with(load).await?, self.core.link()) {
+            ((None, was_emptied), link) if *id != ConversationId::System && (was_emptied || link.is_ok()) => {
+                match link?.look_up(id, mid).await {
+                    Err(Error::Rejected { .. }) => Ok(None),
+                    item => item,
+                }
+            }
+            ((stored, _), _) => Ok(stored),
+        }
+    }
+}
