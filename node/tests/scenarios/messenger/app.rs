@@ -4,6 +4,8 @@
 mod histories;
 
 use crate::support::TestCluster;
+use crate::support::datacenters::{Deployment, EAST};
+use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::receiver::Receiver;
 use crate::support::rewind::{Snapshot, await_repaired};
 use histories::{Cluster, features, random_history};
@@ -68,6 +70,29 @@ async fn full_twenty_random_histories() {
 async fn files_receipts_streams_contacts_and_fetches_work() {
     let nodes = Box::pin(Nodes::start(1)).await;
     Box::pin(features::everyday_use(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
+async fn media_pins_forwarding_rooms_profiles_and_the_account_work() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    Box::pin(features::content_and_management(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
+async fn app_starts_in_another_data_center_while_its_own_is_down() {
+    let mut deployment = Box::pin(Deployment::start(&[1, 1])).await;
+    let port = deployment[EAST].nodes[0].client_port;
+    Box::pin(histories::deployments::failover(port, || {
+        deployment[EAST].kill(0)
+    }))
+    .await;
+}
+
+#[tim_macros::scenario]
+async fn apps_chat_as_addresses_of_two_clusters() {
+    let net = Box::pin(Federation::start(&[1, 1])).await;
+    let ports = [ALPHA, BETA].map(|site| net[site].nodes[0].client_port);
+    Box::pin(histories::deployments::addresses(ports)).await;
 }
 
 #[tim_macros::scenario]

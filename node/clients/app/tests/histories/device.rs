@@ -169,3 +169,25 @@ async fn paint_timeline(timeline: Arc<Timeline>, screen: Arc<Mutex<TimelineSnaps
         }
     }
 }
+
+/// Polls until the result of `read` fits, and returns it.
+pub(super) async fn becomes<T: std::fmt::Debug>(
+    read: impl AsyncFn() -> tim_app::Result<T>,
+    fits: impl Fn(&T) -> bool,
+) -> T {
+    eventually(async || match read().await {
+        Ok(value) if fits(&value) => Ok(value),
+        other => Err(format!("{other:#?}")),
+    })
+    .await
+}
+
+/// Waits for a list entry that fits.
+pub(super) async fn listed(messenger: &Messenger, fits: impl Fn(&tim_app::complete::Conversation) -> bool) {
+    let list = messenger.conversations();
+    becomes(
+        async || list.snapshot_complete().await,
+        |list| list.iter().any(&fits),
+    )
+    .await;
+}

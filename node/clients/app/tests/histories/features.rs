@@ -11,11 +11,11 @@ use tim_client::messenger::MessengerOptions;
 use tim_client::wire::TimPresence;
 use tim_client::{Client, Credentials, Events, Options};
 
-use super::World;
 use super::device::{Device, PASSWORD, View, eventually};
 use super::network::{Mode, Network};
+use super::{World, content, management};
 
-async fn until(view: &View, holds: impl Fn(&TimelineSnapshot) -> bool) -> TimelineSnapshot {
+pub(super) async fn until(view: &View, holds: impl Fn(&TimelineSnapshot) -> bool) -> TimelineSnapshot {
     eventually(async || {
         Some(view.screen())
             .filter(&holds)
@@ -25,7 +25,7 @@ async fn until(view: &View, holds: impl Fn(&TimelineSnapshot) -> bool) -> Timeli
 }
 
 /// Waits until the last item has this state and text.
-async fn last(view: &View, state: &ItemState, text: &str) -> Item {
+pub(super) async fn last(view: &View, state: &ItemState, text: &str) -> Item {
     let is_it = |item: &Item| item.state == *state && item.text.as_deref() == Some(text);
     until(view, |screen| screen.items.last().is_some_and(is_it))
         .await
@@ -51,6 +51,15 @@ pub(crate) async fn everyday_use(ports: &[u16]) {
     for view in &bob.views {
         until(view, |screen| screen.items.is_empty()).await;
     }
+}
+
+pub(crate) async fn content_and_management(ports: &[u16]) {
+    let mut world = Box::pin(World::new(ports, "complete")).await;
+    Box::pin(content::media_pins_and_forwarding(&world)).await;
+    Box::pin(content::jump_to_a_message(&world)).await;
+    Box::pin(management::rooms(&world)).await;
+    Box::pin(management::profiles_and_presence(&mut world)).await;
+    Box::pin(management::keys_password_and_deletion(world)).await;
 }
 
 async fn files_receipts_and_streams(world: &World) {

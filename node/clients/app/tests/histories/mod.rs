@@ -3,8 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 pub(crate) mod calls;
+mod content;
+pub(crate) mod deployments;
 mod device;
 pub(crate) mod features;
+mod management;
 mod network;
 
 use std::collections::{BTreeMap, HashSet};

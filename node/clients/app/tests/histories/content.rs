@@ -1,0 +1,136 @@
+//! Voice messages, thumbnails, pins, forwarding, and timelines that open at a message.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tim_app::complete::{Item, Outgoing, TimelineSnapshot};
+use tim_app::{Error, ItemState, Protection, Thumbnail, Timeline};
+
+use super::World;
+use super::device::{Device, becomes, listed};
+use super::network::Network;
+
+const PNG: &[u8] = b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\0\x03\0\0\0\x02";
+
+async fn shown(timeline: &Timeline, fits: impl Fn(&TimelineSnapshot) -> bool) -> TimelineSnapshot {
+    becomes(async || timeline.snapshot_complete().await, fits).await
+}
+
+pub(super) async fn stored(timeline: &Timeline, text: &str) -> Item {
+    let is_it = |item: &Item| item.mid.is_some() && item.text.as_deref() == Some(text);
+    let screen = shown(timeline, |screen| screen.items.iter().any(is_it)).await;
+    screen.items.into_iter().find(is_it).unwrap()
+}
+
+pub(super) async fn media_pins_and_forwarding(world: &World) {
+    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    for (index, text) in ["plain", "secret"].into_iter().enumerate() {
+        let (writer, reader) = (&alice.views[index].timeline, &bob.views[index].timeline);
+        let (mut message, mut file) = (Outgoing::text("listen"), world.file());
+        file.media_type = "audio/ogg".into();
+        let media = (Some(4200), Some(Thumbnail::new(PNG.into(), "image/png")));
+        (message.file, (message.voice_millis, message.thumbnail)) = (Some(file), media.clone());
+        writer.send_complete(message).await.unwrap();
+        let item = stored(reader, "listen").await;
+        assert_eq!(item.extend["media.voice_millis"], "4200");
+        let mid = item.mid.unwrap();
+
+        reader.load_pins().await.unwrap();
+        writer.pin(mid, true).await.unwrap();
+        shown(reader, |screen| screen.details.pins.len() == 1).await;
+        writer.edit(mid, text.into()).await.unwrap();
+        shown(reader, |screen| {
+            screen.details.pins[0].text.as_deref() == Some(text)
+        })
+        .await;
+
+        let target = &bob.views[1 - index];
+        if index == 1 {
+            let refused = reader.forward(mid, target.id.clone(), false).await;
+            assert!(matches!(refused, Err(Error::InvalidInput { .. })), "{refused:?}");
+        }
+        reader.forward(mid, target.id.clone(), true).await.unwrap();
+        let copy = stored(&target.timeline, text).await;
+        assert_eq!((copy.voice_millis, copy.thumbnail), media);
+        assert_eq!(
+            (copy.is_forwarded, copy.protection == Protection::Plain),
+            (true, index == 1)
+        );
+
+        writer
+            .edit_content(mid, "new".into(), Some(vec![1]), HashMap::new())
+            .await
+            .unwrap();
+        let item = stored(reader, "new").await;
+        assert_eq!((item.data, item.extend.len()), (Some(vec![1]), 0));
+        match index {
+            0 => writer.revoke(mid).await.map(drop).unwrap(),
+            _ => reader.burn(mid).await.unwrap(),
+        }
+        shown(reader, |screen| screen.details.pins.is_empty()).await;
+        assert_eq!(
+            reader.look_up(mid).await.unwrap().unwrap().state,
+            ItemState::Erased
+        );
+    }
+    Box::pin(upload_progress(world)).await;
+}
+
+async fn upload_progress(world: &World) {
+    let alice = &world.devices[0];
+    let (timeline, mut message) = (&alice.views[0].timeline, Outgoing::text("slow"));
+    let network = Network::start(&world.ports, Duration::from_millis(200)).await;
+    let slow = Box::pin(Device::new(
+        &alice.name,
+        &world.directory.path().join("slow"),
+        network,
+    ))
+    .await;
+    let own = slow.messenger.timeline(alice.views[0].id.clone()).await.unwrap();
+    message.file = Some(world.file());
+    own.send_complete(message).await.unwrap();
+    shown(&own, |screen| {
+        screen.items.iter().any(|item| item.upload_percent == Some(100))
+    })
+    .await;
+    stored(timeline, "slow").await;
+}
+
+/// A new device has none of the messages.
+pub(super) async fn jump_to_a_message(world: &World) {
+    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    let view = &bob.views[0];
+    for number in 0..30 {
+        alice.views[0]
+            .timeline
+            .send_complete(Outgoing::text(number.to_string()))
+            .await
+            .unwrap();
+    }
+    let newest = stored(&view.timeline, "29").await.mid.unwrap();
+    let first = stored(&view.timeline, "0").await.mid.unwrap();
+    view.timeline.mark_read_up_to(first).await.unwrap();
+    listed(&bob.messenger, |entry| entry.unread == 29).await;
+    view.timeline.set_draft_reply_to(Some(first)).await.unwrap();
+    assert_eq!(view.timeline.draft_reply_to().await, Ok(Some(first)));
+
+    let network = Network::start(&world.ports, Duration::ZERO).await;
+    let tablet = Box::pin(Device::new(
+        &bob.name,
+        &world.directory.path().join("tablet"),
+        network,
+    ))
+    .await;
+    let timeline = tablet.messenger.timeline(view.id.clone()).await.unwrap();
+    assert_eq!(timeline.look_up(first).await.unwrap().unwrap().text.unwrap(), "0");
+    assert_eq!(timeline.look_up(newest + 1).await, Ok(None));
+    for is_online in [true, false] {
+        timeline.show_around(first).await.unwrap();
+        let screen = timeline.snapshot_complete().await.unwrap();
+        let end = screen.items.last().unwrap().text.as_deref();
+        assert_eq!((end, screen.details.has_newer), (Some("25"), true), "{is_online}");
+        assert_eq!(timeline.load_newer().await, Ok(false));
+        stored(&timeline, "29").await;
+        tablet.messenger.suspend().await;
+    }
+}

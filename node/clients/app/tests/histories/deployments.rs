@@ -1,0 +1,90 @@
+//! Apps on several clusters.
+
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tim_app::complete::Outgoing;
+use tim_app::{Config, Contact, ConversationId, JoinMode, Messenger, Options, Protection};
+
+use super::content::stored;
+use super::device::{Device, PASSWORD, becomes, listed};
+use super::network::{Mode, Network};
+
+/// The app knows only a relay to the first data centre, which `kill` ends.
+pub(crate) async fn failover(port: u16, kill: impl FnOnce()) {
+    let (directory, network) = (
+        TempDir::new().unwrap(),
+        Network::start(&[port], Duration::ZERO).await,
+    );
+    let alice = Box::pin(Device::new("alice", &directory.path().join("store"), network)).await;
+    alice.messenger.close().await;
+    let mut options = Options::default();
+    options.failover = true;
+    let open = async || {
+        Messenger::open_with(alice.config.clone(), options.clone())
+            .await
+            .unwrap()
+    };
+    let messenger = open().await;
+    assert_eq!(messenger.is_logged_in(u32::MAX).await, Ok(true));
+    // Virtual time, for the route and for replication.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    messenger.close().await;
+    alice.network.set(Mode::Down);
+    kill();
+    let messenger = open().await;
+    let timeline = messenger.timeline(alice.direct()).await.unwrap();
+    timeline.send_complete(Outgoing::text("elsewhere")).await.unwrap();
+    stored(&timeline, "elsewhere").await;
+}
+
+/// The ports belong to two clusters of one network.
+pub(crate) async fn addresses(ports: [u16; 2]) {
+    let (directory, mut users) = (TempDir::new().unwrap(), Vec::new());
+    for port in ports {
+        let config = |name: &str| {
+            let path = format!("{}/{name}{port}", directory.path().display());
+            Config::new(
+                &format!("ws://127.0.0.1:{port}"),
+                &path,
+                tim_app::generate_store_key(),
+            )
+        };
+        let (owner, key) = (
+            Messenger::open(config("owner")).await.unwrap(),
+            tim_app::generate_recovery_key(),
+        );
+        Box::pin(owner.register("alice".into(), PASSWORD.into(), None))
+            .await
+            .unwrap();
+        let joined = owner
+            .join_network(key.clone(), JoinMode::New, None)
+            .await
+            .unwrap();
+        assert_eq!(owner.network().await.unwrap().address, joined.address);
+        owner.close().await;
+        let mut options = Options::default();
+        options.address.clone_from(&joined.display_address);
+        let messenger = Messenger::open_with(config("address"), options).await.unwrap();
+        messenger.login("alice".into(), PASSWORD.into()).await.unwrap();
+        messenger.set_up_encryption(key).await.unwrap();
+        users.push((messenger, joined));
+    }
+    let mut timelines = Vec::new();
+    for (index, contact) in [Contact::Incoming, Contact::Friend].into_iter().enumerate() {
+        let ((own, _), (other, joined)) = (&users[index], &users[1 - index]);
+        let find = async || own.find_address(joined.invitation.clone().unwrap()).await;
+        let found = becomes(find, Option::is_some).await.unwrap();
+        own.add_friend(found.address.unwrap(), String::new())
+            .await
+            .unwrap();
+        listed(other, |entry| entry.contact == contact).await;
+        let account = found.display_address.unwrap();
+        timelines.push(own.timeline(ConversationId::Direct { account }).await.unwrap());
+    }
+    timelines[0].send_complete(Outgoing::text("far")).await.unwrap();
+    assert_eq!(
+        stored(&timelines[1], "far").await.protection,
+        Protection::Verified
+    );
+}
