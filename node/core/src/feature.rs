@@ -64,6 +64,8 @@ pub enum Feature {
     RewindRecords,
     /// Reports of abuse, and their webhook events.
     Reports,
+    /// Every node maintains the index of accounts and rooms.
+    Directory,
 }
 
 impl Feature {
@@ -91,9 +93,12 @@ impl Feature {
             | Self::ResumableUploads
             | Self::FederatedStorage
             | Self::ClusterKeyRotation => FeatureLevel(3),
-            Self::Journal | Self::NodeFanOut | Self::WeightedHomes | Self::RewindRecords | Self::Reports => {
-                FeatureLevel(4)
-            }
+            Self::Journal
+            | Self::NodeFanOut
+            | Self::WeightedHomes
+            | Self::RewindRecords
+            | Self::Reports
+            | Self::Directory => FeatureLevel(4),
         }
     }
 }

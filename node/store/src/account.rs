@@ -31,10 +31,14 @@ use crate::transaction::{Transaction, summary};
 pub use address::ADDRESS_CREDENTIAL;
 pub use devices::{DeviceAccess, DeviceChange};
 pub use digest::AccountDigest;
+pub(crate) use domains::unless_damaged;
 pub use domains::{AccountPosition, ScannedAccount};
 pub use encryption_keys::PutKeys;
 pub use profile::ProfileUpdate;
 pub use record::Merged;
+
+/// The password hash of a bot account. No password matches it, and no user can store it.
+pub const BOT_CREDENTIAL: &str = "*bot";
 
 /// A stored account.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -193,6 +197,9 @@ impl Database {
             }
             let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
             if made == 1 {
+                transaction
+                    .write_index(self.index_row_of(account, 1).as_slice())
+                    .await?;
                 transaction.owe_account(&account.id, None).await?;
             }
             Ok(if made == 1 { Created::New } else { Created::Exists })
@@ -362,6 +369,32 @@ impl Database {
         let sealed = row
             .try_get_by_index::<Vec<u8>>(column)
             .map_err(|error| self.error(error))?;
+        self.decrypt_credential(key, sealed)
+    }
+
+    /// Decrypts a credential column. Returns `None` if the account is deleted or damaged.
+    pub(crate) fn account_without_profile(
+        &self,
+        key: &RowKey,
+        sealed: Vec<u8>,
+    ) -> Result<Option<Account>, StoreError> {
+        let fields = unless_damaged(self.decrypt_credential(key, sealed))?.flatten();
+        Ok(fields.map(|(credential, revoked_ms, _, name, domain)| Account {
+            id: credential.id,
+            password_hash: credential.password_hash,
+            created_ns: credential.created_ns,
+            profile: Vec::new(),
+            revoked_ms,
+            name,
+            domain,
+        }))
+    }
+
+    fn decrypt_credential(
+        &self,
+        key: &RowKey,
+        sealed: Vec<u8>,
+    ) -> Result<Option<CredentialFields>, StoreError> {
         if sealed.is_empty() {
             return Ok(None);
         }

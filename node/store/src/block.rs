@@ -86,6 +86,15 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
         now_ms: i64,
     ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        let ends = self.block_ends(accounts).await?.into_iter();
+        Ok(ends.map(|end| end.map(|until_ms| until_ms > now_ms)).collect())
+    }
+
+    /// Returns the end of each account's block in Unix milliseconds, even if it has passed, or 0.
+    pub async fn block_ends(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<i64>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
             let query = |transaction: &Transaction, keys| {
@@ -99,10 +108,10 @@ impl Database {
                     )
                 })
             };
-            let (rows, mut found) = transaction.admit_each::<bool, 1>(wanted, query).await?;
+            let (rows, mut found) = transaction.admit_each::<i64, 1>(wanted, query).await?;
             for row in &rows {
                 let until_ms: i64 = row.try_get_by_index(1).map_err(|error| self.error(error))?;
-                found[self.index_of(row)?] = Ok(until_ms > now_ms);
+                found[self.index_of(row)?] = Ok(until_ms);
             }
             Ok(found)
         })

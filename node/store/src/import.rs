@@ -17,6 +17,7 @@ use tim_core::placement;
 use tracing::Instrument;
 
 use crate::admit::Admitted;
+use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -76,6 +77,7 @@ struct Writes {
     conversations: Vec<Row>,
     messages: Vec<Row>,
     rooms: Vec<Row>,
+    indexed: Vec<IndexRow>,
     members: Vec<Row>,
     new_readers: Vec<Row>,
     readers: Vec<Row>,
@@ -214,6 +216,7 @@ impl Transaction {
         self.upsert(&CONVERSATION, writes.conversations).await?;
         self.insert_new(&MESSAGE, writes.messages).await?;
         self.upsert(&ROOM, writes.rooms).await?;
+        self.index_rooms(writes.indexed).await?;
         self.upsert(&ROOM_MEMBER, writes.members).await?;
         self.insert_new(&MEMBER_STATE, writes.new_readers).await?;
         self.upsert(&MEMBER_STATE, writes.readers).await?;
@@ -266,6 +269,8 @@ impl Writes {
         if let Some(room) = state.room.as_ref().filter(|_| state.room != before.room) {
             self.rooms
                 .push(database.room_row(one.slot, &one.key, room, version)?);
+            let indexed = IndexRow::of_room((one.slot, one.key), before.room.as_deref(), room, version);
+            self.indexed.extend(indexed);
         }
         for member in &decision.members {
             self.members

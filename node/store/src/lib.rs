@@ -25,6 +25,7 @@ pub mod backup;
 pub mod block;
 mod budget;
 pub mod cursor;
+pub mod directory;
 pub mod erase;
 mod expiry;
 pub mod figures;
@@ -66,8 +67,8 @@ use sql::{admit, contents, entry, page, projection, queries, read, schema, state
 pub use sql::{connection, dsn, error, fence, keys, seal, store};
 
 pub use account::{
-    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountPosition, AccountRow, Created, DeviceChange, Merged,
-    ProfileUpdate, PutKeys, ScannedAccount, SecurityStamp,
+    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountPosition, AccountRow, BOT_CREDENTIAL, Created,
+    DeviceChange, Merged, ProfileUpdate, PutKeys, ScannedAccount, SecurityStamp,
 };
 pub use admit::Admitted;
 pub use annotation::Annotated;

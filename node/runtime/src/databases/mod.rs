@@ -23,6 +23,7 @@ mod cursors;
 mod declared;
 mod deletion;
 mod devices;
+mod directory;
 mod encryption;
 mod expiry;
 mod forward;

@@ -78,7 +78,7 @@ fn is_active(own: Option<&Tenant>, what: &Listed, other: Option<&Tenant>) -> boo
 }
 
 forward! {
-    fn account_tenants(accounts: &[AccountId]) -> Vec<Option<Tenant>> => each(AccountId::as_bytes);
+    pub fn account_tenants(accounts: &[AccountId]) -> Vec<Option<Tenant>> => each(AccountId::as_bytes);
 }
 
 impl Databases {

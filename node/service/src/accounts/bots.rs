@@ -7,16 +7,14 @@ use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
-use tim_store::{Account, Created};
+use tim_store::{Account, BOT_CREDENTIAL, Created};
 use tim_wire::{Encoding, TimAuth, TimUserBean, WireStruct as _};
 
-/// The password hash of a bot account. No password matches it, and no user can store it.
-const BOT_HASH: &str = "*bot";
 /// The device of a bot's first credential.
 const FIRST_DEVICE: &str = "bot";
 
 pub(crate) fn is_bot(account: &Account) -> bool {
-    account.password_hash == BOT_HASH
+    account.password_hash == BOT_CREDENTIAL
 }
 
 impl Accounts {
@@ -35,7 +33,7 @@ impl Accounts {
         }
         let auth = TimAuth {
             name: Some(name),
-            pwd: Some(BOT_HASH.to_owned()),
+            pwd: Some(BOT_CREDENTIAL.to_owned()),
             domain,
             ..TimAuth::default()
         };
@@ -48,7 +46,7 @@ impl Accounts {
         }
         let account = Account {
             id: login.id.clone(),
-            password_hash: BOT_HASH.to_owned(),
+            password_hash: BOT_CREDENTIAL.to_owned(),
             created_ns: clock::wall_ns(),
             profile,
             revoked_ms: 0,

@@ -40,13 +40,19 @@ impl Database {
                     }
                 }
             }
-            let mut new = Vec::new();
-            for (row, admitted) in rows.iter().zip(&admitted) {
+            let (mut new, mut indexed) = (Vec::new(), Vec::new());
+            for (((account, _), row), admitted) in accounts.iter().zip(rows).zip(&admitted) {
                 if admitted.is_ok() {
                     new.push(row.clone());
+                    indexed.extend(self.index_row_of(account, 1));
                 }
             }
-            transaction.insert_absent(&ACCOUNT, new).await?;
+            let keys = Vec::from_iter(new.iter().map(|row| row[..ACCOUNT.key_columns].to_vec()));
+            if transaction.insert_absent(&ACCOUNT, new).await? < keys.len() as u64 {
+                // Those that exist may have another domain, or be deleted.
+                indexed = self.index_rows_of(&ACCOUNT, &transaction.rows_by_key(&ACCOUNT, &keys).await?)?;
+            }
+            transaction.write_index(&indexed).await?;
             Ok(admitted)
         })
         .await

@@ -35,7 +35,7 @@ pub struct ScannedAccount {
 }
 
 /// A damaged row counts as a missing one, so that it does not fail the other accounts of its query.
-fn unless_damaged<T>(opened: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+pub(crate) fn unless_damaged<T>(opened: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match opened {
         Err(StoreError::DamagedRow { .. }) => Ok(None),
         opened => opened.map(Some),

@@ -13,6 +13,7 @@ use super::{Account, Stored};
 use crate::admit::{Admitted, BY_ACCOUNT};
 use crate::block::Block;
 use crate::contents::Fields;
+use crate::directory::Kind;
 use crate::erase::Deletion;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -250,12 +251,16 @@ impl Transaction {
         informed: Option<DataCenterNumber>,
     ) -> Result<(), StoreError> {
         let domain = self.stored_domain(&deletion.account).await?;
+        let indexed = self
+            .database
+            .index_row(&deletion.account, Kind::Deletions, domain.as_deref(), version);
         let row = self.database.deleted_row(deletion, domain, version)?;
         match version {
             // No lock covers a missing row, so a concurrent creation must restart the transaction.
             1 => self.insert_new(&ACCOUNT, vec![row]).await?,
             _ => self.upsert(&ACCOUNT, vec![row]).await?,
         }
+        self.write_index(&[indexed]).await?;
         self.owe_account(&deletion.account, informed).await
     }
 
@@ -276,6 +281,8 @@ impl Transaction {
         after: &Account,
         kind: CredentialChange,
     ) -> Result<(), StoreError> {
+        self.index_change(Some(&before.account), after, before.version + 1)
+            .await?;
         // Without replication there are no stamps, and so no version that a credential could be checked against.
         if after.revoked_ms != before.account.revoked_ms {
             self.revoke_credentials(&after.id).await?;
@@ -445,8 +452,10 @@ impl Transaction {
                 account.revoke_access(now_ms);
             }
         }
-        let version = stored.map_or(1, |stored| stored.version + 1);
+        let version = stored.as_ref().map_or(1, |stored| stored.version + 1);
         self.write_account(&account, Some(&after.stamps), version).await?;
+        let previous = stored.map(|stored| stored.account);
+        self.index_change(previous.as_ref(), &account, version).await?;
         if after.blocked_until_ms() != before.map_or(0, LiveAccount::blocked_until_ms) {
             self.write_block(id, after.blocked_until_ms(), now_ms).await?;
         }

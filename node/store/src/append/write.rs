@@ -9,6 +9,7 @@ use super::annotations::AnnotationWrites;
 use super::events::EventWrites;
 use super::load::Target;
 use super::signed::SignedWrites;
+use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::grant::key_epoch_row;
 use crate::keys::RowKey;
@@ -30,6 +31,7 @@ pub(super) struct Writes {
     entries: Vec<Row>,
     tombstones: Vec<Row>,
     rooms: Vec<Row>,
+    indexed: Vec<IndexRow>,
     members: Vec<Row>,
     key_epochs: Vec<Row>,
     events: Vec<Row>,
@@ -78,13 +80,7 @@ impl Writes {
             self.key_epochs
                 .push(key_epoch_row((one.slot, one.conversation), state));
         }
-        let room_before = before.and_then(|before| before.room.as_ref());
-        if let Some(room) = state.room.as_ref().filter(|room| room_before != Some(*room)) {
-            let version = state.version.0 as i64;
-            self.rooms
-                .push(database.room_row(one.slot, &one.conversation, room, version)?);
-            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
-        }
+        self.add_room(database, one, state, before)?;
         for (place, (verdict, message)) in verdicts.iter().zip(&one.messages).enumerate() {
             let Verdict::Store { entry, .. } = verdict else {
                 continue;
@@ -116,6 +112,29 @@ impl Writes {
                 },
                 state.version,
             ));
+        }
+        Ok(())
+    }
+
+    fn add_room(
+        &mut self,
+        database: &Database,
+        one: &Prepared<'_>,
+        state: &ConversationState,
+        before: Option<&ConversationState>,
+    ) -> Result<(), StoreError> {
+        let before = before.and_then(|before| before.room.as_ref());
+        if let Some(room) = state.room.as_ref().filter(|room| before != Some(*room)) {
+            let (version, before) = (state.version.0 as i64, before.map(|before| &**before));
+            self.rooms
+                .push(database.room_row(one.slot, &one.conversation, room, version)?);
+            self.indexed.extend(IndexRow::of_room(
+                (one.slot, one.conversation),
+                before,
+                room,
+                version,
+            ));
+            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
         }
         Ok(())
     }
@@ -271,6 +290,7 @@ impl Transaction {
         }
         if !writes.rooms.is_empty() {
             self.upsert(&ROOM, writes.rooms).await?;
+            self.index_rooms(writes.indexed).await?;
         }
         if !writes.members.is_empty() {
             self.upsert(&ROOM_MEMBER, writes.members).await?;

@@ -159,6 +159,9 @@ impl Database {
                     .await?;
             }
             transaction.delete_counter(account).await?;
+            transaction
+                .delete_indexed(vec![slot_of(account.as_bytes()).into(), key.to_vec().into()])
+                .await?;
             if id == DeletedId::Free {
                 let text =
                     "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
@@ -245,6 +248,9 @@ impl Transaction {
             }
         }
         self.delete_erasure_marker(conversation).await?;
+        if is_signed {
+            self.delete_indexed(key()).await?;
+        }
         let of_addresses = [&LOGGED_RECORD, &ROOM].into_iter().filter(|_| is_signed);
         for table in of_addresses.chain([
             &ROOM_MEMBER,

@@ -1,9 +1,10 @@
 //! Removes a deleted account from a room.
 
-use tim_core::conversation::{Rank, RoomMember, Standing, Windows};
-use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq};
+use tim_core::conversation::{Rank, Room, RoomMember, Standing, Windows};
+use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
 
+use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
@@ -205,8 +206,8 @@ impl Transaction {
         let changed = self.conversation_row(id, &state, ROOM_RELATIONS);
         self.upsert(&CONVERSATION, vec![changed]).await?;
         self.change_key_epoch(id, &state, account.as_bytes()).await?;
-        let changed = self.database.room_row(slot, &conversation, &left, version)?;
-        self.upsert(&ROOM, vec![changed]).await?;
+        self.replace_room((slot, conversation), &room, &left, version)
+            .await?;
         self.written
             .report(&[])
             .add_head(*id, state.head, was_member.then_some(account));
@@ -233,6 +234,19 @@ impl Transaction {
             self.insert_new(&OUTBOX, events).await?;
         }
         Ok(done)
+    }
+
+    async fn replace_room(
+        &mut self,
+        key: (Slot, RowKey),
+        before: &Room,
+        room: &Room,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let changed = self.database.room_row(key.0, &key.1, room, version)?;
+        self.upsert(&ROOM, vec![changed]).await?;
+        let indexed = IndexRow::of_room(key, Some(before), room, version);
+        self.index_rooms(Vec::from_iter(indexed)).await
     }
 
     async fn rows_of(

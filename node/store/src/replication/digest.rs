@@ -117,7 +117,7 @@ impl Database {
 
 impl Transaction {
     /// Takes the fences of slots. Any refusal is an error.
-    pub(super) async fn admit_all(
+    pub(crate) async fn admit_all(
         &mut self,
         slots: &[Slot],
         epoch: Epoch,

@@ -258,6 +258,7 @@ mod tests {
             left_out,
             [
                 "tim_attachment",
+                "tim_directory",
                 "tim_host",
                 "tim_hosting_task",
                 "tim_logged_record",

@@ -216,6 +216,11 @@ impl StorageKeys {
         key
     }
 
+    /// The key of one of a tenant's lists in `tim_directory`.
+    pub(crate) fn tenant_list(&self, kind: u8, domain: &str) -> RowKey {
+        self.keyed(b"tenant list", &[&[kind], domain.as_bytes()])
+    }
+
     /// The key of an attachment.
     pub(crate) fn attachment(&self, id: tim_core::id::MessageKey) -> RowKey {
         self.keyed(b"attachment", &[&id.0])

@@ -764,6 +764,40 @@ pub(crate) static REMOTE_USAGE: Table = Table {
     unique: &[],
 };
 
+/// The index of accounts and rooms; see [`crate::directory`]. `tenant` is a keyed hash of the kind and the domain. `pending` is 1
+/// until a room has its founder's tenant, or until an account's rooms have followed it.
+pub(crate) static DIRECTORY: Table = Table {
+    name: "tim_directory",
+    code: 96,
+    columns: &[
+        column("slot", Kind::Int),
+        column("subject", Kind::Key),
+        column("kind", Kind::Small),
+        column("tenant", Kind::Key),
+        column("pending", Kind::Small),
+        column("version", Kind::Big),
+    ],
+    key_columns: 2,
+    layout: Layout::ByKey,
+    unique: &[
+        UniqueIndex {
+            name: "tim_directory_kind",
+            columns: &["kind", "slot", "subject"],
+            over: Over::All,
+        },
+        UniqueIndex {
+            name: "tim_directory_tenant",
+            columns: &["tenant", "slot", "subject"],
+            over: Over::All,
+        },
+        UniqueIndex {
+            name: "tim_directory_pending",
+            columns: &["pending", "slot", "subject"],
+            over: Over::Where("pending > 0"),
+        },
+    ],
+};
+
 /// The change table: the rows that were written in a range while it is being copied. It is a set of keys, not a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
@@ -795,7 +829,7 @@ pub(crate) static JOURNAL: Table = Table {
 };
 
 /// Every table that moves with its slots, in the order in which a repartition copies them.
-pub(crate) static MOVING: [&Table; 31] = [
+pub(crate) static MOVING: [&Table; 32] = [
     &ACCOUNT,
     &TOKEN,
     &ACCOUNT_CONVERSATION,
@@ -827,6 +861,7 @@ pub(crate) static MOVING: [&Table; 31] = [
     &MAILBOX_ENTRY,
     &REMOTE_USAGE,
     &REPORT,
+    &DIRECTORY,
 ];
 
 /// The only lane: entries from other data centres are appended to the same log.

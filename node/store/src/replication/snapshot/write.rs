@@ -38,8 +38,10 @@ impl Database {
             let complete = transaction.complete_conversations(tables).await?;
             for (table, rows) in tables {
                 let rows = rows.iter().filter(|row| !complete.contains(&row[..2]));
-                let rows = rows.cloned().collect();
+                let rows: Vec<Row> = rows.cloned().collect();
+                let indexed = self.index_rows_of(table, &rows)?;
                 transaction.upsert(table, rows).await?;
+                transaction.write_index(&indexed).await?;
             }
             transaction.save_position(&page.next).await?;
             Ok(true)

@@ -1,0 +1,174 @@
+//! Indexes the rows that older releases have written, in one scan over all slots.
+//!
+//! Its progress is the version of one row in slot 0, so it moves and is restored with the data. A rewind may have lost a part of the
+//! scan, so each rewind epoch has its own.
+
+use std::collections::BTreeMap;
+
+use tim_core::id::{Epoch, Slot};
+use tim_core::placement::SLOT_COUNT;
+
+use super::{IndexRow, Kind};
+use crate::account::unless_damaged;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::read;
+use crate::schema::{ACCOUNT, DIRECTORY, ROOM, Table};
+use crate::statement::Row;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// The rows of one step. A room's row can have 64 KiB.
+const SOURCES: [(&Table, usize); 2] = [(&ACCOUNT, 1_000), (&ROOM, 250)];
+/// The index of the encrypted column that both tables have after their key.
+const SEALED: usize = 2;
+
+fn progress(rewind_epoch: u64, scanned: Slot) -> i64 {
+    rewind_epoch.cast_signed() * (i64::from(SLOT_COUNT) + 1) + i64::from(scanned.0)
+}
+
+/// Returns the row that replaces `stored`, unless that is right. `wanted` is `None` for a deleted account.
+fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<IndexRow> {
+    let Some(stored) = stored else { return wanted };
+    let mut row = match wanted {
+        None if stored.kind == Kind::Deletions as i64 => return None,
+        None => IndexRow {
+            slot: stored.slot,
+            subject: stored.subject,
+            ..IndexRow::default()
+        },
+        Some(wanted) if wanted.keeps_tenant() => IndexRow {
+            tenant: stored.tenant,
+            ..wanted
+        },
+        Some(wanted) => IndexRow {
+            is_pending: stored.is_pending,
+            ..wanted
+        },
+    };
+    let is_right = stored
+        == IndexRow {
+            version: stored.version,
+            ..row
+        };
+    row.version = row.version.max(stored.version + 1);
+    (!is_right).then_some(row)
+}
+
+impl Database {
+    /// Returns the first slot that the scan of a rewind epoch has not passed. The database must hold slot 0.
+    pub async fn indexed_until(&self, epoch: Epoch, rewind_epoch: u64) -> Result<Slot, StoreError> {
+        let rows = self.transact(Access::Read, async |transaction| {
+            transaction.admit_all(&[Slot(0)], epoch, Access::Read).await?;
+            transaction
+                .rows_by_key(&DIRECTORY, &[IndexRow::default().key()])
+                .await
+        });
+        let version = rows.await?.first().map_or(0, |row| IndexRow::decode(row).version);
+        Ok(Slot(
+            (version - progress(rewind_epoch, Slot(0))).clamp(0, SLOT_COUNT.into()) as u32,
+        ))
+    }
+
+    /// Raises [`Self::indexed_until`].
+    pub async fn record_indexed(
+        &self,
+        epoch: Epoch,
+        rewind_epoch: u64,
+        until: Slot,
+    ) -> Result<(), StoreError> {
+        let row = &[IndexRow {
+            version: progress(rewind_epoch, until),
+            ..IndexRow::default()
+        }];
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_all(&[Slot(0)], epoch, Access::Write).await?;
+            transaction.write_index(row).await
+        })
+        .await
+    }
+
+    /// Indexes the accounts and rooms of some slots, and returns the next slot. Safe to repeat.
+    pub async fn index_slots(&self, epoch: Epoch, from: Slot) -> Result<Slot, StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction.index_slots(epoch, from).await
+        })
+        .await
+    }
+
+    /// Returns the index rows for rows of any table that another data centre has sent.
+    pub(crate) fn index_rows_of(&self, table: &Table, rows: &[Row]) -> Result<Vec<IndexRow>, StoreError> {
+        let mut indexed = Vec::new();
+        for row in rows
+            .iter()
+            .filter(|_| [ACCOUNT.code, ROOM.code].contains(&table.code))
+        {
+            let key = (
+                Slot(row[0].as_number() as u32),
+                RowKey::try_from(row[1].as_bytes()).unwrap_or_default(),
+            );
+            let version = row[table.columns.len() - 1].as_number();
+            indexed.extend(self.wanted_row(table, key, row[SEALED].as_bytes().to_vec(), version)?);
+        }
+        Ok(indexed)
+    }
+
+    fn wanted_row(
+        &self,
+        table: &Table,
+        key: (Slot, RowKey),
+        sealed: Vec<u8>,
+        version: i64,
+    ) -> Result<Option<IndexRow>, StoreError> {
+        if table.code == ROOM.code {
+            let room = unless_damaged(self.room(&key.1, sealed))?;
+            return Ok(room.and_then(|room| IndexRow::of_room(key, None, &room, version)));
+        }
+        let account = self.account_without_profile(&key.1, sealed)?;
+        Ok(account.and_then(|account| self.index_row_of(&account, version)))
+    }
+}
+
+impl Transaction {
+    async fn index_slots(&mut self, epoch: Epoch, from: Slot) -> Result<Slot, StoreError> {
+        self.admit_all(&[from], epoch, Access::Write).await?;
+        let mut range = self.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
+        for (table, rows_max) in SOURCES {
+            range = self.first_slots(table, range, rows_max).await?;
+        }
+        // The index is read first, so that the row of a concurrent change has a higher version than any correction.
+        let text = format!(
+            "SELECT {} FROM tim_directory WHERE slot >= ? AND slot < ?",
+            DIRECTORY.column_list()
+        );
+        let rows = self
+            .rows(summary("SELECT", DIRECTORY.name), &text, range.values())
+            .await?;
+        let (mut stored, mut changed) = (BTreeMap::new(), Vec::new());
+        for row in self.database.decode_rows(&DIRECTORY, &rows)? {
+            let row = IndexRow::decode(&row);
+            stored.insert(row.subject, row);
+        }
+        for (table, _) in SOURCES {
+            let text = format!(
+                "SELECT slot, {}, {}, version FROM {} WHERE slot >= ? AND slot < ?",
+                table.columns[1].name, table.columns[SEALED].name, table.name
+            );
+            for row in self
+                .rows(summary("SELECT", table.name), &text, range.values())
+                .await?
+            {
+                let error = |error| self.database.error(error);
+                let slot = Slot(row.try_get_by_index::<i32>(0).map_err(error)?.cast_unsigned());
+                let key = read::key(&row, 1).map_err(error)?;
+                let sealed = row.try_get_by_index(SEALED).map_err(error)?;
+                let version = row.try_get_by_index(SEALED + 1).map_err(error)?;
+                let wanted = self.database.wanted_row(table, (slot, key), sealed, version)?;
+                changed.extend(corrected(stored.remove(&key), wanted));
+            }
+        }
+        self.write_index(&changed).await?;
+        Ok(range.until)
+    }
+}

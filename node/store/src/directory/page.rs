@@ -1,0 +1,159 @@
+//! Reads and counts the rows of a list within one range.
+
+use sea_orm::{QueryResult, Value};
+use tim_core::id::{Epoch, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_core::tenant::Tenant;
+
+use super::{Filter, IndexRow, Indexed, Kind, Subject};
+use crate::account::{AccountPosition, unless_damaged};
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::read;
+use crate::schema::DIRECTORY;
+use crate::statement::read_row;
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+const SUBJECTS: &str = "(SELECT a.credential FROM tim_account a WHERE a.slot = d.slot AND a.account = d.subject), \
+     (SELECT r.sealed FROM tim_room r WHERE r.slot = d.slot AND r.conversation = d.subject)";
+
+impl Database {
+    /// Returns up to `limit` rows that follow `after` in its range, and the end of that range.
+    pub async fn indexed_in_range(
+        &self,
+        epoch: Epoch,
+        filter: Filter<'_>,
+        after: AccountPosition,
+        limit: usize,
+    ) -> Result<(Vec<Indexed>, Slot), StoreError> {
+        let (text, values) = &self.page_query(filter, after, limit);
+        self.transact(Access::Read, async |transaction| {
+            let range = transaction
+                .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
+                .await?;
+            let rows = transaction.rows(summary("SELECT", DIRECTORY.name), text, values.clone());
+            Ok((self.decode_indexed(&rows.await?, range.until)?, range.until))
+        })
+        .await
+    }
+
+    /// Counts a tenant's rows from a slot to the end of its range, which it also returns.
+    pub async fn count_in_range(
+        &self,
+        epoch: Epoch,
+        kind: Kind,
+        tenant: &Tenant,
+        from: Slot,
+    ) -> Result<(u64, Slot), StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            transaction.count_in_range(epoch, kind, tenant, from).await
+        })
+        .await
+    }
+
+    /// The primary key has the same order as the indexes, and a planner would choose it if it takes the tenant for a large one.
+    fn page_query(&self, filter: Filter<'_>, after: AccountPosition, limit: usize) -> (String, Vec<Value>) {
+        let (column, value, partial): (_, Value, _) = match filter {
+            Filter::All(kind) => ("kind", (kind as i16).into(), ""),
+            Filter::Within(kind, tenant) => (
+                "tenant",
+                self.keys()
+                    .tenant_list(kind as u8, tenant.as_str())
+                    .to_vec()
+                    .into(),
+                "",
+            ),
+            Filter::Pending => ("pending", 1_i16.into(), " AND pending > 0"),
+        };
+        let (slot, key) = (
+            Value::from(after.slot.0.cast_signed()),
+            Value::from(after.key.to_vec()),
+        );
+        let following = format!("WHERE {column} = ? AND slot >= ? AND (slot > ? OR subject > ?)");
+        let values = vec![value.clone(), slot.clone(), slot.clone(), key.clone()];
+        let (rows, values) = match self.engine() {
+            Engine::Sqlite => (format!("INDEXED BY tim_directory_{column} {following}"), values),
+            Engine::MySql => (
+                format!("FORCE INDEX (tim_directory_{column}) {following}"),
+                values,
+            ),
+            // Without an equality, only one index has the order.
+            Engine::Postgres => (
+                format!("WHERE ({column}, slot, subject) > (?, ?, ?) AND {column} <= ?"),
+                vec![value.clone(), slot, key, value],
+            ),
+        };
+        let text = format!(
+            "SELECT {}, {SUBJECTS} FROM tim_directory d {rows}{partial} ORDER BY {column}, slot, subject LIMIT {limit}",
+            DIRECTORY.column_list()
+        );
+        (text, values)
+    }
+
+    fn decode_indexed(&self, results: &[QueryResult], until: Slot) -> Result<Vec<Indexed>, StoreError> {
+        let (mut page, error) = (Vec::with_capacity(results.len()), |error| self.error(error));
+        for result in results {
+            let row = IndexRow::decode(&read_row(&DIRECTORY, result).map_err(error)?);
+            if row.slot >= until {
+                break;
+            }
+            let sealed =
+                |index: usize| result.try_get_by_index::<Option<Vec<u8>>>(DIRECTORY.columns.len() + index);
+            let subject = match (sealed(0).map_err(error)?, sealed(1).map_err(error)?) {
+                (Some(credential), _) => {
+                    let account = self.account_without_profile(&row.subject, credential)?;
+                    account.map(|account| Subject::Account(account.id))
+                }
+                (None, Some(room)) => {
+                    let room = unless_damaged(self.room(&row.subject, room))?;
+                    room.filter(|room| !room.cancelled)
+                        .map(|room| Subject::Room(Box::new(room)))
+                }
+                (None, None) => None,
+            };
+            let position = AccountPosition {
+                slot: row.slot,
+                key: row.subject,
+            };
+            page.push(Indexed {
+                position,
+                subject,
+                row,
+            });
+        }
+        Ok(page)
+    }
+}
+
+impl Transaction {
+    async fn count_in_range(
+        &mut self,
+        epoch: Epoch,
+        kind: Kind,
+        tenant: &Tenant,
+        from: Slot,
+    ) -> Result<(u64, Slot), StoreError> {
+        let range = self.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
+        let mut text =
+            "SELECT COUNT(*) FROM tim_directory d WHERE slot >= ? AND slot < ? AND tenant = ?".to_owned();
+        if kind == Kind::Deletions {
+            // An older node leaves the row behind when it finishes a deletion.
+            text += " AND (SELECT t.begun_ms FROM tim_account_deletion t WHERE t.slot = d.slot AND t.account = d.subject) >= 0";
+        }
+        let mut values = range.values();
+        values.push(
+            self.database
+                .keys()
+                .tenant_list(kind as u8, tenant.as_str())
+                .to_vec()
+                .into(),
+        );
+        let rows = self
+            .rows(summary("SELECT", DIRECTORY.name), &text, values)
+            .await?;
+        let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
+        Ok((count.map_err(|error| self.database.error(error))?, range.until))
+    }
+}

@@ -1,0 +1,224 @@
+//! Keeps the index in step with accounts and rooms.
+
+use tim_core::conversation::Room;
+use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::placement;
+use tim_core::tenant::Tenant;
+
+use super::{Indexed, Kind};
+use crate::account::{ADDRESS_CREDENTIAL, Account, BOT_CREDENTIAL};
+use crate::admit::Admitted;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::keys::RowKey;
+use crate::schema::DIRECTORY;
+use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::transaction::{Transaction, summary};
+
+/// A row's version is that of its subject times this. The numbers in between count the changes of the row alone.
+const VERSION_STEP: i64 = 1 << 12;
+
+/// A row of `tim_directory`. The default is in no list.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct IndexRow {
+    pub(super) slot: Slot,
+    pub(super) subject: RowKey,
+    pub(super) kind: i64,
+    pub(super) tenant: RowKey,
+    pub(crate) is_pending: bool,
+    pub(super) version: i64,
+}
+
+impl IndexRow {
+    /// Returns the row of a room, unless the change from `before` leaves it in its lists.
+    pub(crate) fn of_room(
+        (slot, subject): (Slot, RowKey),
+        before: Option<&Room>,
+        room: &Room,
+        version: i64,
+    ) -> Option<Self> {
+        let is_same = |before: &Room| before.founder == room.founder && before.cancelled == room.cancelled;
+        (!before.is_some_and(is_same)).then_some(Self {
+            slot,
+            subject,
+            kind: if room.cancelled { 0 } else { Kind::Rooms as i64 },
+            tenant: RowKey::default(),
+            is_pending: !room.cancelled,
+            version: version.saturating_mul(VERSION_STEP),
+        })
+    }
+
+    pub(super) fn decode(row: &[Cell]) -> Self {
+        let key = |cell: &Cell| RowKey::try_from(cell.as_bytes()).unwrap_or_default();
+        Self {
+            slot: Slot(row[0].as_number() as u32),
+            subject: key(&row[1]),
+            kind: row[2].as_number(),
+            tenant: key(&row[3]),
+            is_pending: row[4].as_number() > 0,
+            version: row[5].as_number(),
+        }
+    }
+
+    pub(super) fn key(&self) -> Row {
+        vec![Cell::Number(self.slot.0.into()), Cell::bytes(&self.subject)]
+    }
+
+    fn encode(&self) -> Row {
+        let mut row = self.key();
+        row.extend([
+            Cell::Number(self.kind),
+            Cell::bytes(&self.tenant),
+            Cell::Number(self.is_pending.into()),
+            Cell::Number(self.version),
+        ]);
+        row
+    }
+
+    /// Until its tenant is looked up, a room stays in the list that it is in.
+    pub(super) fn keeps_tenant(&self) -> bool {
+        self.is_pending && self.kind == Kind::Rooms as i64
+    }
+}
+
+/// An address is not listed, because the account that owns it is.
+fn kind_of(password_hash: &str) -> Option<Kind> {
+    match password_hash {
+        ADDRESS_CREDENTIAL => None,
+        BOT_CREDENTIAL => Some(Kind::Bots),
+        _ => Some(Kind::People),
+    }
+}
+
+impl Database {
+    pub(crate) fn index_row(
+        &self,
+        id: &AccountId,
+        kind: Kind,
+        domain: Option<&str>,
+        version: i64,
+    ) -> IndexRow {
+        IndexRow {
+            slot: placement::slot(id.as_bytes()),
+            subject: self.keys().account(id),
+            kind: kind as i64,
+            tenant: self.keys().tenant_list(kind as u8, domain.unwrap_or_default()),
+            is_pending: false,
+            version: version.saturating_mul(VERSION_STEP),
+        }
+    }
+
+    pub(crate) fn index_row_of(&self, account: &Account, version: i64) -> Option<IndexRow> {
+        let kind = kind_of(&account.password_hash)?;
+        Some(self.index_row(&account.id, kind, account.domain.as_deref(), version))
+    }
+
+    /// Completes pending rows of one range, each room with its tenant. A row that has changed since it was read stays pending.
+    pub async fn settle_indexed(
+        &self,
+        epoch: Epoch,
+        settled: &[(Indexed, Option<Tenant>)],
+    ) -> Result<(), StoreError> {
+        let settle = |(indexed, tenant): &(Indexed, Option<Tenant>)| IndexRow {
+            tenant: tenant.as_ref().map_or(indexed.row.tenant, |tenant| {
+                self.keys().tenant_list(Kind::Rooms as u8, tenant.as_str())
+            }),
+            is_pending: false,
+            version: indexed.row.version + 1,
+            ..indexed.row
+        };
+        let rows = &Vec::from_iter(settled.iter().map(settle));
+        let slots = &Vec::from_iter(rows.iter().map(|row| row.slot));
+        self.transact(Access::Write, async |transaction| {
+            transaction.admit_all(slots, epoch, Access::Write).await?;
+            transaction.write_index(rows).await
+        })
+        .await
+    }
+
+    /// Makes rooms pending, because their founder may have another tenant.
+    pub async fn unsettle_rooms(
+        &self,
+        rooms: &[(ConversationId, Epoch)],
+    ) -> Result<Vec<Admitted<()>>, StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction.unsettle_rooms(rooms).await
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    pub(crate) async fn write_index(&mut self, rows: &[IndexRow]) -> Result<(), StoreError> {
+        let rows = rows.iter().map(IndexRow::encode).collect();
+        self.upsert(&DIRECTORY, rows).await
+    }
+
+    /// Writes the results of [`IndexRow::of_room`].
+    #[tim_macros::boxed]
+    pub(crate) async fn index_rooms(&mut self, rooms: Vec<IndexRow>) -> Result<(), StoreError> {
+        let mut rows = rooms;
+        let may_exist = |row: &&IndexRow| row.keeps_tenant() && row.version > VERSION_STEP;
+        let keys = rows.iter().filter(may_exist).map(IndexRow::key).collect();
+        let stored = self.lock_in_order(&DIRECTORY, keys).await?;
+        for row in &mut rows {
+            if let Some(stored) = stored.get(&row.key()) {
+                row.tenant = IndexRow::decode(stored).tenant;
+            }
+        }
+        self.write_index(&rows).await
+    }
+
+    /// Follows a change to an account, or its arrival from another data centre, where it may have founded rooms.
+    pub(crate) async fn index_change(
+        &mut self,
+        before: Option<&Account>,
+        after: &Account,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let row = self.database.index_row_of(after, version);
+        let previous = before.and_then(|before| self.database.index_row_of(before, version));
+        let Some(mut row) = row.filter(|row| Some(*row) != previous) else {
+            return Ok(());
+        };
+        row.is_pending = before.is_some() || after.domain.is_some();
+        self.write_index(&[row]).await
+    }
+
+    /// Deletes a row, given the values of its key.
+    pub(crate) async fn delete_indexed(&self, key: Vec<sea_orm::Value>) -> Result<(), StoreError> {
+        let text = "DELETE FROM tim_directory WHERE slot = ? AND subject = ?";
+        self.run(summary("DELETE", DIRECTORY.name), text, key)
+            .await
+            .map(drop)
+    }
+
+    async fn unsettle_rooms(
+        &mut self,
+        rooms: &[(ConversationId, Epoch)],
+    ) -> Result<Vec<Admitted<()>>, StoreError> {
+        let uses = Vec::from_iter(
+            rooms
+                .iter()
+                .map(|(room, epoch)| (placement::slot(&room.0), *epoch)),
+        );
+        let (admitted, mut keys) = (self.admit(&uses, Access::Write).await?, Vec::new());
+        for ((room, _), admitted) in rooms.iter().zip(&admitted) {
+            let (slot, key) = (placement::slot(&room.0), self.database.keys().conversation(room));
+            keys.extend(
+                admitted
+                    .is_ok()
+                    .then(|| vec![Cell::Number(slot.0.into()), Cell::bytes(&key)]),
+            );
+        }
+        let stored = self.lock_in_order(&DIRECTORY, keys).await?;
+        let mut rows = Vec::from_iter(stored.values().map(|row| IndexRow::decode(row)));
+        for row in &mut rows {
+            // It outranks a concurrent settlement, which may have read the former tenant.
+            (row.is_pending, row.version) = (true, row.version + 2);
+        }
+        self.write_index(&rows).await?;
+        Ok(admitted)
+    }
+}
