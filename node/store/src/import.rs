@@ -17,6 +17,7 @@ use tim_core::placement;
 use tracing::Instrument;
 
 use crate::admit::Admitted;
+use crate::annotation::AnnotationRow;
 use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -76,6 +77,7 @@ struct Writes {
     new_conversations: Vec<Row>,
     conversations: Vec<Row>,
     messages: Vec<Row>,
+    annotations: Vec<AnnotationRow>,
     rooms: Vec<Row>,
     indexed: Vec<IndexRow>,
     members: Vec<Row>,
@@ -203,6 +205,7 @@ impl Transaction {
             let decision = decide(found, &one.import.changes, options.rules);
             if options.writes {
                 writes.add(&self.database, (one, options), (&before, &versions), &decision)?;
+                writes.add_annotations(one, &versions, &decision);
                 report(
                     self.written.report(CONVERSATION_KINDS),
                     one.import.conversation,
@@ -215,6 +218,7 @@ impl Transaction {
         self.insert_new(&CONVERSATION, writes.new_conversations).await?;
         self.upsert(&CONVERSATION, writes.conversations).await?;
         self.insert_new(&MESSAGE, writes.messages).await?;
+        self.write_annotations(writes.annotations).await?;
         self.upsert(&ROOM, writes.rooms).await?;
         self.index_rooms(writes.indexed).await?;
         self.upsert(&ROOM_MEMBER, writes.members).await?;
@@ -225,6 +229,18 @@ impl Transaction {
 }
 
 impl Writes {
+    fn add_annotations(&mut self, one: &Prepared, versions: &Versions, decision: &Decision) {
+        for (seq, annotations) in &decision.annotations {
+            self.annotations.push(AnnotationRow {
+                slot: one.slot,
+                conversation: one.key,
+                seq: *seq,
+                annotations: annotations.clone(),
+                version: versions.annotations.get(seq).copied().unwrap_or(0),
+            });
+        }
+    }
+
     fn add(
         &mut self,
         database: &Database,

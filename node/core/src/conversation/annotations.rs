@@ -32,7 +32,8 @@ pub struct Reaction {
 
 impl Reaction {
     fn place(&self) -> Option<Seq> {
-        self.seq.or(self.mid.as_seq())
+        // An imported reaction has no entry.
+        self.seq.or(self.mid.as_seq()).filter(|seq| *seq != Seq(0))
     }
 }
 

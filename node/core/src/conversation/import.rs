@@ -15,16 +15,19 @@ mod log;
 mod marks;
 mod members;
 mod messages;
+mod reactions;
 mod relations;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+
 pub use decide::decide;
 pub use marks::{Runs, Unread};
 
-use super::{ConversationState, Entry, MAX_MANAGERS, MemberState, RoomCreation, RoomMember};
+use super::{Annotations, ConversationState, Entry, MAX_MANAGERS, MemberState, RoomCreation, RoomMember};
 use crate::id::{AccountId, MessageKey, Seq};
 
 /// What one record asks of its conversation.
@@ -41,6 +44,7 @@ pub enum Change {
         room: Box<RoomCreation>,
         founder: AccountId,
         created_ns: i64,
+        settings: Settings,
     },
     Member {
         account: AccountId,
@@ -52,6 +56,8 @@ pub enum Change {
         reply_to: Option<MessageKey>,
         /// Its file has not been uploaded.
         lacks_file: bool,
+        /// The body of each account's reaction.
+        reactions: BTreeMap<AccountId, Bytes>,
     },
     /// Stands for a refused message. Later ones wait, so that it can still take its place once it is corrected.
     Hold {
@@ -63,6 +69,14 @@ pub enum Change {
         account: AccountId,
         first_unread: Option<MessageKey>,
     },
+}
+
+/// The settings of a room that a record turns on; see [`super::RoomSettings`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Settings {
+    pub closed: bool,
+    pub history_hidden: bool,
+    pub announcement: bool,
 }
 
 /// The relation of one account to another.
@@ -214,6 +228,8 @@ pub struct Found {
     pub sent_here_ns: i64,
     /// The indexes of the changes whose stored message has another sender or content, and is not erased.
     pub differing: BTreeSet<usize>,
+    /// Those of each stored message that is not erased, and whose change has reactions.
+    pub annotations: BTreeMap<Seq, Annotations>,
 }
 
 impl Found {
@@ -250,6 +266,7 @@ pub struct Decision {
     pub members: Vec<RoomMember>,
     pub readers: Vec<(AccountId, MemberState)>,
     pub messages: Vec<Numbered>,
+    pub annotations: BTreeMap<Seq, Annotations>,
 }
 
 impl Change {

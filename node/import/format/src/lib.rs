@@ -15,7 +15,7 @@ pub use lines::{Lines, split_line};
 pub use lookup::{Gap, LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
 pub use record::{
     Account, Attachment, Block, Friendship, FriendshipState, Id, Member, MemberRole, Message, Profile,
-    ReadPosition, Record, Room, Time,
+    Reaction, ReadPosition, Record, Room, Time,
 };
 pub use result::{
     Assumption, BatchResult, Definition, Late, Mode, Note, Options, Outcome, Reference, Storage,

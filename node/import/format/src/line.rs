@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer as _};
 
 use crate::record::{Message, ReadPosition, Record};
 
-/// The version of the format, which a header line may name.
-pub const VERSION: u64 = 1;
+/// The newest version of the format, which a header line may name. Version 2 only adds fields.
+pub const VERSION: u64 = 2;
 /// The longest line, and the largest batch. The largest message fits as base64.
 pub const LINE_BYTES_MAX: usize = 12 << 20;
 /// An error can quote the input, so it is cut to this length.
@@ -130,9 +130,9 @@ impl Record {
         Ok(Some(match tagged.r#type {
             Type::Header => {
                 return match fields::<Header>(line)?.version {
-                    VERSION => Ok(None),
+                    1..=VERSION => Ok(None),
                     other => Err(format!(
-                        "version: {other} is unknown; this release reads {VERSION}"
+                        "version: {other} is unknown; this release reads 1 to {VERSION}"
                     )),
                 };
             }
@@ -234,7 +234,7 @@ mod tests {
         for (line, cause) in [
             (r#"{"account":1}"#, "missing field `type`"),
             (r#"{"type":"read","account":1}"#, "either `peer` or `room`"),
-            (r#"{"type":"header","version":2}"#, "version: 2 is unknown"),
+            (r#"{"type":"header","version":3}"#, "version: 3 is unknown"),
             (
                 r#"{"type":"block","account":1,"peer":2} {}"#,
                 "trailing characters",

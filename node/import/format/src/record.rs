@@ -86,6 +86,44 @@ pub struct Account {
     /// The profile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,
+    /// Whether it is a bot, which has no password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bot: bool,
+    /// `true` blocks it indefinitely, and `false` lifts such a block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deactivated: Option<bool>,
+    /// The end of a temporary block.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_until: Option<Time>,
+    /// Only its messages and reactions are imported, and its ID is reserved.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deleted: bool,
+    /// In an export, the hash that binds it to its login name.
+    #[serde(default, with = "base64_text", skip_serializing_if = "Option::is_none")]
+    pub name_digest: Option<Vec<u8>>,
+    /// In an export, a fingerprint of how the cluster derives IDs from login names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id_rule: Option<String>,
+}
+
+impl Account {
+    /// Returns a record that states nothing about the account.
+    #[must_use]
+    pub fn new(account: Id) -> Self {
+        Self {
+            account,
+            domain: None,
+            password_hash: None,
+            created_at: None,
+            profile: None,
+            bot: false,
+            deactivated: None,
+            blocked_until: None,
+            deleted: false,
+            name_digest: None,
+            id_rule: None,
+        }
+    }
 }
 
 /// An account's profile, with the fields of the admin API.
@@ -159,6 +197,13 @@ pub struct Room {
     /// Whether joining needs approval.
     #[serde(default)]
     pub private: bool,
+    /// Whether it is closed to new messages and members.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub archived: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_hidden: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub announcement: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Time>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -252,6 +297,19 @@ pub struct Message {
     /// The attached file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Attachment>,
+    /// An account has one reaction to a message, so its last one counts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reactions: Vec<Reaction>,
+}
+
+/// A reaction to a [`Message`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reaction {
+    /// Its author.
+    pub account: Id,
+    /// Usually an emoji.
+    pub text: String,
 }
 
 /// The file of a [`Message`].

@@ -116,6 +116,9 @@ pub struct BatchResult {
     pub storage: Vec<Storage>,
     /// Changes when a database loses commits. Nodes of 0.4.0 omit it.
     pub rewind_epoch: Option<u64>,
+    /// Whether a rewind is unconfirmed, during which new accounts may be refused.
+    #[serde(default)]
+    pub rewind_unconfirmed: bool,
 }
 
 /// What a sender's messages in a batch take of its storage budget.

@@ -38,7 +38,19 @@ pub(crate) enum Field {
     Label,
     IsPrivate,
     IsPublic,
+    /// A column such as `is_banned` or `banned_at`. A table may have several.
+    Flag {
+        word: &'static str,
+        is_time: bool,
+    },
 }
+
+/// The words of flags, and of an account's status.
+pub(crate) const ACTIVE: &str = "active enabled 启用";
+pub(crate) const DEACTIVATED: &str =
+    "deactivated inactive disabled banned suspended blocked locked 禁用 封禁";
+pub(crate) const DELETED: &str = "deleted 已删除";
+pub(crate) const ARCHIVED: &str = "archived 已归档";
 
 const PASSWORDS: &str = "passwordhash password pwd pass passwd hash pwdhash pwhash passhash hashedpassword \
                          encryptedpassword passworddigest 密码";
@@ -63,6 +75,7 @@ fn fields(kind: Kind) -> &'static [(Field, &'static str)] {
             (Field::Cover, COVERS),
             (Field::Area, "area region location 地区"),
             (Field::Photos, "photos"),
+            (Field::Status, "status"),
             (Field::Extend, "extend"),
         ],
         Kind::Friendships => &[
@@ -157,8 +170,29 @@ pub(crate) fn meaning(kind: Kind, name: &str) -> Option<(Field, u8)> {
     let field = fields(kind).iter().find(|(_, names)| is_named(names));
     let field = field
         .map(|(field, _)| *field)
+        .or_else(|| flag(kind, &key))
         .or_else(|| party_field(kind, &key))?;
     Some((field, 0))
+}
+
+fn flag(kind: Kind, key: &str) -> Option<Field> {
+    let timed = key.strip_suffix("at");
+    let words: &[&'static str] = match (kind, timed) {
+        (Kind::Accounts, None) => &[ACTIVE, DEACTIVATED, DELETED],
+        (Kind::Accounts, Some(_)) => &[DEACTIVATED, DELETED],
+        (Kind::Rooms, _) => &[ARCHIVED],
+        _ => &[],
+    };
+    let stem = timed.or(key.strip_prefix("is")).unwrap_or(key);
+    let word = words
+        .iter()
+        .copied()
+        .flat_map(|words| words.split(' '))
+        .find(|word| *word == stem)?;
+    Some(Field::Flag {
+        word,
+        is_time: timed.is_some(),
+    })
 }
 
 /// Reads names such as `friend`, `friend_user_id` and `username2`.

@@ -192,6 +192,31 @@ impl Values<'_> {
         Ok((profile != Profile::default()).then_some(profile))
     }
 
+    /// Returns the values of the flags that have one of `words`. A status counts if it is such a word, and may be any other text.
+    fn flags(&self, words: &str) -> Result<Vec<bool>, String> {
+        let status = self
+            .token(Field::Status)
+            .filter(|status| lists(words, &header::key(status)));
+        let mut values = Vec::from_iter(status.map(|_| true));
+        for &field in self.layout.fields.keys() {
+            match field {
+                Field::Flag { word, is_time: true } if lists(words, word) => {
+                    let is_set = |text: &str| match self.layout.dates.read(text) {
+                        Ok(time) => time.is_some(),
+                        // The order of day and month does not matter here.
+                        Err(_) => words::boolean(text) != Ok(false),
+                    };
+                    values.push(self.token(field).is_some_and(is_set));
+                }
+                Field::Flag { word, .. } if lists(words, word) => {
+                    values.extend(self.parsed(field, words::boolean)?)
+                }
+                _ => {}
+            }
+        }
+        Ok(values)
+    }
+
     fn account(&self) -> Result<Account, String> {
         let account = self.id(Party::Account)?;
         let password_hash = self.password_hash()?;
@@ -205,12 +230,19 @@ impl Values<'_> {
             Id::Name { .. } => None,
             _ => self.domain(Party::Account)?,
         };
+        let (active, inactive) = (self.flags(header::ACTIVE)?, self.flags(header::DEACTIVATED)?);
         Ok(Account {
-            account,
+            deactivated: active
+                .into_iter()
+                .map(|is_active| !is_active)
+                .chain(inactive)
+                .max(),
+            deleted: self.flags(header::DELETED)?.contains(&true),
             domain,
             password_hash,
             created_at: self.created_at()?,
             profile: self.profile()?,
+            ..Account::new(account)
         })
     }
 
@@ -262,6 +294,9 @@ impl Values<'_> {
             room: self.id(Party::Room)?,
             founder: self.id(Party::Founder)?,
             private: private.unwrap_or(public != Some(true)),
+            archived: self.flags(header::ARCHIVED)?.contains(&true),
+            history_hidden: false,
+            announcement: false,
             created_at: self.created_at()?,
             topic: self.owned(Field::Topic),
             cover: self.owned(Field::Cover),

@@ -1,5 +1,6 @@
 mod dates;
 mod dialects;
+mod flags;
 mod forms;
 mod refusals;
 

@@ -135,11 +135,11 @@ fn send_messages(scheme: &Scheme, tables: &Tables, index: &Index, output: &Outpu
 fn account(row: &Row, domain: Option<String>, profile: Option<Profile>) -> Record {
     let hash = row.bytes(column::ACCOUNT_PASSWORD);
     Record::Account(Box::new(Account {
-        account: Id::Number(row.integer(column::KEY)),
         domain,
         password_hash: (!hash.is_empty()).then(|| String::from_utf8_lossy(hash).into_owned()),
         created_at: Some(Time(row.integer(column::TIME))),
         profile,
+        ..Account::new(Id::Number(row.integer(column::KEY)))
     }))
 }
 
@@ -184,6 +184,9 @@ fn room(scheme: &Scheme, row: &Row) -> Result<Record, String> {
         room: Id::Number(row.integer(column::KEY)),
         founder: Id::Number(founder.ok_or("it has no founder")?),
         private: row.integer(column::ROOM_TYPE) != OPEN,
+        archived: false,
+        history_hidden: false,
+        announcement: false,
         created_at: Some(Time(row.integer(column::TIME))),
         topic: details.topic,
         cover: details.cover,
@@ -238,6 +241,7 @@ fn message(scheme: &Scheme, row: &Row) -> Result<Box<Message>, String> {
         extra: stored.extra.map(extra),
         reply_to: None,
         file: None,
+        reactions: Vec::new(),
     }))
 }
 

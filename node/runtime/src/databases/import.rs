@@ -5,15 +5,18 @@ use super::forward::forward;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::import::Verdict;
-use tim_core::id::Seq;
-use tim_store::Account;
+use tim_core::id::{AccountId, Seq};
 use tim_store::import::{ConversationImport, Gap, ImportOptions};
+use tim_store::{Account, Block};
 
 /// Most conversations in one transaction, which locks them all.
 const CONVERSATIONS_PER_TRANSACTION: usize = 512;
 
 forward! {
     pub fn create_accounts(accounts: &[Account]) -> Vec<()> => each(|account| account.id.as_bytes());
+    pub fn create_deleted(accounts: &[Account]) -> Vec<()> => each(|account| account.id.as_bytes());
+    pub fn block_new_accounts(blocks: &[Block], now_ms: i64) -> Vec<()> => each(|block| block.account.as_bytes());
+    pub fn kept_senders(accounts: &[AccountId]) -> Vec<bool> => each(AccountId::as_bytes);
     pub fn imported_within(gaps: &[Gap]) -> Vec<Vec<Seq>> => each(|gap| &gap.conversation.0[..]);
 }
 

@@ -6,12 +6,15 @@ use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
 use bytes::Bytes;
 use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::placement;
-use tim_import_format::Profile;
-use tim_store::Account;
+use tim_import_format::{self as format, Profile};
+use tim_store::{Account, BOT_CREDENTIAL};
 use tim_wire::{Encoding, IdScheme, StoredPassword, TimUserBean, WireStruct as _};
 
+/// The end of a deactivated account's block: the year 2200.
+pub(crate) const DEACTIVATED_UNTIL_MS: i64 = 7_258_118_400_000;
+
 /// What a record states about an account, in stored form. `None` leaves a value as it is.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted {
     password_hash: Option<String>,
     profile: Option<TimUserBean>,
@@ -50,6 +53,11 @@ pub(crate) fn with_domain(name: LoginName, domain: &str) -> Result<LoginName, St
         true => Ok(name),
         false => Err("domain: a login name has its own; write it inside `account`".to_owned()),
     }
+}
+
+/// Returns a text that two clusters share only if they derive the same IDs. It reveals no more than any account's ID.
+pub(crate) fn id_rule(ids: &IdScheme) -> String {
+    ids.account_id("rule", "export")
 }
 
 fn marked(mut profile: TimUserBean) -> TimUserBean {
@@ -98,15 +106,18 @@ async fn stored_hash(text: String, existing: Option<&Account>) -> Result<String,
 
 impl Wanted {
     /// Returns why the values are invalid, if they are.
-    pub(crate) async fn new(
-        password_hash: Option<String>,
-        profile: Option<Profile>,
-        existing: Option<&Account>,
-    ) -> Result<Self, String> {
-        let profile = profile.map(bean).transpose()?;
-        let password_hash = match password_hash {
+    pub(crate) async fn new(record: &format::Account, existing: Option<&Account>) -> Result<Self, String> {
+        if record.bot && existing.is_some_and(|account| account.password_hash != BOT_CREDENTIAL) {
+            return Err("bot: the account exists and is not a bot; rename the bot".to_owned());
+        }
+        let profile = record.profile.clone().map(bean).transpose()?;
+        let password_hash = match record.password_hash.clone() {
+            Some(_) if record.bot => {
+                return Err("passwordHash: a bot has no password; leave it out".to_owned());
+            }
+            Some(text) if record.id_rule.is_some() && passwords::is_stored_form(&text) => Some(text),
             Some(text) => Some(stored_hash(text, existing).await?),
-            None => None,
+            None => record.bot.then(|| BOT_CREDENTIAL.to_owned()),
         };
         Ok(Self {
             password_hash,
@@ -150,7 +161,8 @@ impl Wanted {
         {
             let present = &account.password_hash;
             if present.is_empty() && self.locks {
-                account.password_hash = passwords::marks::after_jwt_login(wanted, false).unwrap_or_default();
+                account.password_hash =
+                    passwords::marks::after_jwt_login(wanted, false).unwrap_or_else(|| wanted.clone());
                 followed.is_changed = true;
                 followed.kept = Some(
                     "passwordHash: it is locked, because the account may belong to the JWT issuer (accounts.jwt.keep_passwords)",
@@ -176,9 +188,12 @@ mod tests {
             nickname: Some(nickname.to_owned()),
             ..Profile::default()
         };
-        Wanted::new(Some(hash.to_owned()), Some(profile), existing)
-            .await
-            .unwrap()
+        let record = format::Account {
+            password_hash: Some(hash.to_owned()),
+            profile: Some(profile),
+            ..format::Account::new(format::Id::Number(1))
+        };
+        Wanted::new(&record, existing).await.unwrap()
     }
 
     #[tokio::test]

@@ -51,6 +51,13 @@ impl LoginName {
         self
     }
 
+    /// States the hash of the name of an ID that was given without one.
+    #[must_use]
+    pub(crate) fn with_digest(mut self, digest: NameDigest) -> Self {
+        self.digest.get_or_insert(digest);
+        self
+    }
+
     /// Returns false if the account is bound to another name.
     pub fn matches(&self, account: &Account) -> bool {
         let both = self.digest.zip(account.name);

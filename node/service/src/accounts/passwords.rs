@@ -8,7 +8,7 @@ mod hashes;
 pub(super) mod marks;
 
 pub(crate) use hashes::{
-    Stored, VERIFIABLE, is_of_2_0, is_outdated, is_verifiable, of_2_0, unlabelled, wraps_2_0,
+    Stored, VERIFIABLE, is_of_2_0, is_outdated, is_stored_form, is_verifiable, of_2_0, unlabelled, wraps_2_0,
 };
 
 use super::Requester;

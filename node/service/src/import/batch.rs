@@ -6,12 +6,13 @@ mod outcomes;
 use super::Importer;
 use super::directory::{Directory, References, Stop};
 use super::messages::{self, binaries, past};
+use crate::accounts::blocks::{self, BlockError};
 use crate::accounts::bulk::Wanted;
 use crate::error::Error;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::{Report, storage};
-use tim_core::conversation::import::{Change, Late, Limits, Role, Rules, WantedRelation};
+use tim_core::conversation::import::{Change, Late, Limits, Role, Rules, Settings, WantedRelation};
 use tim_core::conversation::{MAX_PROFILE_BYTES, RoomBody as _, RoomCreation, RoomProfile};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
@@ -23,7 +24,7 @@ use tim_import_format::{
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_store::import::ConversationImport;
-use tim_store::{Account, Keep, Listed, ListedConversation, Listing};
+use tim_store::{Account, Block, Keep, Listed, ListedConversation, Listing};
 
 /// The changes to one conversation.
 #[derive(Default)]
@@ -66,6 +67,10 @@ pub(super) struct Batch<'a> {
     /// The senders as their records name them.
     senders: BTreeMap<AccountId, Id>,
     new_accounts: Vec<Account>,
+    deleted_accounts: Vec<Account>,
+    /// The blocks of new accounts, and those of existing ones, which may have sessions.
+    new_blocks: Vec<Block>,
+    changed_blocks: Vec<Block>,
     changed_accounts: Vec<(AccountId, Wanted)>,
     groups: BTreeMap<ConversationId, Group>,
     result: BatchResult,
@@ -96,6 +101,9 @@ impl<'a> Batch<'a> {
             domains: Vec::new(),
             senders: BTreeMap::new(),
             new_accounts: Vec::new(),
+            deleted_accounts: Vec::new(),
+            new_blocks: Vec::new(),
+            changed_blocks: Vec::new(),
             changed_accounts: Vec::new(),
             groups: BTreeMap::new(),
             result: BatchResult {
@@ -106,6 +114,7 @@ impl<'a> Batch<'a> {
                     0
                 },
                 rewind_epoch: Some(importer.runtime.databases.store().rewind_epoch()),
+                rewind_unconfirmed: !importer.runtime.databases.trusts_absence(),
                 ..BatchResult::default()
             },
         }
@@ -231,6 +240,11 @@ impl<'a> Batch<'a> {
             room: Box::new(RoomCreation { id, private, profile }),
             founder,
             created_ns,
+            settings: Settings {
+                closed: record.archived,
+                history_hidden: record.history_hidden,
+                announcement: record.announcement,
+            },
         };
         group.push(Some(index), change);
         Ok(())
@@ -250,6 +264,7 @@ impl<'a> Batch<'a> {
                 room,
                 founder: AccountId::vacant(),
                 created_ns: 0,
+                settings: Settings::default(),
             };
             group.push(None, stand_in);
         }
@@ -327,16 +342,21 @@ impl<'a> Batch<'a> {
                 .entry(addressed.sender.clone())
                 .or_insert_with(|| record.from.clone());
         }
+        let reactions = addressed.reactions(&self.directory, references, &record.reactions)?;
+        let authors = Vec::from_iter(reactions.keys().cloned());
         let body = addressed.body(*record, upload.as_ref())?;
         let change = Change::Message {
             entry: addressed.entry(sent_ns, body),
             reply_to,
             lacks_file,
+            reactions,
         };
         match (&addressed.to, &addressed.room) {
             (None, Some(room)) => {
                 let group = self.room_group(room);
-                group.list_room(&addressed.sender, room);
+                for author in authors.iter().chain([&addressed.sender]) {
+                    group.list_room(author, room);
+                }
                 group.push(Some(index), change);
             }
             (to, _) => {
@@ -379,7 +399,16 @@ impl<'a> Batch<'a> {
         let runtime = &self.importer.runtime;
         let writes = self.mode == Mode::Apply;
         if writes {
-            create_accounts(&runtime.databases, &self.new_accounts).await?;
+            create_accounts(&runtime.databases, &self.new_accounts, &self.new_blocks).await?;
+            runtime.databases.create_deleted(&self.deleted_accounts).await?;
+            for block in &self.changed_blocks {
+                match blocks::block(&self.importer.accounts, &block.account, block.until_ms).await {
+                    Err(BlockError::Database(report)) => return Err(report.into()),
+                    Err(BlockError::Users(error)) => return Err(error),
+                    // In both cases the account cannot log in.
+                    Ok(_) | Err(BlockError::NoSuchAccount | BlockError::CreatedTwice) => {}
+                }
+            }
             for (id, wanted) in &self.changed_accounts {
                 let change = |account: &mut Account| wanted.apply(account).is_changed;
                 runtime.databases.change_account(id, &change).await?;
@@ -456,13 +485,14 @@ fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
 }
 
 /// Refuses accounts that would need a witness, because an imported creation time cannot tell two owners apart.
-async fn create_accounts(databases: &Databases, new: &[Account]) -> Result<(), Report> {
+async fn create_accounts(databases: &Databases, new: &[Account], blocks: &[Block]) -> Result<(), Report> {
     if new.iter().any(|account| databases.needs_witness(account)) {
         return Err(Report::new(
             &storage::REWIND_UNCONFIRMED,
             "accounts cannot be imported into a database whose rewind is unconfirmed",
         ));
     }
+    databases.block_new_accounts(blocks, clock::wall_ms()).await?;
     databases.create_accounts(new).await.map(drop)
 }
 

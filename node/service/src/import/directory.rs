@@ -64,6 +64,10 @@ pub(super) struct Directory {
     names: BTreeMap<Id, Result<LoginName, String>>,
     room_ids: BTreeMap<Id, Result<RoomId, String>>,
     deleted: BTreeSet<AccountId>,
+    /// The accounts that were imported as deleted, with their tenants.
+    pub(super) departed: BTreeMap<AccountId, Option<Tenant>>,
+    /// The end of the block of each account that has a record, in Unix milliseconds.
+    pub(super) blocks: BTreeMap<AccountId, i64>,
     /// Whether a deleted account's ID can get a new owner.
     reuses_ids: bool,
     members: Vec<Member>,
@@ -163,7 +167,34 @@ impl Directory {
                 directory.rooms.insert(id, tenant);
             }
         }
+        directory.load_states(importer, records).await?;
         Ok(directory)
+    }
+
+    async fn load_states(&mut self, importer: &Importer, records: &[(usize, Record)]) -> Result<(), Error> {
+        let (runtime, deleted) = (&importer.runtime, Vec::from_iter(self.deleted.iter().cloned()));
+        let kept = runtime.databases.kept_senders(&deleted).await?;
+        for (id, is_kept) in deleted.into_iter().zip(kept) {
+            if is_kept {
+                let tenant = runtime.tenant_of(&id).await?;
+                self.departed.insert(id, tenant);
+            }
+        }
+        let mut stated = Vec::new();
+        for (_, record) in records {
+            if let Record::Account(record) = record
+                && (record.deleted || record.deactivated.is_some() || record.blocked_until.is_some())
+            {
+                stated.extend(
+                    resolved(&self.names, "account", &record.account)
+                        .ok()
+                        .map(|name| name.id.clone()),
+                );
+            }
+        }
+        let ends = runtime.databases.block_ends(&stated).await?;
+        self.blocks = stated.into_iter().zip(ends).collect();
+        Ok(())
     }
 
     fn resolve(importer: &Importer, records: &[(usize, Record)], mode: Mode) -> Self {
@@ -174,7 +205,15 @@ impl Directory {
             if let Record::Member(member) = record {
                 members.push(member.clone());
             }
-            for id in accounts.into_iter().flatten() {
+            let reactions = match record {
+                Record::Message(message) => &message.reactions[..],
+                _ => &[],
+            };
+            for id in accounts
+                .into_iter()
+                .flatten()
+                .chain(reactions.iter().map(|reaction| &reaction.account))
+            {
                 if !names.contains_key(id) {
                     names.insert(id.clone(), resolve_account(&importer.runtime.ids, id));
                 }
@@ -188,6 +227,8 @@ impl Directory {
             names,
             room_ids,
             deleted: BTreeSet::new(),
+            departed: BTreeMap::new(),
+            blocks: BTreeMap::new(),
             reuses_ids: importer.accounts.users.are_external(),
             members,
             founders: BTreeMap::new(),
@@ -201,6 +242,9 @@ impl Directory {
         let name = resolved(&self.names, field, id)?;
         let known = self.accounts.get(&name.id);
         match known.map(|known| known.account.as_ref()) {
+            None if self.departed.contains_key(&name.id) => Err(Stop::Skipped(format!(
+                "{field}: the account was imported as deleted"
+            ))),
             None if self.deleted.contains(&name.id) => Err(Stop::Skipped(format!(
                 "{field}: the account was deleted in this cluster"
             ))),
@@ -230,9 +274,33 @@ impl Directory {
         Ok(name.id.clone())
     }
 
+    /// Returns an account that was imported as deleted, with its tenant.
+    pub(super) fn find_departed(&self, id: &Id) -> Option<(&AccountId, &Option<Tenant>)> {
+        self.departed
+            .get_key_value(&self.names.get(id)?.as_ref().ok()?.id)
+    }
+
+    /// Returns the author of a message or reaction, who may have been imported as deleted.
+    pub(super) fn author(
+        &self,
+        references: &mut References,
+        field: &str,
+        id: &Id,
+    ) -> Result<AccountId, Stop> {
+        let Some((account, tenant)) = self.find_departed(id) else {
+            return self.account(references, field, id);
+        };
+        references.within(field, tenant.as_ref())?;
+        Ok(account.clone())
+    }
+
+    pub(super) fn is_deleted(&self, id: &AccountId) -> bool {
+        self.deleted.contains(id) || self.departed.contains_key(id)
+    }
+
     /// Returns a message's recipient. Senders keep their messages to a deleted one, unless a new owner of its ID could read them.
     pub(super) fn recipient(&self, references: &mut References, id: &Id) -> Result<AccountId, Stop> {
-        match self.account(references, "to", id) {
+        match self.author(references, "to", id) {
             Err(Stop::Skipped(_)) if !self.reuses_ids => Ok(resolved(&self.names, "to", id)?.id.clone()),
             other => other,
         }

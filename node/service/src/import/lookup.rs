@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tim_core::conversation::import::{Change, Rules, Verdict};
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
-use tim_import_format::{LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
+use tim_import_format::{Id, LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
 use tim_store::import::{ConversationImport, Gap};
 
 fn invalid(error: impl std::fmt::Display) -> Error {
@@ -24,6 +24,11 @@ fn conversation(text: &str) -> Result<ConversationId, Error> {
 }
 
 impl Importer {
+    /// Returns the ID of the room that an import has given a name. It need not exist.
+    pub fn room_named(&self, name: String, domain: String) -> Option<RoomId> {
+        resolve_room(self, &Id::Name { name, domain }).ok()
+    }
+
     /// Changes nothing. The caller holds the permit of [`Self::admit_import`].
     #[crate::boxed]
     pub async fn look_up(&self, lookup: Lookup) -> Result<LookupResult, Error> {

@@ -8,15 +8,16 @@ use crate::command::Body;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::conversation::import::Rules;
-use tim_core::conversation::{Entry, EntryKind};
+use tim_core::conversation::{Entry, EntryKind, MAX_REACTIONS};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
 use tim_core::placement;
-use tim_import_format::{Attachment, Message, Time};
+use tim_import_format::{Attachment, Message, Reaction, Time};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_store::import::ImportOptions;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REPLY_TO,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REACTION, REACTION_BYTES_MAX,
+    REPLY_TO,
 };
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Tid, TimMessage};
@@ -69,9 +70,12 @@ pub(super) fn address(
     references: &mut References,
     message: &Message,
 ) -> Result<Addressed, Stop> {
-    let sender = directory.account(references, "from", &message.from)?;
+    let sender = directory.author(references, "from", &message.from)?;
     let to = message.to.as_ref().map(|to| directory.recipient(references, to));
     let to = to.transpose()?;
+    if to.as_ref().is_some_and(|to| directory.is_deleted(to)) && directory.is_deleted(&sender) {
+        return Err(Stop::Skipped("to: both accounts are deleted".to_owned()));
+    }
     // A private message is part of the direct conversation, and outlasts its room.
     let room = message.room.as_ref().map(|room| match to {
         Some(_) => directory.any_room(references, room),
@@ -126,6 +130,56 @@ impl Addressed {
         }
     }
 
+    /// Returns the body of each author's reaction. Those of accounts that were deleted in this cluster are left out.
+    pub(super) fn reactions(
+        &self,
+        directory: &Directory,
+        references: &mut References,
+        given: &[Reaction],
+    ) -> Result<BTreeMap<AccountId, Bytes>, Stop> {
+        let is_invalid = |reaction: &Reaction| !(1..=REACTION_BYTES_MAX).contains(&reaction.text.len());
+        if given.len() > MAX_REACTIONS || given.iter().any(is_invalid) {
+            return Err(format!(
+                "reactions: a message has at most {MAX_REACTIONS}, each of 1 to {REACTION_BYTES_MAX} bytes; leave the others out"
+            )
+            .into());
+        }
+        let mut bodies = BTreeMap::new();
+        for reaction in given {
+            let author = match directory.author(references, "reactions", &reaction.account) {
+                Err(Stop::Skipped(_)) => continue,
+                author => author?,
+            };
+            if self
+                .to
+                .as_ref()
+                .is_some_and(|to| author != *to && author != self.sender)
+            {
+                let account = &reaction.account;
+                return Err(format!(
+                    "reactions: account {account} is neither `from` nor `to`; leave its reaction out"
+                )
+                .into());
+            }
+            let message = TimMessage {
+                ms_type: self.message_kind(),
+                od_type: REACTION,
+                data_string: Some(reaction.text.clone()),
+                ..TimMessage::default()
+            };
+            let (body, _) = Envelope::seal(message, &Tid::of(author.as_str()), None, None);
+            bodies.insert(author, body);
+        }
+        Ok(bodies)
+    }
+
+    fn message_kind(&self) -> i8 {
+        match self.to {
+            Some(_) => message_kind::DIRECT,
+            None => message_kind::ROOM,
+        }
+    }
+
     /// Encodes the message as its sender's node would have. `upload` is its stored file.
     pub(super) fn body(
         &self,
@@ -144,10 +198,7 @@ impl Addressed {
             ));
         }
         let given = TimMessage {
-            ms_type: match self.to {
-                Some(_) => message_kind::DIRECT,
-                None => message_kind::ROOM,
-            },
+            ms_type: self.message_kind(),
             od_type: operation::NORMAL,
             data_string: record.text,
             data_binary: record.data.map(Bytes::from),

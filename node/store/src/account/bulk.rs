@@ -1,16 +1,78 @@
 //! Creates many accounts in one transaction, for an import.
 
+use tim_core::conversation::SentMessages;
 use tim_core::id::Epoch;
 use tim_core::placement;
 
 use super::Account;
+use super::record::tombstone_place;
 use crate::admit::Admitted;
+use crate::block::Block;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::ACCOUNT;
+use crate::statement::Cell;
 use crate::store::Database;
 
 impl Database {
+    /// Reserves the IDs of accounts that an import's source has deleted, unless they have a row. Safe to repeat.
+    pub async fn create_deleted(
+        &self,
+        accounts: &[(Account, Epoch)],
+    ) -> Result<Vec<Admitted<()>>, StoreError> {
+        let (mut uses, mut rows) = (Vec::new(), Vec::new());
+        for (Account { id, domain, .. }, epoch) in accounts {
+            let (slot, key) = (placement::slot(id.as_bytes()), self.keys().account(id));
+            let tombstone = self.encrypt(tombstone_place(&[&key]), &(id, SentMessages::Kept, domain))?;
+            uses.push((slot, *epoch));
+            rows.push(vec![
+                Cell::Number(slot.0.into()),
+                Cell::bytes(&key),
+                Cell::Bytes(Vec::new()),
+                Cell::Bytes(tombstone),
+                Cell::Number(1),
+            ]);
+        }
+        let (uses, rows) = (&uses, &rows);
+        self.transact(Access::Write, async |transaction| {
+            let (admitted, mut new) = (transaction.admit(uses, Access::Write).await?, Vec::new());
+            if transaction.rewind_epoch() > 0 {
+                transaction.check_absence_trusted()?;
+            }
+            for (row, admitted) in rows.iter().zip(&admitted) {
+                new.extend(admitted.is_ok().then(|| row.clone()));
+            }
+            transaction.insert_absent(&ACCOUNT, new).await?;
+            Ok(admitted)
+        })
+        .await
+    }
+
+    /// Blocks accounts before they are created. Other data centres are not notified. Safe to repeat.
+    pub async fn block_new_accounts(
+        &self,
+        blocks: &[(Block, Epoch)],
+        now_ms: i64,
+    ) -> Result<Vec<Admitted<()>>, StoreError> {
+        let uses = &Vec::from_iter(
+            blocks
+                .iter()
+                .map(|(block, epoch)| (placement::slot(block.account.as_bytes()), *epoch)),
+        );
+        self.transact(Access::Write, async |transaction| {
+            let admitted = transaction.admit(uses, Access::Write).await?;
+            for ((block, _), admitted) in blocks.iter().zip(&admitted) {
+                if admitted.is_ok() {
+                    transaction
+                        .write_block(&block.account, block.until_ms, now_ms)
+                        .await?;
+                }
+            }
+            Ok(admitted)
+        })
+        .await
+    }
+
     /// Creates those of the distinct `accounts` that have no row. Other data centres are not notified. Safe to repeat.
     ///
     /// # Errors

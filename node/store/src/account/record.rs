@@ -45,7 +45,7 @@ type Tombstone = (AccountId, SentMessages);
 /// An account's record and, unless it is deleted, its row.
 type Found = (AccountRecord, Option<Stored>);
 
-fn tombstone_place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+pub(super) fn tombstone_place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
         table: &ACCOUNT,
         column: "profile",
@@ -135,6 +135,29 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SentMessages>>>, StoreError> {
+        self.read_tombstones(accounts, |tombstone| Some(sent_of(tombstone)))
+            .await
+    }
+
+    /// Returns whether each account is deleted, and known to have kept its messages. Without data centres, only
+    /// [`Self::create_deleted`] records that.
+    pub async fn kept_senders(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+    ) -> Result<Vec<Admitted<bool>>, StoreError> {
+        let found = self.read_tombstones(accounts, |tombstone| tombstone.map(|(_, sent)| *sent));
+        Ok(found
+            .await?
+            .into_iter()
+            .map(|sent| sent.map(|sent| sent == Some(SentMessages::Kept)))
+            .collect())
+    }
+
+    async fn read_tombstones(
+        &self,
+        accounts: &[(AccountId, Epoch)],
+        policy: fn(Option<&Tombstone>) -> Option<SentMessages>,
+    ) -> Result<Vec<Admitted<Option<SentMessages>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
             let query = |transaction: &Transaction, keys| {
@@ -154,7 +177,7 @@ impl Database {
             for row in rows {
                 let place = read::place(&row, 0).map_err(|error| self.error(error))?;
                 let tombstone = self.tombstone(&wanted[place].keys[0], &row, 1)?;
-                found[place] = Ok(Some(sent_of(tombstone.as_ref())));
+                found[place] = Ok(policy(tombstone.as_ref()));
             }
             Ok(found)
         })

@@ -1,8 +1,8 @@
 //! The reads that compare a conversation's stored messages with a source.
 
 use bytes::Bytes;
-use tim_core::conversation::EntryKind;
 use tim_core::conversation::import::{Change, Found, Runs};
+use tim_core::conversation::{Annotations, EntryKind};
 use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq};
 use tim_core::placement;
 
@@ -114,7 +114,7 @@ impl Transaction {
         numbers.map_err(|error| self.database.error(error))
     }
 
-    /// Fills [`Found::differing`].
+    /// Fills [`Found::differing`], and the keys of [`Found::annotations`].
     pub(super) async fn compare_messages(
         &self,
         imports: &mut [(&Prepared, &mut Found)],
@@ -167,6 +167,11 @@ impl Transaction {
                 sealed: packed::take(&mut sealed, length).map_err(error)?.to_vec(),
             };
             let stored = self.database.decrypt_entry(&one.key, stored)?;
+            if stored.kind.is_message()
+                && matches!(&one.import.changes[index], Change::Message { reactions, .. } if !reactions.is_empty())
+            {
+                found.annotations.insert(seq, Annotations::default());
+            }
             if !stored.kind.is_message()
                 || (stored.sender == entry.sender && is_same(&stored.body, &entry.body))
             {

@@ -15,8 +15,8 @@ use crate::fence::Access;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
-use crate::schema::{CONVERSATION, ENCRYPTED, LANE, MESSAGE, REPLICATED, TRIMMED};
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::schema::{ANNOTATION, CONVERSATION, ENCRYPTED, LANE, MESSAGE, REPLICATED, TRIMMED};
+use crate::statement::{Cell, KeyColumn, KeyRows, join, key_rows};
 use crate::transaction::{Transaction, summary};
 
 const STATE_COLUMNS: Projection<5> = Projection([
@@ -39,6 +39,7 @@ pub(super) struct Versions {
     pub(super) has_row: bool,
     /// The versions of the stored member states.
     pub(super) readers: BTreeMap<AccountId, i64>,
+    pub(super) annotations: BTreeMap<Seq, i64>,
 }
 
 type Loaded = (Found, Versions);
@@ -130,7 +131,36 @@ impl Transaction {
         // After the messages, so that it covers every one that retention has deleted meanwhile.
         self.load_trimmed(imports, &mut loaded).await?;
         self.load_readers(imports, &mut loaded, access).await?;
+        self.load_imported_annotations(imports, &mut loaded).await?;
         Ok(loaded)
+    }
+
+    async fn load_imported_annotations(
+        &self,
+        imports: &[&Prepared],
+        loaded: &mut [Loaded],
+    ) -> Result<(), StoreError> {
+        let (mut keys, mut places) = (Vec::new(), BTreeMap::new());
+        for (place, one) in imports.iter().enumerate() {
+            for seq in loaded[place].0.annotations.keys() {
+                keys.push(vec![
+                    Cell::Number(one.slot.0.into()),
+                    Cell::bytes(&one.key),
+                    Cell::Number(seq.0.cast_signed()),
+                ]);
+                places.insert(one.key, place);
+            }
+        }
+        if keys.is_empty() {
+            return Ok(());
+        }
+        for row in self.rows_by_key(&ANNOTATION, &keys).await? {
+            let row = self.database.decode_annotation_row(&row)?;
+            let (found, versions) = &mut loaded[places[&row.conversation]];
+            versions.annotations.insert(row.seq, row.version);
+            found.annotations.insert(row.seq, row.annotations);
+        }
+        Ok(())
     }
 
     fn imported_member_keys(&self, imports: &[&Prepared], loaded: &[Loaded]) -> KeyRows {

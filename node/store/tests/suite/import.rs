@@ -41,6 +41,7 @@ fn message(id: u8, kind: EntryKind, reply_to: Option<u8>) -> Change {
         },
         reply_to: reply_to.map(key),
         lacks_file: false,
+        reactions: Default::default(),
     }
 }
 
@@ -105,6 +106,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
             profile: RoomProfile::default(),
         }),
         founder: account("alice"),
+        settings: Default::default(),
         created_ns: SENT_NS,
     };
     let joining = Change::Member {

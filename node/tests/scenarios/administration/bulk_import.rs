@@ -4,6 +4,7 @@
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 
 mod rules;
+mod states;
 
 use crate::support::administered::{Administered, make_token};
 use crate::support::datacenters::{Deployment, EAST};

@@ -58,6 +58,9 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
         (false, false) => Mode::Apply,
     };
     let mut tally = Tally::new(mode, inputs.iter().map(|input| input.name.clone()).collect());
+    if sender.rewind_unconfirmed {
+        tally.add_unconfirmed_rewind();
+    }
     let spool = Spool::new()?;
     let is_catch_up = Box::pin(load::all(terminal, &sender, &inputs, &spool, &mut tally)).await?;
     let total = spool.sort(sender.has_lookup()).await?;

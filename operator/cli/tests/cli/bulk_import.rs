@@ -111,7 +111,9 @@ fn import_reports_problems_and_resumes_after_a_kill() {
         run(&place, &[sample, "--compare"], 3)["comparison"]["message"]["missing"],
         3
     );
-    assert_eq!(run(&place, &[sample], 0)["comparison"]["message"]["verified"], 3);
+    let document = run(&place, &[sample], 0);
+    assert_eq!(document["comparison"]["message"]["verified"], 3);
+    assert!(document["rooms"][0]["room"].is_string(), "{document:#}");
 
     let lines = [
         r#"{"type":"friendship","account":{"name":"bob"},"peer":{"name":"ghost"}}"#,

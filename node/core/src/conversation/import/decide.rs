@@ -27,11 +27,13 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
                 room,
                 founder,
                 created_ns,
+                settings,
             } => {
-                verdicts[index] = match *first_room.get_or_insert((room, founder)) == (room, founder) {
-                    true => decider.room(room, founder, *created_ns),
-                    false => Verdict::Refused(Obstacle::Duplicate),
-                }
+                verdicts[index] =
+                    match *first_room.get_or_insert((room, founder, settings)) == (room, founder, settings) {
+                        true => decider.room(room, founder, *created_ns, *settings),
+                        false => Verdict::Refused(Obstacle::Duplicate),
+                    }
             }
             Change::Message { entry, .. } => messages.push((entry.timestamp_ns, index)),
             Change::Hold { sent_ns } => messages.push((*sent_ns, index)),
@@ -50,7 +52,8 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
     }
     messages.sort_unstable();
     for (_, index) in messages {
-        verdicts[index] = decider.message(changes, index);
+        let verdict = decider.message(changes, index);
+        verdicts[index] = decider.reactions(&changes[index], verdict);
     }
     let (mut indexes, relations): (Vec<usize>, Vec<_>) = relations.into_iter().unzip();
     let mut decided = decider.relations(&relations);
@@ -80,6 +83,7 @@ pub(super) struct Decider {
     pub(super) is_changed: bool,
     pub(super) changed_members: BTreeSet<AccountId>,
     changed_readers: BTreeSet<AccountId>,
+    pub(super) changed_annotations: BTreeSet<Seq>,
 }
 
 impl Decider {
@@ -95,6 +99,7 @@ impl Decider {
             is_changed: false,
             changed_members: BTreeSet::new(),
             changed_readers: BTreeSet::new(),
+            changed_annotations: BTreeSet::new(),
         }
     }
 
@@ -128,6 +133,7 @@ impl Decider {
             mut state,
             mut members,
             mut readers,
+            mut annotations,
             ..
         } = self.found;
         if self.is_changed {
@@ -145,8 +151,10 @@ impl Decider {
         }
         members.retain(|account, _| self.changed_members.contains(account));
         readers.retain(|account, _| self.changed_readers.contains(account));
+        annotations.retain(|seq, _| self.changed_annotations.contains(seq));
         Decision {
             verdicts,
+            annotations,
             state: self.is_changed.then_some(state),
             members: members.into_values().collect(),
             readers: readers.into_iter().collect(),

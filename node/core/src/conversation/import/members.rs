@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::decide::Decider;
 use super::relations::{Combined, END, Halves};
-use super::{Obstacle, Role, Unread, Verdict};
+use super::{Obstacle, Role, Settings, Unread, Verdict};
 use crate::conversation::{
     Applied, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember, RoomProfile,
     RoomSettings, Standing,
@@ -45,23 +45,59 @@ impl Role {
     }
 }
 
-fn fingerprint(private: bool, founder: &AccountId, profile: &RoomProfile) -> ContentHash {
+fn fingerprint(private: bool, founder: &AccountId, profile: &RoomProfile) -> u128 {
     // These types always serialise.
     let encoded = postcard::to_stdvec(&(private, founder, profile)).unwrap_or_default();
-    ContentHash(xxh3_128(&encoded).to_be_bytes())
+    xxh3_128(&encoded)
 }
 
-fn fingerprint_of(room: &Room) -> ContentHash {
+fn fingerprint_of(room: &Room) -> u128 {
     fingerprint(room.private, &room.founder, &room.profile)
 }
 
+impl Settings {
+    fn bits(self) -> u128 {
+        u128::from(self.closed)
+            | (u128::from(self.history_hidden) << 1)
+            | (u128::from(self.announcement) << 2)
+    }
+
+    /// Applies those that differ from the bits of the last import, unless an administrator has locked them.
+    fn apply(self, imported: u128, to: &mut RoomSettings) {
+        for (bit, value, is_locked) in [
+            (1, &mut to.closed, to.locks.closed),
+            (2, &mut to.history_hidden, to.locks.history_hidden),
+            (4, &mut to.announcement, to.locks.announcement),
+        ] {
+            if (self.bits() ^ imported) & bit != 0 && !is_locked {
+                *value = self.bits() & bit != 0;
+            }
+        }
+    }
+}
+
 impl Decider {
-    pub(super) fn room(&mut self, wanted: &RoomCreation, founder: &AccountId, created_ns: i64) -> Verdict {
+    /// Returns the bits of the last imported settings if the rest of the room is as imported. The mark is their XOR with its
+    /// fingerprint.
+    fn imported_settings(&self, room: &Room) -> Option<u128> {
+        Some(u128::from_be_bytes(self.mark.0) ^ fingerprint_of(room)).filter(|bits| *bits < 8)
+    }
+
+    pub(super) fn room(
+        &mut self,
+        wanted: &RoomCreation,
+        founder: &AccountId,
+        created_ns: i64,
+        settings: Settings,
+    ) -> Verdict {
         let mark = fingerprint(wanted.private, founder, &wanted.profile);
         let before = self.found.state.room.clone();
+        let imported = before.as_deref().and_then(|room| self.imported_settings(room));
         match before.as_deref().map(fingerprint_of) {
-            Some(present) if present == mark => return Verdict::Unchanged,
-            Some(present) if present != self.mark => return Verdict::Kept,
+            Some(present) if present == mark && imported.unwrap_or(0) == settings.bits() => {
+                return Verdict::Unchanged;
+            }
+            Some(_) if imported.is_none() => return Verdict::Kept,
             _ => {}
         }
         if let Some(obstacle) = self.found.obstacle {
@@ -86,7 +122,8 @@ impl Decider {
         if before.is_none() {
             self.found.state.last_timestamp_ns = created_ns;
         }
-        self.mark = mark;
+        settings.apply(imported.unwrap_or(0), &mut room.settings);
+        self.mark = ContentHash((mark ^ settings.bits()).to_be_bytes());
         let status = Status {
             standing: Standing::MEMBER,
             is_manager: false,
@@ -125,7 +162,7 @@ impl Decider {
             return Verdict::Unchanged;
         }
         let is_changed_here = row.is_some_and(|row| row.applied != Some(present.mark()));
-        if is_changed_here || (is_founder && fingerprint_of(&room) != self.mark) {
+        if is_changed_here || (is_founder && self.imported_settings(&room).is_none()) {
             return Verdict::Kept;
         }
         let joins = wanted.standing.is_member() && !present.standing.is_member();

@@ -13,6 +13,7 @@ impl Decider {
             entry,
             reply_to,
             lacks_file,
+            ..
         } = &changes[index]
         else {
             self.log.hold();

@@ -42,6 +42,7 @@ fn message(id: u8, sender: &str, second: i64) -> Change {
         entry: entry(key(id), sender, second * SECOND),
         reply_to: None,
         lacks_file: false,
+        reactions: Default::default(),
     }
 }
 
@@ -74,6 +75,7 @@ fn room(topic: &str) -> Change {
         }),
         founder: account("founder"),
         created_ns: 1,
+        settings: Default::default(),
     }
 }
 
@@ -290,4 +292,23 @@ fn rooms_and_roles_follow_the_source_until_they_change_here() {
     assert_eq!((stored.members, stored.managers.len()), (2, 0));
     stored.profile.topic = None;
     assert_eq!(it.import(&[room("c"), member("me", Role::Member)]), [Kept; 2]);
+}
+
+#[test]
+fn room_setting_follows_its_source_and_stays_as_changed_here() {
+    let (mut it, mut archived) = (Conversation::default(), room("topic"));
+    if let Change::Room { settings, .. } = &mut archived {
+        settings.closed = true;
+    }
+    let import = |it: &mut Conversation, change: &Change| {
+        let verdict = it.import(std::slice::from_ref(change))[0];
+        (verdict, it.found.state.room.as_ref().unwrap().settings.closed)
+    };
+    assert_eq!(import(&mut it, &archived), (Verdict::Created, true));
+    assert_eq!(import(&mut it, &room("topic")), (Verdict::Updated, false));
+    assert_eq!(import(&mut it, &archived), (Verdict::Updated, true));
+    let mut reopened = it.found.state.room.as_deref().unwrap().clone();
+    reopened.settings.closed = false;
+    it.found.state.room = Some(reopened.into());
+    assert_eq!(import(&mut it, &archived), (Verdict::Unchanged, false));
 }

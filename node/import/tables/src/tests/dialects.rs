@@ -130,14 +130,13 @@ impl Writer {
                 .to_string()
         });
         let account = Account {
-            account: named(&name),
-            domain: None,
             password_hash: hash.clone(),
             created_at: seconds.map(|seconds| Time(seconds * 1_000_000_000)),
             profile: nickname.is_some().then(|| Profile {
                 nickname: nickname.clone(),
                 ..Profile::default()
             }),
+            ..Account::new(named(&name))
         };
         // Some files are larger than the decoder's buffer.
         let notes = format!("{word} ").repeat(self.pick(&[1, 1, 1, 1, 1, 1, 1, 1, 1, 700]));

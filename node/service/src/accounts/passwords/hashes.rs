@@ -90,6 +90,12 @@ pub(crate) fn is_verifiable(text: &str) -> bool {
     is_bcrypt(text) || Argon2Hash::parse(text).is_some()
 }
 
+/// Whether a hash has a form that this cluster stores, so that an export may hold it.
+pub(crate) fn is_stored_form(text: &str) -> bool {
+    let unlocked = text.strip_prefix(marks::LOCK).unwrap_or(text);
+    is_verifiable(unlocked.strip_prefix(CHECKSUM_2_0).unwrap_or(unlocked))
+}
+
 /// A hash from an external user database, without surrounding white space or a framework's label.
 pub(crate) fn unlabelled(text: &str) -> &str {
     let text = text.trim();

@@ -3,7 +3,7 @@
 //! Both marks fit the existing credential format: nodes of release 0.1.0 reject a locked hash and accept an approved one.
 
 /// Prefix of a hash that no password matches, as in `/etc/shadow`.
-const LOCK: char = '!';
+pub(super) const LOCK: char = '!';
 /// A PHC parameter that does not enter the hash computation. Its value is `admin` in base64.
 const APPROVED: &str = ",keyid=YWRtaW4$";
 

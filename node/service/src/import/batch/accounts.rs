@@ -2,12 +2,16 @@
 
 use super::{Batch, created_ns};
 use crate::accounts::LoginName;
-use crate::accounts::bulk::{self, Wanted};
+use crate::accounts::bulk::{self, DEACTIVATED_UNTIL_MS, Wanted};
 use crate::import::directory::{Known, Stop};
 use crate::tenants::limits::require_listed;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_import_format::{Account, Id, Outcome};
+use tim_node_runtime::clock;
+use tim_store::Block;
+
+const NOT_DELETED: &str = "deleted: an import deletes nothing, so the account is only blocked; use DELETE /api/v1/accounts/{account}";
 
 /// An account's name and tenant.
 struct Placed {
@@ -27,25 +31,62 @@ impl Batch<'_> {
     pub(super) async fn account(&mut self, index: usize, record: Account) -> Result<(), Stop> {
         let users = self.importer.accounts.users.refuse_changes();
         users.map_err(|error| format!("{error}; leave the account's record out"))?;
+        if record.deleted && self.directory.find_departed(&record.account).is_some() {
+            self.result.outcomes[index] = Outcome::Unchanged;
+            return Ok(());
+        }
+        let placed = self.place(&record)?;
+        self.refuse_duplicate(&placed.name.id, &record)?;
+        if !record.deleted || self.directory.accounts.contains_key(&placed.name.id) {
+            return self.live_account(index, record, placed).await;
+        }
+        let Placed { name, tenant, .. } = placed;
+        self.deleted_accounts
+            .push(Wanted::default().new_account(&name, 0));
+        self.result.outcomes[index] = Outcome::Created;
+        self.define(index, format!("account:{}", name.id), Some(&tenant));
+        self.directory.departed.insert(name.id, Some(tenant));
+        Ok(())
+    }
+
+    /// Returns the block that a record needs. It never shortens one that an administrator has set.
+    fn wanted_block(&mut self, account: &AccountId, record: &Account) -> Option<Block> {
+        let present = self.directory.blocks.get_mut(account)?;
+        let until_ms = match record.deleted || record.deactivated == Some(true) {
+            true => DEACTIVATED_UNTIL_MS,
+            false => record.blocked_until.map_or(0, |time| time.0 / 1_000_000),
+        };
+        let lifts =
+            record.deactivated == Some(false) && *present == DEACTIVATED_UNTIL_MS && until_ms < *present;
+        (lifts || until_ms > clock::wall_ms().max(*present)).then(|| {
+            *present = until_ms;
+            Block {
+                account: account.clone(),
+                until_ms,
+            }
+        })
+    }
+
+    async fn live_account(&mut self, index: usize, record: Account, placed: Placed) -> Result<(), Stop> {
         let Placed {
             name,
             tenant,
             is_guessed,
             moves,
-        } = self.place(&record)?;
-        self.refuse_duplicate(&name.id, &record)?;
+        } = placed;
         let existing = self
             .directory
             .accounts
             .get(&name.id)
             .and_then(|known| known.account.clone());
         let created_ns = created_ns(record.created_at)?;
-        let (hash, profile) = (record.password_hash.clone(), record.profile.clone());
-        let mut wanted = Wanted::new(hash, profile, existing.as_ref()).await?;
+        let mut wanted = Wanted::new(&record, existing.as_ref()).await?;
+        let block = self.wanted_block(&name.id, &record);
         let (account, outcome) = match existing {
             None => {
                 let account = wanted.new_account(&name, created_ns);
                 self.new_accounts.push(account.clone());
+                self.new_blocks.extend(block);
                 (account, Outcome::Created)
             }
             Some(mut account) => {
@@ -58,12 +99,14 @@ impl Batch<'_> {
                     account.domain = Some(tenant.as_str().to_owned());
                     self.domains.push((name.id.clone(), tenant.as_str().to_owned()));
                 }
-                let outcome = match followed.kept {
-                    _ if followed.is_changed || moves => Outcome::Updated,
+                let kept = record.deleted.then_some(NOT_DELETED).or(followed.kept);
+                let outcome = match kept {
+                    _ if followed.is_changed || moves || block.is_some() => Outcome::Updated,
                     Some(_) => Outcome::Kept,
                     None => Outcome::Unchanged,
                 };
-                if let Some(reason) = followed.kept {
+                self.changed_blocks.extend(block);
+                if let Some(reason) = kept {
                     self.note(index, outcome, reason.to_owned());
                 }
                 (account, outcome)
@@ -99,6 +142,7 @@ impl Batch<'_> {
             Some(domain) => bulk::with_domain(name.clone(), domain)?,
             None => name.clone(),
         };
+        let name = self.as_exported(name, record, existing)?;
         let stated = Tenant::new(name.domain().filter(|_| has_tenants).unwrap_or_default());
         let present = known.and_then(|known| known.tenant.clone());
         let moves = name.domain().is_some() && present.as_ref().is_some_and(|present| *present != stated);
@@ -121,9 +165,44 @@ impl Batch<'_> {
         })
     }
 
+    /// An export has no login names, so its accounts work only where their names derive the same IDs.
+    fn as_exported(
+        &self,
+        name: LoginName,
+        record: &Account,
+        existing: Option<&tim_store::Account>,
+    ) -> Result<LoginName, String> {
+        if record
+            .id_rule
+            .as_ref()
+            .is_some_and(|rule| *rule != bulk::id_rule(&self.importer.runtime.ids))
+        {
+            return Err("idRule: this cluster derives other IDs, so the account could not log in; use the exporting cluster's \
+                accounts.ids, salt and seed and, with keyed IDs, its first storage key"
+                .to_owned());
+        }
+        let Some(digest) = record.name_digest.as_deref() else {
+            return Ok(name);
+        };
+        let name = name.with_digest(
+            digest
+                .try_into()
+                .map_err(|_| "nameDigest: not 32 bytes; leave it as exported")?,
+        );
+        match existing.is_none_or(|account| name.matches(account)) {
+            true => Ok(name),
+            false => {
+                Err("account: another name has the same account ID here; leave its records out".to_owned())
+            }
+        }
+    }
+
     fn refuse_duplicate(&self, id: &AccountId, record: &Account) -> Result<(), String> {
         let contradicts = |other: &Account| {
-            differ(&other.password_hash, &record.password_hash) || differ(&other.profile, &record.profile)
+            differ(&other.password_hash, &record.password_hash)
+                || differ(&other.profile, &record.profile)
+                || differ(&other.deactivated, &record.deactivated)
+                || other.deleted != record.deleted
         };
         let mut earlier = self.stated.get(id).into_iter().flatten();
         match earlier.find(|(_, other)| contradicts(other)) {

@@ -60,7 +60,7 @@ impl Batch<'_> {
                 let bytes = entry_bytes(entry.kind, (entry.body.len() + SEALING_BYTES) as u64);
                 match verdict {
                     Verdict::Created => total.new_bytes += bytes,
-                    Verdict::Unchanged => total.stored_bytes += bytes,
+                    Verdict::Unchanged | Verdict::Updated => total.stored_bytes += bytes,
                     _ => {}
                 }
             }

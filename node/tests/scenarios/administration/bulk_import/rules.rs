@@ -8,7 +8,7 @@ use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
 
-async fn with_accounts(more: &str) -> Administered {
+pub(super) async fn with_accounts(more: &str) -> Administered {
     let it = start(TestCluster::prepare(1, &["d0"]).steady(), more).await;
     let hash = bcrypt::hash("secret", 4).unwrap();
     let account =
@@ -20,7 +20,7 @@ async fn with_accounts(more: &str) -> Administered {
 }
 
 /// A message to b, or to the room.
-fn message(number: i64, from: &str, in_room: bool) -> Value {
+pub(super) fn message(number: i64, from: &str, in_room: bool) -> Value {
     let (field, to) = if in_room {
         ("room", room())
     } else {
@@ -35,7 +35,7 @@ async fn result(it: &Administered, query: &str, records: &[Value]) -> Value {
     send(it, 0, &format!("/import?{query}"), &body).await
 }
 
-async fn is_refused(it: &Administered, query: &str, record: Value, cause: &str) {
+pub(super) async fn is_refused(it: &Administered, query: &str, record: Value, cause: &str) {
     let result = result(it, query, &[record]).await;
     let reason = result["notes"][0]["reason"].as_str().unwrap_or_default();
     assert!(

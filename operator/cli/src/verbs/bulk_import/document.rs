@@ -1,13 +1,14 @@
 //! The result of `tim bulk-import`, as a document and as tables.
 
 use super::line::Kind;
-use crate::terminal::Terminal;
+use crate::terminal::{Terminal, sanitize};
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use tim_import_format::Outcome;
+use std::collections::{BTreeMap, BTreeSet};
+use tim_import_format::{Id, Outcome};
 
 const SCHEMA_VERSION: u32 = 1;
+const PRINTED_ROOMS_MAX: usize = 20;
 
 /// The output of `tim bulk-import`.
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -41,6 +42,21 @@ pub struct BulkImportDocument {
     pub surplus: u64,
     /// Number of records that an interrupted run had stored, and that were not sent again. They count as unchanged.
     pub resumed: u64,
+    /// Whether a rewind is unconfirmed, during which an import may stop at new accounts.
+    pub rewind_unconfirmed: bool,
+    /// The ID of every room that the source gives by name.
+    pub rooms: BTreeSet<NamedRoom>,
+}
+
+/// A room's name in the source, and its ID in the cluster.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct NamedRoom {
+    /// The name's domain.
+    pub domain: String,
+    /// The name.
+    pub name: String,
+    /// The ID.
+    pub room: String,
 }
 
 /// The outcomes of the records of one type.
@@ -181,6 +197,19 @@ impl BulkImportDocument {
     }
 
     pub(super) fn print(&self, terminal: &Terminal) {
+        for NamedRoom { domain, name, room } in self.rooms.iter().take(PRINTED_ROOMS_MAX) {
+            let name = Id::Name {
+                name: name.clone(),
+                domain: domain.clone(),
+            };
+            terminal.result(sanitize(&format!("Room {name} has the ID {room}")));
+        }
+        if self.rooms.len() > PRINTED_ROOMS_MAX {
+            terminal.result(format!(
+                "--output json lists the IDs of all {} rooms",
+                self.rooms.len()
+            ));
+        }
         if let Some(records) = self.records.as_ref().filter(|rows| !rows.is_empty()) {
             let title = if self.dry_run { "DRY RUN" } else { "IMPORT" };
             let columns = [

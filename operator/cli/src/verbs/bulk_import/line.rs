@@ -106,6 +106,7 @@ impl Line {
         let mut message = self.has_file.then(|| self.message())??;
         let path = message.file.as_ref()?.path.clone();
         (message.text, message.data, message.extend, message.extra) = (None, None, None, None);
+        message.reactions.clear();
         let record = Record::Message(message).to_line();
         Some(Upload { path, record })
     }
@@ -151,6 +152,8 @@ impl Key {
                     it.profile.as_ref().map(hash),
                     it.domain.as_ref().map(hash),
                     it.created_at.map(hash),
+                    it.deactivated.map(hash),
+                    Some(it.deleted.into()),
                 ];
                 key.rank = it.password_hash.is_none().into();
                 key.claims.extend(
@@ -173,16 +176,19 @@ impl Key {
             Record::Room(it) => {
                 let details = (&it.topic, &it.cover, &it.label, it.kind, &it.extend, &it.extra);
                 key.part = i64::MIN;
+                let settings = [it.private, it.archived, it.history_hidden, it.announcement];
                 key.claims
-                    .push((0, hash((one, it.private, it.created_at, details))));
+                    .push((0, hash((one, settings, it.created_at, details))));
             }
             Record::Message(it) => {
                 let content = (
                     &it.text, &it.data, it.udtype, it.udshow, &it.extend, &it.extra, &it.file,
                 );
                 (key.part, key.rank) = (it.sent_at.0, it.id.parse().unwrap_or(i64::MAX));
-                key.claims
-                    .push((hash(&it.id), hash((one, room, it.sent_at, &it.reply_to, content))));
+                key.claims.push((
+                    hash(&it.id),
+                    hash((one, room, it.sent_at, &it.reply_to, &it.reactions, content)),
+                ));
             }
             Record::Read(it) => {
                 key.part = hash(("reader", one));

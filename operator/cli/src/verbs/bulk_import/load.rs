@@ -118,6 +118,9 @@ impl Loader<'_> {
                     self.names.learn(lookup, result);
                 }
             }
+            for read in &records {
+                self.tally.add_named_room(&read.record, &self.names);
+            }
             self.spool.add(records, &self.names).await?;
             self.tally.add_invalid(invalid);
             self.tally.print(self.progress);

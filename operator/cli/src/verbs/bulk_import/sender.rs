@@ -92,6 +92,7 @@ pub(super) fn held_after(before: Option<String>, lines: &[Line], holding: &[usiz
 pub(super) struct Sender {
     /// `None` for a node of 0.4.0.
     pub(super) rewind_epoch: Option<u64>,
+    pub(super) rewind_unconfirmed: bool,
     /// The parameters of every batch.
     options: String,
     endpoint: Endpoint,
@@ -113,14 +114,7 @@ fn post<'a>(path: &'a str, content_type: &'a str, body: &'a [u8]) -> Call<'a> {
 
 /// Returns the line of an account's record that states nothing about it.
 fn bare_account(account: Id) -> Vec<u8> {
-    let record = Record::Account(Box::new(Account {
-        account,
-        domain: None,
-        password_hash: None,
-        created_at: None,
-        profile: None,
-    }));
-    record.to_line()
+    Record::Account(Box::new(Account::new(account))).to_line()
 }
 
 impl Sender {
@@ -144,6 +138,7 @@ impl Sender {
         }
         Ok(Self {
             rewind_epoch: result.rewind_epoch,
+            rewind_unconfirmed: result.rewind_unconfirmed,
             options,
             endpoint,
             file_bytes_max: result.file_bytes_max,

@@ -1,12 +1,13 @@
 //! Counts the outcomes of records, and collects their problems.
 
-use super::document::{BulkImportDocument, Counts, Finding};
+use super::document::{BulkImportDocument, Counts, Finding, NamedRoom};
 use super::line::{Kind, Line, Place};
+use super::names::{Names, UNRESOLVED};
 use super::progress::Progress;
 use super::sender::Sent;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
-use tim_import_format::{Assumption, Definition, Mode, Outcome, Reference, Storage};
+use tim_import_format::{Assumption, Definition, Id, Mode, Outcome, Record, Reference, Storage};
 
 /// The problems, and likewise the notes, that are listed.
 const LISTED_MAX: usize = 1_000;
@@ -223,6 +224,26 @@ impl Tally {
             ),
         };
         self.add_warning(self.document.over_budget, finding);
+    }
+
+    pub(super) fn add_unconfirmed_rewind(&mut self) {
+        self.document.rewind_unconfirmed = true;
+        let warning = "warning: a database has gone back in time, and the import may stop at new accounts (TIM-S175); \
+            correct the DSN if it leads to an old copy, or run tim acknowledge";
+        self.unprinted.push(warning.to_owned());
+    }
+
+    pub(super) fn add_named_room(&mut self, record: &Record, names: &Names) {
+        if let Record::Room(room) = record
+            && let Id::Name { name, domain } = &room.room
+            && !names.room(&room.room).starts_with(UNRESOLVED)
+        {
+            self.document.rooms.insert(NamedRoom {
+                domain: domain.clone(),
+                name: name.clone(),
+                room: names.room(&room.room).to_owned(),
+            });
+        }
     }
 
     pub(super) fn add_surplus(&mut self, conversation: &str, number: u64) {
