@@ -19,6 +19,7 @@
 //! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps that delete
 //! rows then return [`Removal::Copying`] and are retried later. Steps that hide or overwrite content run at once.
 
+mod details;
 mod entries;
 mod freed_id;
 mod lost;

@@ -21,6 +21,7 @@ forward! {
     pub fn detach_from_chat(conversation: &ConversationId) -> () => write(&conversation.0);
     pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> Option<Seq>
         => write(&conversation.0);
+    pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq> => write(&conversation.0);
     pub fn remove_grants(conversation: &ConversationId, deletion: &Deletion) -> Removal
         => write(&conversation.0);
     pub fn remove_traces(conversation: &ConversationId, account: &AccountId) -> Removal

@@ -1,8 +1,8 @@
 //! Erases a deleted account's messages, one page of a conversation at a time.
 
 use sea_orm::QueryResult;
-use tim_core::conversation::{Entry, EntryKind, SentMessages};
-use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Version};
+use tim_core::conversation::{Entry, EntryKind, EventRecord, SentMessages};
+use tim_core::id::{ConversationId, Epoch, Seq, Version};
 use tim_core::placement;
 
 use super::Deletion;
@@ -113,8 +113,10 @@ impl Transaction {
         self.erase_reactions(conversation, &orphans, state.version)
             .await?;
         if state.replica.is_some() {
-            self.scrub_events(conversation, &deletion.account, (behind, until))
-                .await?;
+            self.scrub_events(conversation, (behind, until), &|record| {
+                record.without_account(&deletion.account)
+            })
+            .await?;
         }
         Ok(Some(until))
     }
@@ -154,11 +156,11 @@ impl Transaction {
         self.upsert(&MESSAGE, rows).await
     }
 
-    async fn scrub_events(
+    pub(super) async fn scrub_events(
         &mut self,
         conversation: &ConversationId,
-        account: &AccountId,
         (behind, until): (Seq, Seq),
+        change: &(dyn Fn(&EventRecord) -> Option<EventRecord> + Send + Sync),
     ) -> Result<(), StoreError> {
         let text = format!(
             "SELECT {} FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? AND seq <= ?",
@@ -174,7 +176,7 @@ impl Transaction {
         let mut changed = Vec::new();
         for row in &rows {
             let (record, is_listed, version) = self.database.stored_event(&key, row)?;
-            if let Some(left) = record.without_account(account) {
+            if let Some(left) = change(&record) {
                 changed.push(
                     self.database
                         .record_row((slot, &key), &left, is_listed, version + 1)?,

@@ -236,7 +236,7 @@ impl Transaction {
         Ok(done)
     }
 
-    async fn replace_room(
+    pub(super) async fn replace_room(
         &mut self,
         key: (Slot, RowKey),
         before: &Room,

@@ -11,6 +11,7 @@
 //! (`is_our_turn`) runs it, and the next owner restarts it if that node fails. Rows that a repartition is copying are
 //! erased after the copy.
 
+mod abandoned;
 mod address;
 mod steps;
 

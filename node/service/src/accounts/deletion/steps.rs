@@ -1,5 +1,6 @@
 //! The steps of a deletion that visit all of an account's conversations, in any partition.
 
+use super::abandoned;
 use super::address::close_address_of;
 use crate::accounts::Accounts;
 use crate::accounts::bots::is_bot;
@@ -182,8 +183,7 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
     for listed in accounts.runtime.databases.listed(account).await? {
         // Repeated, because a request may have been in flight during the first pass.
         detach_one(&accounts.runtime, deletion, &listed).await?;
-        erase_entries(&accounts.runtime, deletion, &listed.conversation).await?;
-        remove_grants(&accounts.runtime, deletion, &listed.conversation).await?;
+        erase_content(&accounts.runtime, deletion, &listed).await?;
         notify_others(&accounts.runtime, deletion, &listed);
         done(
             accounts
@@ -231,6 +231,33 @@ pub(super) async fn erase(accounts: &Accounts, deletion: &Deletion) -> Result<()
         DeletedId::Taken
     };
     done(accounts.runtime.databases.finish_deletion(account, id).await?)
+}
+
+#[crate::boxed]
+async fn erase_content(
+    runtime: &Runtime,
+    deletion: &Deletion,
+    listed: &ListedConversation,
+) -> Result<(), Stopped> {
+    let conversation = &listed.conversation;
+    erase_entries(runtime, deletion, conversation).await?;
+    remove_grants(runtime, deletion, conversation).await?;
+    let Some(senders) = abandoned::deleted_senders(runtime, deletion, listed).await? else {
+        return Ok(());
+    };
+    for account in senders {
+        let earlier = Deletion {
+            account,
+            ..deletion.clone()
+        };
+        remove_grants(runtime, &earlier, conversation).await?;
+        erase_entries(runtime, &earlier, conversation).await?;
+    }
+    let mut behind = matches!(listed.what, Listed::Room(_)).then_some(Seq(0));
+    while let Some(seq) = behind {
+        behind = runtime.databases.erase_room_details(conversation, seq).await?;
+    }
+    Ok(())
 }
 
 async fn erase_entries(
