@@ -4,6 +4,7 @@ use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
+use crate::directory::Directory;
 use crate::events::Events;
 use crate::history::History;
 use crate::import::Importer;
@@ -40,6 +41,7 @@ pub struct Service {
     pub send_path: Arc<SendPath>,
     pub streams: Arc<Streams>,
     pub importer: Importer,
+    pub directory: Arc<Directory>,
     pub history: History,
     pub lists: Arc<Lists>,
     pub search: Search,
@@ -80,6 +82,7 @@ impl Service {
         Self {
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
+            directory: Arc::new(Directory::new(&runtime, &accounts, &access)),
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),
             presence: Presence::new(&runtime, &accounts, &access, &addresses),

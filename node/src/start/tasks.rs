@@ -288,5 +288,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("rewind repair", in_phase(node, Phase::replicates, repair));
     let rekeys = Arc::clone(&node.service.addresses).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
+    let index = Arc::clone(&node.service.directory).run();
+    supervisor.run("index", in_phase(node, Phase::replicates, index));
     supervisor.run("password cache", password_cache::run(accounts()));
 }

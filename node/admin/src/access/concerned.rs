@@ -3,6 +3,7 @@
 
 use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;
+use tim_core::tenant::Tenant;
 
 /// Maximum accounts per log line. A call with more logs several lines.
 const ACCOUNTS_PER_LINE: usize = 50;
@@ -13,6 +14,7 @@ pub(crate) struct Concerned {
     accounts: Vec<u64>,
     room: Option<u64>,
     connection: Option<SessionId>,
+    tenant: Option<Tenant>,
 }
 
 impl Concerned {
@@ -35,6 +37,12 @@ impl Concerned {
         self
     }
 
+    /// Sets the tenant, whose domain is logged as it is.
+    pub(crate) fn tenant(mut self, tenant: &Tenant) -> Self {
+        self.tenant = Some(tenant.clone());
+        self
+    }
+
     /// Logs an operation and its result.
     pub(crate) fn log(&self, administrator: &str, operation: &'static str, result: &'static str) {
         let room_hash = self.room.map(text);
@@ -49,6 +57,7 @@ impl Concerned {
                 account_hash = hashes.join(" "),
                 room_hash,
                 connection,
+                tenant = self.tenant.as_ref().map(Tenant::as_str),
                 result,
                 "an administrator's call"
             );

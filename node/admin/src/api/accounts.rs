@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
+use super::lists::{self, AccountPage, NameOrPage};
 use crate::access::{Actor, Admin, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_wire::TimUserBean;
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
 const DISPLAY_NAME_BYTES_MAX: usize = 256;
 
@@ -30,8 +31,7 @@ pub(super) struct Registration {
 }
 
 /// A login name.
-#[derive(Debug, Deserialize, IntoParams, ToSchema)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct Named {
     /// Login name.
     name: String,
@@ -44,6 +44,14 @@ pub(super) struct Named {
 pub(super) struct Account {
     /// Account ID.
     account: String,
+}
+
+/// One account if the request has a name, and otherwise a page.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub(super) enum AccountOrPage {
+    Account(Account),
+    Page(AccountPage),
 }
 
 /// A new password.
@@ -157,14 +165,18 @@ pub(super) async fn register(
     Ok((StatusCode::CREATED, Json(Account { account })))
 }
 
-/// Looks up an account ID by login name.
-#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", params(Named),
-    operation_id = "findAccount", responses((status = 200, description = "Account ID.", body = Account), OrProblem))]
+/// Looks up an account ID by login name or, without `name`, lists the accounts that are not bots.
+#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", params(NameOrPage),
+    operation_id = "findAccount", responses((status = 200, description = "The account ID, or a page.", body = AccountOrPage), OrProblem))]
 pub(super) async fn find(
     caller: Caller<Read>,
-    Params(named): Params<Named>,
-) -> Result<Json<Account>, Problem> {
-    let name = operations::login_name(&caller.service, &named.name, named.domain.as_deref());
+    Params(query): Params<NameOrPage>,
+) -> Result<Json<AccountOrPage>, Problem> {
+    let (name, query) = query.split()?;
+    let Some(name) = name else {
+        return Ok(Json(AccountOrPage::Page(lists::people(&caller, &query).await?)));
+    };
+    let name = operations::login_name(&caller.service, &name, query.domain.as_deref());
     let name = name.ok_or_else(Problem::no_such_account)?;
     let found = caller
         .read("find_account", operations::find(&caller.service, &name))
@@ -172,7 +184,7 @@ pub(super) async fn find(
     // An account without a bound name matches a name of any domain.
     let found = caller.visible(vec![found.id]).await?.pop();
     let account = found.ok_or_else(Problem::no_such_account)?.as_str().to_owned();
-    Ok(Json(Account { account }))
+    Ok(Json(AccountOrPage::Account(Account { account })))
 }
 
 /// Binds an account to its login name.

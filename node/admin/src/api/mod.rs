@@ -33,6 +33,8 @@ mod invitation_codes;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod invitations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod lists;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod moderation;
@@ -59,6 +61,8 @@ mod sessions;
 mod storage;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod streamed_messages;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod tenant_data;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod tenants;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]

@@ -3,9 +3,9 @@
 use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
-    devices, federation, history, import, invitation_codes, invitations, messages, moderation, permissions,
-    pins, push, reports, rewinds, rooms, rosters, send, sessions, storage, streamed_messages, tenants,
-    virtual_rooms,
+    devices, federation, history, import, invitation_codes, invitations, lists, messages, moderation,
+    permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage, streamed_messages,
+    tenant_data, tenants, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -58,6 +58,7 @@ routes! {
     push::list:                         Read,    OwnTenant, NoBots;
     push::register:                     Operate, OwnTenant, NoBots;
     push::unregister:                   Operate, OwnTenant, NoBots;
+    lists::bots:                        Read,    OwnTenant, NoBots;
     bots::create:                       Admin,   OwnTenant, NoBots;
     bots::issue:                        Admin,   OwnTenant, NoBots;
     bots::set_webhook:                  Admin,   OwnTenant, NoBots;
@@ -78,6 +79,7 @@ routes! {
     rosters::leave:                     Operate, OwnTenant, BotAccounts;
     rosters::blocked_rooms:             Read,    OwnTenant, NoBots;
     rosters::block_room:                Operate, OwnTenant, NoBots;
+    lists::rooms:                       Read,    OwnTenant, NoBots;
     rooms::create:                      Operate, OwnTenant, NoBots;
     rooms::find:                        Read,    OwnTenant, NoBots;
     rooms::change:                      Operate, OwnTenant, NoBots;
@@ -133,6 +135,10 @@ routes! {
     streamed_messages::write:           Admin,   OwnTenant, AnyBot, streaming;
     attachments::copy:                  Admin,   OwnTenant, NoBots;
     federation::storage:                Read,    NoTenants, NoBots;
+    tenant_data::summary:               Read,    OwnTenant, NoBots;
+    tenant_data::export:                Admin,   OwnTenant, NoBots;
+    tenant_data::file:                  Admin,   OwnTenant, NoBots;
+    tenant_data::erase:                 Admin,   OwnTenant, NoBots;
     tenants::crossings:                 Read,    NoTenants, NoBots;
     tenants::infer:                     Admin,   NoTenants, NoBots;
     permissions::of_token:              Read,    OwnTenant, NoBots;

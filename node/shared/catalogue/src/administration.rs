@@ -172,4 +172,24 @@ causes! {
         remedy: "list the reports with tim reports list",
         severity: Stays,
     }
+
+    INDEX_INCOMPLETE = "TIM-A140" {
+        name: "index_incomplete",
+        reason: "IndexIncomplete",
+        what: "The lists of accounts and rooms are being built.",
+        why: "After an upgrade, a restore, a rewind or a large import, a node first indexes the stored rows.",
+        meaning: "Nothing was listed or changed. Chat continues.",
+        remedy: "repeat the request in a few seconds",
+        severity: Retried,
+    }
+
+    TENANTS_DISABLED = "TIM-A141" {
+        name: "tenants_disabled",
+        reason: "TenantsDisabled",
+        what: "A cluster without tenants cannot erase one.",
+        why: "Without tenants.enabled, the accounts of all domains share conversations and rooms.",
+        meaning: "Nothing was changed.",
+        remedy: "set tenants.enabled first, or delete single accounts",
+        severity: Stays,
+    }
 }

@@ -423,4 +423,14 @@ causes! {
         remedy: "select another --namespace or --context",
         severity: Stays,
     }
+
+    TENANT_JOB_STOPPED = "TIM-L190" {
+        name: "tenant_job_stopped",
+        reason: "TenantJobStopped",
+        what: "The command stopped before a tenant's export or erasure was complete.",
+        why: "The export could not be written, or the deletions have not finished in time.",
+        meaning: "The progress is kept, and deletions that have begun continue.",
+        remedy: "fix the cause and repeat the command, which resumes",
+        severity: Stays,
+    }
 }

@@ -6,7 +6,12 @@ use tim_wire::Command;
 use tim_wire::complete::{TimFetch, op};
 
 /// The routes that begin so need no probe, because a tenant's token is refused on all of them.
-const CLUSTER_WIDE: [&str; 3] = ["/tenants", "/import", "/cluster/"];
+const CLUSTER_WIDE: [&str; 4] = [
+    "/tenants/crossings",
+    "/tenants/inferences",
+    "/import",
+    "/cluster/",
+];
 
 /// The values of the table's variables.
 pub(super) type Values = BTreeMap<&'static str, String>;

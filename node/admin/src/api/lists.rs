@@ -1,0 +1,277 @@
+//! The lists of accounts, bots and rooms.
+
+use super::OrProblem;
+use super::body::Params;
+use super::tenants::{position, token};
+use crate::access::{Caller, Read};
+use crate::problem::Problem;
+use axum::Json;
+use serde::{Deserialize, Serialize};
+use tim_core::conversation::Room;
+use tim_core::placement;
+use tim_core::tenant::Tenant;
+use tim_node_service::directory::{ListedAccount, Selection};
+use tim_node_service::profiles;
+use tim_store::directory::Kind;
+use utoipa::{IntoParams, ToSchema};
+
+const PAGE_DEFAULT: u32 = 50;
+const PAGE_MAX: u32 = 200;
+
+/// A page of a list.
+#[derive(Deserialize, ToSchema, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PageQuery {
+    /// The tenant; empty for the default one. A list without it has all tenants.
+    pub(super) domain: Option<String>,
+    /// Page size, 1 to 200. Default: 50.
+    limit: Option<u32>,
+    /// `next` of the previous page.
+    after: Option<String>,
+}
+
+/// A name to look up, or a page of a list.
+#[derive(Deserialize, ToSchema, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct NameOrPage {
+    /// The login name of an account, or the name that an import has given a room.
+    name: Option<String>,
+    /// The tenant; empty for the default one. A list without it has all tenants.
+    domain: Option<String>,
+    /// Page size, 1 to 200. Default: 50.
+    limit: Option<u32>,
+    /// `next` of the previous page.
+    after: Option<String>,
+}
+
+/// An account in a list. Login names are not stored.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AccountItem {
+    /// Account ID.
+    account: String,
+    /// Its tenant; empty for the default one.
+    domain: String,
+    /// The profile's nickname, or else its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    display_name: Option<String>,
+    /// Whether it is a bot.
+    bot: bool,
+    /// Creation time, in Unix milliseconds.
+    created_unix_millis: i64,
+    /// The end of its block, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked_until_unix_millis: Option<i64>,
+}
+
+/// A room in a list.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RoomItem {
+    /// Room ID.
+    room: String,
+    /// Its founder's tenant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    domain: Option<String>,
+    /// Topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
+    /// Account ID of the founder. A mirror of an external member list has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    founder: Option<String>,
+    /// Whether joining needs approval.
+    private: bool,
+    /// Whether it is closed to new messages and members.
+    closed: bool,
+    /// Number of members.
+    members: u32,
+    /// Creation time, in Unix milliseconds.
+    created_unix_millis: i64,
+}
+
+/// A page of accounts, in an arbitrary but fixed order.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AccountPage {
+    /// May be fewer than `limit` although more pages follow.
+    accounts: Vec<AccountItem>,
+    /// The `after` of the next page; absent on the last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// A page of bots, in an arbitrary but fixed order.
+#[derive(Serialize, ToSchema)]
+pub(super) struct BotPage {
+    /// May be fewer than `limit` although more pages follow.
+    bots: Vec<AccountItem>,
+    /// The `after` of the next page; absent on the last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// A page of rooms, in an arbitrary but fixed order.
+#[derive(Serialize, ToSchema)]
+pub(super) struct RoomPage {
+    /// May be fewer than `limit` although more pages follow.
+    rooms: Vec<RoomItem>,
+    /// The `after` of the next page; absent on the last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+impl NameOrPage {
+    pub(super) fn split(self) -> Result<(Option<String>, PageQuery), Problem> {
+        let Self {
+            name,
+            domain,
+            limit,
+            after,
+        } = self;
+        if name.is_some() && (limit.is_some() || after.is_some()) {
+            return Err(Problem::field("name", "cannot be combined with limit or after"));
+        }
+        Ok((name, PageQuery { domain, limit, after }))
+    }
+}
+
+impl PageQuery {
+    fn selection<'a>(&self, tenant: Option<&'a Tenant>) -> Result<Selection<'a>, Problem> {
+        let limit = self.limit.unwrap_or(PAGE_DEFAULT);
+        if !(1..=PAGE_MAX).contains(&limit) {
+            return Err(Problem::field(
+                "limit",
+                &format!("{limit}; valid: 1 to {PAGE_MAX}"),
+            ));
+        }
+        Ok(Selection {
+            tenant,
+            after: position(self.after.as_deref())?,
+            limit: limit as usize,
+        })
+    }
+}
+
+impl From<ListedAccount> for AccountItem {
+    fn from(listed: ListedAccount) -> Self {
+        let profile = profiles::profile(&listed.account);
+        Self {
+            account: listed.account.id.to_string(),
+            domain: listed.account.domain.unwrap_or_default(),
+            bot: profile.is_bot(),
+            display_name: profile
+                .nick_name
+                .into_iter()
+                .chain(profile.name)
+                .find(|name| !name.is_empty()),
+            created_unix_millis: listed.account.created_ns / 1_000_000,
+            blocked_until_unix_millis: listed.blocked_until_ms,
+        }
+    }
+}
+
+impl RoomItem {
+    fn new(room: &Room, tenant: Option<&Tenant>) -> Self {
+        Self {
+            room: room.id.to_string(),
+            domain: tenant.map(|tenant| tenant.as_str().to_owned()),
+            topic: room.profile.topic.clone(),
+            founder: room.founder().map(ToString::to_string),
+            private: room.private,
+            closed: room.settings.closed,
+            members: room.members,
+            created_unix_millis: room.created_ns / 1_000_000,
+        }
+    }
+}
+
+async fn accounts(caller: &Caller<Read>, kind: Kind, query: &PageQuery) -> Result<AccountPage, Problem> {
+    let tenant = query.domain.as_deref().map(Tenant::new);
+    let page = caller
+        .service
+        .directory
+        .accounts(kind, query.selection(tenant.as_ref())?)
+        .await?;
+    Ok(AccountPage {
+        accounts: page.items.into_iter().map(AccountItem::from).collect(),
+        next: page.next.map(token),
+    })
+}
+
+pub(super) async fn people(caller: &Caller<Read>, query: &PageQuery) -> Result<AccountPage, Problem> {
+    caller
+        .read("list_accounts", accounts(caller, Kind::People, query))
+        .await
+}
+
+/// Lists bot accounts.
+#[utoipa::path(get, path = "/api/v1/bots", tag = "accounts", operation_id = "listBots", params(PageQuery),
+    responses((status = 200, description = "One page.", body = BotPage), OrProblem))]
+pub(super) async fn bots(
+    caller: Caller<Read>,
+    Params(query): Params<PageQuery>,
+) -> Result<Json<BotPage>, Problem> {
+    let page = caller
+        .read("list_bots", accounts(&caller, Kind::Bots, &query))
+        .await?;
+    Ok(Json(BotPage {
+        bots: page.accounts,
+        next: page.next,
+    }))
+}
+
+async fn named_room(
+    caller: &Caller<Read>,
+    name: String,
+    domain: String,
+) -> Result<Option<RoomItem>, Problem> {
+    let Some(id) = caller.service.importer.room_named(name, domain) else {
+        return Ok(None);
+    };
+    let (databases, conversation) = (
+        &caller.service.runtime.databases,
+        placement::room_conversation(&id),
+    );
+    let room = databases.room(&id).await.map_err(Problem::database)?;
+    let tenant = databases
+        .recorded_room_tenant(&conversation)
+        .await
+        .map_err(Problem::database)?;
+    let is_visible = caller.tenant().is_none() || caller.tenant() == tenant.as_ref();
+    Ok(room
+        .filter(|_| is_visible)
+        .map(|room| RoomItem::new(&room, tenant.as_ref())))
+}
+
+/// Lists rooms or, with `name`, finds the room that an import has named.
+#[utoipa::path(get, path = "/api/v1/rooms", tag = "rooms", operation_id = "listAllRooms", params(NameOrPage),
+    responses((status = 200, description = "One page.", body = RoomPage), OrProblem))]
+pub(super) async fn rooms(
+    caller: Caller<Read>,
+    Params(query): Params<NameOrPage>,
+) -> Result<Json<RoomPage>, Problem> {
+    let (name, query) = query.split()?;
+    let tenant = query.domain.as_deref().map(Tenant::new);
+    let work = async {
+        if let Some(name) = name {
+            let room = named_room(&caller, name, query.domain.clone().unwrap_or_default()).await?;
+            return Ok(RoomPage {
+                rooms: Vec::from_iter(room),
+                next: None,
+            });
+        }
+        let page = caller
+            .service
+            .directory
+            .rooms(query.selection(tenant.as_ref())?)
+            .await?;
+        Ok(RoomPage {
+            rooms: page
+                .items
+                .iter()
+                .map(|listed| RoomItem::new(&listed.room, listed.tenant.as_ref()))
+                .collect(),
+            next: page.next.map(token),
+        })
+    };
+    Ok(Json(caller.read("list_all_rooms", work).await?))
+}

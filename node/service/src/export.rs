@@ -1,0 +1,94 @@
+//! Exports a tenant in the import's format, page by page: its people, its bots and its rooms, each with their conversations.
+//!
+//! The cursor holds all state, so any node serves any page. It has only the messages that the history routes return to an administrator.
+
+mod conversations;
+mod cursor;
+mod output;
+mod records;
+
+pub use output::ExportPage;
+
+use crate::Service;
+use crate::directory::Selection;
+use crate::error::{AttachmentError, Error};
+use bytes::Bytes;
+use cursor::Cursor;
+use futures::TryStreamExt as _;
+use output::Output;
+use tim_core::id::{ConversationId, Mid};
+use tim_core::tenant::Tenant;
+use tim_store::directory::Kind;
+
+const STAGES: [Kind; 3] = [Kind::People, Kind::Bots, Kind::Rooms];
+/// The most accounts or rooms in a page.
+const SUBJECTS_MAX: usize = 50;
+const FILE_PIECE_BYTES: u64 = 4 << 20;
+
+impl Service {
+    /// `after` is the `next` of the previous page.
+    #[crate::boxed]
+    pub async fn export_page(&self, tenant: &Tenant, after: Option<&str>) -> Result<ExportPage, Error> {
+        self.accounts.users.refuse_changes()?;
+        let cursor = after.map_or(Some(Cursor::default()), Cursor::decode);
+        let cursor = cursor.filter(|cursor| cursor.stage < STAGES.len());
+        let cursor = cursor.ok_or_else(|| {
+            Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
+        })?;
+        let mut output = Output::new(self, tenant, after.is_none());
+        let selection = Selection {
+            tenant: Some(tenant),
+            after: cursor.after(),
+            limit: SUBJECTS_MAX,
+        };
+        let next = match STAGES[cursor.stage] {
+            Kind::Rooms => {
+                let page = self.directory.rooms(selection).await?;
+                for listed in &page.items {
+                    if let Some(resume) =
+                        Box::pin(output.room(&listed.room, cursor.within(listed.position))).await?
+                    {
+                        return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
+                    }
+                }
+                page.next
+            }
+            kind => {
+                let page = self.directory.accounts(kind, selection).await?;
+                for listed in &page.items {
+                    if let Some(resume) =
+                        Box::pin(output.account(listed, cursor.within(listed.position))).await?
+                    {
+                        return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
+                    }
+                }
+                page.next
+            }
+        };
+        Ok(output.finish(Some(cursor.behind(next)).filter(|next| next.stage < STAGES.len())))
+    }
+
+    /// Returns a piece of a message's file, which is empty at its end.
+    #[crate::boxed]
+    pub async fn export_file(
+        &self,
+        conversation: &ConversationId,
+        mid: Mid,
+        offset: u64,
+    ) -> Result<Vec<u8>, Error> {
+        let entry = self.runtime.databases.entry_by_mid(conversation, mid).await?;
+        let entry = entry
+            .filter(|entry| entry.kind.is_message())
+            .ok_or(AttachmentError::NotFound)?;
+        let download = Box::pin(self.attachments.locate(&entry)).await?;
+        if offset >= download.size {
+            return Ok(Vec::new());
+        }
+        let range = offset..download.size.min(offset + FILE_PIECE_BYTES);
+        let pieces: Vec<Bytes> = Box::pin(self.attachments.read(&download, range))
+            .await?
+            .try_collect()
+            .await?;
+        Ok(pieces.concat())
+    }
+}

@@ -1,0 +1,68 @@
+//! Where an export continues. It only selects among the rows that the tenant's lists lead to, so it needs no signature.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+use tim_core::id::{ConversationId, Mid, Slot};
+use tim_store::AccountPosition;
+
+/// A place within an account's or room's conversations.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Resume {
+    pub(super) conversation: ConversationId,
+    /// The last message that has been read.
+    pub(super) after: Mid,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    pub(super) stage: usize,
+    /// The last account or room that has been begun.
+    position: (u32, [u8; 16]),
+    /// `None` if that is complete.
+    resume: Option<Resume>,
+}
+
+impl Cursor {
+    pub(super) fn decode(text: &str) -> Option<Self> {
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
+    }
+
+    pub(super) fn encode(self) -> String {
+        // Numbers always serialise.
+        URL_SAFE_NO_PAD.encode(serde_json::to_vec(&self).unwrap_or_default())
+    }
+
+    /// Returns the position that the first incomplete account or room follows.
+    pub(super) fn after(self) -> AccountPosition {
+        let key = u128::from_be_bytes(self.position.1).saturating_sub(self.resume.is_some().into());
+        AccountPosition {
+            slot: Slot(self.position.0),
+            key: key.to_be_bytes(),
+        }
+    }
+
+    /// Returns where an account or room continues, if it has been begun.
+    pub(super) fn within(self, position: AccountPosition) -> Option<Resume> {
+        self.resume
+            .filter(|_| self.position == (position.slot.0, position.key))
+    }
+
+    pub(super) fn inside(self, position: AccountPosition, resume: Resume) -> Self {
+        Self {
+            resume: Some(resume),
+            ..self.behind(Some(position))
+        }
+    }
+
+    /// Continues after a position or, without one, with the next stage.
+    pub(super) fn behind(self, position: Option<AccountPosition>) -> Self {
+        Self {
+            stage: self.stage + usize::from(position.is_none()),
+            position: position
+                .map(|position| (position.slot.0, position.key))
+                .unwrap_or_default(),
+            resume: None,
+        }
+    }
+}

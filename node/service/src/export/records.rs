@@ -1,0 +1,161 @@
+//! Converts stored state to the records of an import.
+
+use crate::accounts::bots::is_bot;
+use crate::accounts::bulk::{DEACTIVATED_UNTIL_MS, id_rule};
+use crate::directory::ListedAccount;
+use crate::profiles;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use tim_core::conversation::{Entry, Relation, Relations, Room, Side, Standing};
+use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
+use tim_import_format::{self as format, FriendshipState, Id, MemberRole, Profile, Record, Time};
+use tim_wire::extension::message::{
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REPLY_TO,
+};
+use tim_wire::{IdScheme, TimMessage};
+
+type HasRole = fn(Standing) -> bool;
+
+/// The roles that a member's row can have. Managers are among the members.
+pub(super) const ROLES: [(MemberRole, HasRole); 4] = [
+    (MemberRole::Member, Standing::is_member),
+    (MemberRole::Applicant, |standing| standing == Standing::APPLIED),
+    (MemberRole::Banned, Standing::is_banned),
+    (MemberRole::Blocked, Standing::has_blocked),
+];
+
+pub(super) fn id(text: &str) -> Id {
+    Id::Text(text.to_owned())
+}
+
+fn binaries(extra: Option<BTreeMap<String, Bytes>>) -> Option<BTreeMap<String, Vec<u8>>> {
+    Some(
+        extra?
+            .into_iter()
+            .map(|(key, value)| (key, value.into()))
+            .collect(),
+    )
+}
+
+/// Removes the keys that an import sets by itself.
+fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BTreeMap<String, String>> {
+    let mut extend = extend?;
+    extend.retain(|key, _| !keys.contains(&key.as_str()));
+    (!extend.is_empty()).then_some(extend)
+}
+
+pub(super) fn account(ids: &IdScheme, listed: &ListedAccount) -> Record {
+    let (account, bot) = (&listed.account, is_bot(&listed.account));
+    let shown = profiles::profile(account);
+    let profile = Profile {
+        name: shown.name,
+        nickname: shown.nick_name,
+        birthday: shown.birthday,
+        gender: shown.gender,
+        cover: shown.cover,
+        area: shown.area,
+        photos: shown.photo_tid_album,
+        extend: without(shown.extend, &[BOT]),
+        extra: binaries(shown.extra),
+    };
+    let is_deactivated = listed.blocked_until_ms >= Some(DEACTIVATED_UNTIL_MS);
+    Record::Account(Box::new(format::Account {
+        account: id(account.id.as_str()),
+        domain: Some(account.domain.clone().unwrap_or_default()),
+        password_hash: Some(account.password_hash.clone()).filter(|hash| !bot && !hash.is_empty()),
+        created_at: (account.created_ns > 0).then_some(Time(account.created_ns)),
+        profile: (profile != Profile::default()).then_some(profile),
+        bot,
+        deactivated: is_deactivated.then_some(true),
+        blocked_until: listed
+            .blocked_until_ms
+            .filter(|_| !is_deactivated)
+            .map(|until_ms| Time(until_ms * 1_000_000)),
+        deleted: false,
+        name_digest: account.name.map(|binding| binding.digest.to_vec()),
+        id_rule: Some(id_rule(ids)),
+    }))
+}
+
+pub(super) fn deleted(ids: &IdScheme, account: &AccountId, tenant: &Tenant) -> Record {
+    Record::Account(Box::new(format::Account {
+        domain: Some(tenant.as_str().to_owned()),
+        deleted: true,
+        id_rule: Some(id_rule(ids)),
+        ..format::Account::new(id(account.as_str()))
+    }))
+}
+
+/// Returns one account's side of a relation. Of two friends, the first has the record.
+pub(super) fn relation(me: &AccountId, other: &AccountId, relations: Relations) -> Option<Record> {
+    let (side, account, peer) = (Side::of(me, other), id(me.as_str()), id(other.as_str()));
+    let state = match (relations.get(side), relations.get(side.other())) {
+        _ if me == other => return None,
+        (Relation::Blocked, _) => return Some(Record::Block(format::Block { account, peer })),
+        (Relation::Added, Relation::Added) if me < other => FriendshipState::Friends,
+        (Relation::Added, Relation::None) => FriendshipState::Requested,
+        _ => return None,
+    };
+    Some(Record::Friendship(format::Friendship { account, peer, state }))
+}
+
+pub(super) fn room(room: &Room) -> Record {
+    let profile = room.profile.clone();
+    Record::Room(Box::new(format::Room {
+        room: id(room.id.as_str()),
+        founder: id(room.founder.as_str()),
+        private: room.private,
+        archived: room.settings.closed,
+        history_hidden: room.settings.history_hidden,
+        announcement: room.settings.announcement,
+        created_at: (room.created_ns > 0).then_some(Time(room.created_ns)),
+        topic: profile.topic,
+        cover: profile.cover,
+        label: profile.label,
+        kind: profile.kind,
+        extend: profile.extend,
+        extra: binaries(profile.extra),
+    }))
+}
+
+pub(super) fn member(room: &Room, account: &AccountId, role: MemberRole) -> Record {
+    let is_manager = role == MemberRole::Member && room.managers.contains(account);
+    Record::Member(format::Member {
+        room: id(room.id.as_str()),
+        account: id(account.as_str()),
+        role: if is_manager { MemberRole::Manager } else { role },
+    })
+}
+
+/// Returns a message without its recipient, file and reactions. Its ID is its number.
+pub(super) fn message(entry: &Entry, content: TimMessage) -> format::Message {
+    let quoted = content
+        .extend
+        .as_ref()
+        .and_then(|extend| extend.get(REPLY_TO)?.parse::<u64>().ok());
+    let derived = [
+        ATTACHMENT,
+        ATTACHMENT_NAME,
+        ATTACHMENT_SIZE,
+        ATTACHMENT_TYPE,
+        BOT,
+        REPLY_TO,
+    ];
+    format::Message {
+        id: entry.mid().0.to_string(),
+        from: id(entry.sender.as_str()),
+        to: None,
+        room: content.room_tid.map(|room| Id::Text(room.node)),
+        sent_at: Time(entry.timestamp_ns),
+        text: content.data_string,
+        data: content.data_binary.map(Vec::from),
+        udtype: content.udtype,
+        udshow: content.udshow,
+        extend: without(content.extend, &derived),
+        extra: binaries(content.extra),
+        reply_to: quoted.map(|mid| mid.to_string()),
+        file: None,
+        reactions: Vec::new(),
+    }
+}
