@@ -4,6 +4,7 @@ use crate::arguments::{AdminOptions, Global};
 use crate::failure::{Failure, Outcome, chain};
 use crate::servers::{trusting_forwarded, trusting_shown};
 use crate::target::{ForwardedListener, LocalTarget, Target, find_cluster, means_kubernetes};
+use crate::terminal::{Terminal, sanitize};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, Uri};
@@ -11,6 +12,7 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
@@ -18,7 +20,7 @@ use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, command_line};
+use tim_catalogue::{Report, administration, command_line};
 use tim_crds::cluster::ListenerName;
 use tim_plan::trust::AUTHORITY_FILE;
 
@@ -27,8 +29,11 @@ const CALL_LIMIT: Duration = Duration::from_secs(60);
 /// Attempts at a call that fails with a transient error.
 const ATTEMPTS: u32 = 4;
 const PAUSE: Duration = Duration::from_secs(1);
-/// Maximum response size; enough for an import whose lines are all rejected, and for all invitation codes.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// Maximum response size; enough for a page of an export with the largest message.
+const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Attempts while the node builds its lists, and the pause between them.
+const INDEXING_ATTEMPTS: u32 = 1_800;
+const INDEXING_PAUSE: Duration = Duration::from_secs(2);
 
 /// A request.
 pub(crate) struct Call<'a> {
@@ -37,6 +42,31 @@ pub(crate) struct Call<'a> {
     pub(crate) path: &'a str,
     pub(crate) content_type: &'a str,
     pub(crate) body: &'a [u8],
+}
+
+impl<'a> Call<'a> {
+    pub(crate) fn get(path: &'a str) -> Self {
+        Self {
+            method: Method::GET,
+            path,
+            content_type: "application/json",
+            body: &[],
+        }
+    }
+}
+
+/// Returns a path with those of the query parameters that have a value.
+pub(crate) fn with_query(path: &str, parameters: &[(&str, Option<&str>)]) -> String {
+    let pair = |&(name, value): &(&str, Option<&str>)| {
+        Some(format!(
+            "{name}={}",
+            utf8_percent_encode(value?, NON_ALPHANUMERIC)
+        ))
+    };
+    format!(
+        "{path}?{}",
+        Vec::from_iter(parameters.iter().filter_map(pair)).join("&")
+    )
 }
 
 /// The node's error response.
@@ -83,6 +113,10 @@ fn fails(reason: String, passes: bool) -> Failed {
         is_not_found: false,
         report: None,
     }
+}
+
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failed> {
+    serde_json::from_slice(body).map_err(|error| fails(format!("invalid response: {error}"), false))
 }
 
 impl Endpoint {
@@ -188,21 +222,66 @@ impl Endpoint {
     pub(crate) async fn once<T: DeserializeOwned>(&self, call: &Call<'_>) -> Outcome<T> {
         self.within_limit(call)
             .await
-            .map_err(|failed| match failed.report {
-                Some(report) => Failure::from_report(report),
-                None => Failure::new(
-                    &command_line::SERVER_UNREACHABLE,
-                    format!("{}: {}", self.base, failed.reason),
-                ),
-            })
+            .map_err(|failed| self.failure(failed))
+    }
+
+    /// Makes a call that is safe to repeat. It retries transient errors, and waits while the node builds its lists.
+    ///
+    /// # Errors
+    /// As [`Self::once`].
+    pub(crate) async fn waiting_for_bytes(&self, terminal: &Terminal, call: &Call<'_>) -> Outcome<Bytes> {
+        let (mut failures, mut waits) = (0, 0);
+        loop {
+            let failed = match Box::pin(self.bytes_within_limit(call)).await {
+                Ok(body) => return Ok(body),
+                Err(failed) => failed,
+            };
+            let pause = match &failed.report {
+                Some(report) if *report.cause() == administration::INDEX_INCOMPLETE => {
+                    terminal.message(format!("Waiting: {}", sanitize(report.observed())));
+                    waits += 1;
+                    INDEXING_PAUSE
+                }
+                _ => {
+                    failures += 1;
+                    PAUSE
+                }
+            };
+            if !failed.passes || failures >= ATTEMPTS || waits >= INDEXING_ATTEMPTS {
+                return Err(self.failure(failed));
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// [`Self::waiting_for_bytes`] for a response in JSON.
+    pub(crate) async fn waiting<T: DeserializeOwned>(
+        &self,
+        terminal: &Terminal,
+        call: &Call<'_>,
+    ) -> Outcome<T> {
+        decode(&self.waiting_for_bytes(terminal, call).await?).map_err(|failed| self.failure(failed))
+    }
+
+    fn failure(&self, failed: Failed) -> Failure {
+        match failed.report {
+            Some(report) => Failure::from_report(report),
+            None => Failure::new(
+                &command_line::SERVER_UNREACHABLE,
+                format!("{}: {}", self.base, failed.reason),
+            ),
+        }
     }
 
     async fn within_limit<T: DeserializeOwned>(&self, call: &Call<'_>) -> Result<T, Failed> {
+        decode(&self.bytes_within_limit(call).await?)
+    }
+
+    async fn bytes_within_limit(&self, call: &Call<'_>) -> Result<Bytes, Failed> {
         let late = |_| fails(format!("no response within {} s", CALL_LIMIT.as_secs()), true);
-        let body = tokio::time::timeout(CALL_LIMIT, self.send(call))
+        tokio::time::timeout(CALL_LIMIT, self.send(call))
             .await
-            .map_err(late)??;
-        serde_json::from_slice(&body).map_err(|error| fails(format!("invalid response: {error}"), false))
+            .map_err(late)?
     }
 
     async fn send(&self, call: &Call<'_>) -> Result<Bytes, Failed> {

@@ -14,8 +14,9 @@ mod tenants;
 mod verbs;
 
 pub use admin::{
-    AdminOptions, BotsAction, BotsArguments, InvitationsAction, InvitationsArguments, NewBotArguments,
-    NewInvitationArguments, RevokeInvitationArguments,
+    AdminOptions, BotsAction, BotsArguments, InvitationsAction, InvitationsArguments, ListArguments,
+    ListOptions, NewBotArguments, NewInvitationArguments, RevokeInvitationArguments, RoomsAction,
+    RoomsArguments,
 };
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,
@@ -31,7 +32,9 @@ pub use repartition::{
 };
 pub use reports::{ListReportsArguments, ReportsAction, ReportsArguments, ResolveReportArguments};
 pub use rewind::{AcknowledgeArguments, SwitchoverArguments};
-pub use tenants::{InferArguments, TenantsAction, TenantsArguments};
+pub use tenants::{
+    InferArguments, TenantEraseArguments, TenantExportArguments, TenantsAction, TenantsArguments,
+};
 pub use verbs::{
     AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,
     HelpArguments, LogsArguments, ManArguments, RebalanceArguments, RecoverArguments, ReplaceArguments,

@@ -192,6 +192,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,
         Verb::Bots(bots) => Box::pin(verbs::bots::run(terminal, global, &bots.action)).await,
+        Verb::Rooms(rooms) => Box::pin(verbs::lists::rooms(terminal, global, &rooms.action)).await,
         Verb::BulkImport(import) => Box::pin(verbs::bulk_import::run(terminal, global, &import)).await,
         Verb::Invitations(codes) => Box::pin(verbs::invitations::run(terminal, global, &codes.action)).await,
         Verb::Reports(abuse) => Box::pin(verbs::abuse_reports::run(terminal, global, &abuse.action)).await,

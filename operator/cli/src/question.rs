@@ -25,6 +25,6 @@ pub fn confirm(terminal: &Terminal, cluster: &str, yes: bool) -> Outcome<()> {
     if read.is_ok() && typed.trim() == cluster {
         Ok(())
     } else {
-        refused("the input did not match the cluster name")
+        refused("the input did not match the name")
     }
 }

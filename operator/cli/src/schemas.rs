@@ -10,9 +10,10 @@ use crate::verbs::bots::BotDocument;
 use crate::verbs::bulk_import::BulkImportDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
+use crate::verbs::lists::{AccountItem, ListDocument, RoomItem};
 use crate::verbs::rebalance::RebalanceDocument;
 use crate::verbs::repartition::RepartitionDocument;
-use crate::verbs::tenants::{CrossingsDocument, InferenceDocument};
+use crate::verbs::tenants::{CrossingsDocument, ErasureDocument, ExportDocument, InferenceDocument};
 use crate::verbs::url::UrlDocument;
 use crate::verbs::version::VersionDocument;
 use schemars::Schema;
@@ -43,6 +44,19 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             schemars::schema_for!(RepartitionDocument),
         ),
         ("status.schema.json", schemars::schema_for!(StatusDocument)),
+        (
+            "account-list.schema.json",
+            schemars::schema_for!(ListDocument<AccountItem>),
+        ),
+        (
+            "room-list.schema.json",
+            schemars::schema_for!(ListDocument<RoomItem>),
+        ),
+        (
+            "tenant-erasure.schema.json",
+            schemars::schema_for!(ErasureDocument),
+        ),
+        ("tenant-export.schema.json", schemars::schema_for!(ExportDocument)),
         ("url.schema.json", schemars::schema_for!(UrlDocument)),
         ("version.schema.json", schemars::schema_for!(VersionDocument)),
     ]

@@ -1,4 +1,4 @@
-//! The options that select an admin API, and the arguments of `tim bots` and `tim invitations`.
+//! The options that select an admin API, and the arguments of `tim bots`, `tim rooms` and `tim invitations`.
 
 use crate::quantity::parse_lifetime;
 use clap::{Args, Subcommand};
@@ -39,13 +39,56 @@ Examples
   tim bots create helper --nickname \"Help desk\" --picture helper.png
   tim bots create helper --webhook http://127.0.0.1:8000/ --output json")]
     Create(NewBotArguments),
+    /// List the bots
+    #[command(before_help = "\
+Examples
+  tim bots list
+  tim bots list --domain shop --output json")]
+    List(ListArguments),
 }
 
-impl BotsAction {
-    pub fn admin(&self) -> &AdminOptions {
-        let Self::Create(create) = self;
-        &create.admin
-    }
+/// The part of a list to print.
+#[derive(Debug, Clone, Args)]
+pub struct ListOptions {
+    /// List only this tenant; "" is the default one (default: all)
+    #[arg(long, value_name = "DOMAIN")]
+    pub domain: Option<String>,
+    /// Most rows to list; 0 lists all
+    #[arg(long, default_value_t = 100, value_name = "N")]
+    pub limit: usize,
+    /// Continue the list where an earlier one has ended
+    #[arg(long, value_name = "CURSOR")]
+    pub after: Option<String>,
+}
+
+/// `tim bots list` and `tim rooms list`.
+#[derive(Debug, Clone, Args)]
+pub struct ListArguments {
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub list: ListOptions,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
+}
+
+/// `tim rooms`.
+#[derive(Debug, Clone, Args)]
+pub struct RoomsArguments {
+    #[command(subcommand)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub action: RoomsAction,
+}
+
+/// The subcommands of `tim rooms`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum RoomsAction {
+    /// List the rooms
+    #[command(before_help = "\
+Examples
+  tim rooms list
+  tim rooms list --domain shop --limit 0 --output name")]
+    List(ListArguments),
 }
 
 /// `tim bots create`.

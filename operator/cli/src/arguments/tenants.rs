@@ -2,6 +2,7 @@
 
 use super::admin::AdminOptions;
 use clap::{Args, Subcommand};
+use std::path::PathBuf;
 
 /// `tim tenants`.
 #[derive(Debug, Clone, Args)]
@@ -27,6 +28,20 @@ Examples
   tim tenants infer --dry-run
   tim tenants infer")]
     Infer(InferArguments),
+    /// Write a tenant's accounts, rooms, messages and files in the format of tim bulk-import
+    #[command(before_help = "\
+Examples
+  tim tenants export shop shop-export --dry-run
+  tim tenants export shop shop-export
+Run it again to resume.")]
+    Export(TenantExportArguments),
+    /// Permanently delete a tenant's accounts, rooms, messages and files
+    #[command(before_help = "\
+Examples
+  tim tenants erase shop --dry-run
+  tim tenants erase shop
+Run it again to resume.")]
+    Erase(TenantEraseArguments),
 }
 
 impl TenantsAction {
@@ -34,6 +49,8 @@ impl TenantsAction {
         match self {
             Self::Check(admin) => admin,
             Self::Infer(infer) => &infer.admin,
+            Self::Export(export) => &export.admin,
+            Self::Erase(erase) => &erase.admin,
         }
     }
 }
@@ -44,6 +61,43 @@ pub struct InferArguments {
     /// List the domains without recording them
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
+}
+
+/// `tim tenants export`.
+#[derive(Debug, Clone, Args)]
+pub struct TenantExportArguments {
+    /// The tenant; "" is the default one
+    #[arg(value_name = "DOMAIN")]
+    pub domain: String,
+    /// A new or empty directory, or that of an interrupted export
+    #[arg(value_name = "DIRECTORY")]
+    pub directory: PathBuf,
+    /// Count the records and files without writing them
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
+}
+
+/// `tim tenants erase`.
+#[derive(Debug, Clone, Args)]
+pub struct TenantEraseArguments {
+    /// The tenant; "" is the default one
+    #[arg(value_name = "DOMAIN")]
+    pub domain: String,
+    /// Count the accounts and rooms without deleting them
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
+    /// Return once all deletions have begun
+    #[arg(long)]
+    pub no_wait: bool,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

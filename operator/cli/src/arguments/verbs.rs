@@ -1,6 +1,6 @@
 //! The subcommands and their arguments.
 
-use super::admin::{AdminOptions, BotsArguments, InvitationsArguments};
+use super::admin::{AdminOptions, BotsArguments, InvitationsArguments, ListOptions, RoomsArguments};
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
 use super::bulk_import::BulkImportArguments;
@@ -223,19 +223,26 @@ Examples
   tim bench reconnect --sessions 5000  kill a local node and measure client failover time
   tim bench relay --url ws://127.0.0.1:5080/tim --output json")]
     Bench(BenchArguments),
-    /// Import accounts with their password hashes
+    /// List accounts, or import them with their password hashes
     #[command(before_help = "\
 Examples
+  tim accounts list --domain shop                  list the first 100 accounts of a tenant
   tim accounts import accounts.ndjson              import into the local cluster
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
   tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
-    /// Create a bot account with its credential
+    /// Create and list bot accounts
     #[command(before_help = "\
 Examples
   tim bots create helper               print BOT_ACCOUNT and BOT_TOKEN of a new bot
   tim bots create helper --webhook http://127.0.0.1:8000/    also print BOT_SECRET")]
     Bots(BotsArguments),
+    /// List rooms
+    #[command(before_help = "\
+Examples
+  tim rooms list                       list the first 100 rooms
+  tim rooms list --domain shop --limit 0    list all rooms of a tenant")]
+    Rooms(RoomsArguments),
     /// Import a service's accounts, relations, rooms and history
     #[command(before_help = "\
 Examples
@@ -260,9 +267,11 @@ Examples
   tim reports resolve ID dismissed     record a decision
 The role operate is enough. For a diagnostic bundle, use tim report.")]
     Reports(ReportsArguments),
-    /// Find the relations that tenants.enabled suspends
+    /// Export or erase a tenant, and find the relations between tenants
     #[command(before_help = "\
 Examples
+  tim tenants export shop shop-export  write a tenant to a directory, in the format of tim bulk-import
+  tim tenants erase shop --dry-run     count what an erasure would delete
   tim tenants check                    list the relations between domains
   tim tenants infer --dry-run          list the domains that older accounts would get
   tim tenants infer                    record those domains")]
@@ -581,6 +590,8 @@ pub enum ClientLanguage {
 pub enum AccountsAction {
     /// Create accounts from newline-delimited JSON
     Import,
+    /// List the accounts that are not bots
+    List,
 }
 
 /// `tim accounts`.
@@ -590,8 +601,11 @@ pub struct AccountsArguments {
     #[arg(value_enum, value_name = "ACTION")]
     pub action: AccountsAction,
     /// Input file with one account per line; use - for standard input
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
+    #[arg(value_name = "FILE", required_if_eq("action", "import"), conflicts_with_all = ["domain", "limit", "after"])]
+    pub file: Option<PathBuf>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub list: ListOptions,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

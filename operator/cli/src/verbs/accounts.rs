@@ -92,12 +92,27 @@ impl AccountsDocument {
 /// # Errors
 /// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
-    let AccountsAction::Import = arguments.action;
+    let file = match (arguments.action, &arguments.file) {
+        (AccountsAction::Import, Some(file)) => file,
+        (AccountsAction::List, None) if !arguments.dry_run => {
+            return super::lists::accounts(
+                terminal,
+                global,
+                "/accounts",
+                (&arguments.list, &arguments.admin),
+            )
+            .await;
+        }
+        _ => {
+            return Err(Failure::usage("FILE and --dry-run belong to tim accounts import")
+                .remedy("tim accounts list"));
+        }
+    };
     let endpoint = match arguments.dry_run {
         true => None,
         false => Some(Endpoint::open(global, &arguments.admin).await?),
     };
-    let told = import(terminal, open(&arguments.file).await?, endpoint.as_ref()).await?;
+    let told = import(terminal, open(file).await?, endpoint.as_ref()).await?;
     if global.output.is_document() {
         write_document(terminal, global.output, &told)?;
     } else {

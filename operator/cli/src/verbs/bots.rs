@@ -49,7 +49,12 @@ pub struct Bot {
 /// # Errors
 /// The picture is unusable, or the node is unreachable or refuses the request.
 pub async fn run(terminal: &Terminal, global: &Global, action: &BotsAction) -> Outcome {
-    let BotsAction::Create(new) = action;
+    let new = match action {
+        BotsAction::Create(new) => new,
+        BotsAction::List(it) => {
+            return super::lists::accounts(terminal, global, "/bots", (&it.list, &it.admin)).await;
+        }
+    };
     let picture = new.picture.as_deref().map(read_picture).transpose()?;
     let endpoint = Endpoint::open(global, &new.admin).await?;
     let body = json!({

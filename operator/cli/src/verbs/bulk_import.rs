@@ -14,7 +14,7 @@ mod line;
 mod listing;
 mod load;
 mod names;
-mod progress;
+pub(super) mod progress;
 mod sender;
 mod spool;
 mod tally;

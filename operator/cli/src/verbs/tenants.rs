@@ -1,4 +1,12 @@
-//! `tim tenants`: lists the relations between domains, and records missing domains, through a node's admin API.
+//! `tim tenants`: exports and erases tenants, lists the relations between them, and records missing domains.
+
+mod erase;
+mod export;
+mod export_directory;
+mod summary;
+
+pub use erase::ErasureDocument;
+pub use export::ExportDocument;
 
 use crate::admin_api::{Call, Endpoint};
 use crate::arguments::{Global, TenantsAction};
@@ -79,6 +87,8 @@ struct Page<T> {
 pub async fn run(terminal: &Terminal, global: &Global, action: &TenantsAction) -> Outcome {
     let endpoint = Endpoint::open(global, action.admin()).await?;
     match action {
+        TenantsAction::Export(it) => Box::pin(export::run(terminal, global.output, &endpoint, it)).await,
+        TenantsAction::Erase(it) => Box::pin(erase::run(terminal, global, &endpoint, it)).await,
         TenantsAction::Check(_) => {
             let crossings = all(&endpoint, Method::GET, "/tenants/crossings?").await?;
             report_crossings(terminal, global.output, crossings)

@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 59] = [
+const CALLS: [&[&str]; 61] = [
     &[],
     &["--help"],
     &["--version"],
@@ -93,6 +93,7 @@ const CALLS: [&[&str]; 59] = [
     &["invitations", "list"],
     &["reports", "list"],
     &["tenants", "check"],
+    &["rooms", "list"],
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],

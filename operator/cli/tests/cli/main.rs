@@ -17,3 +17,4 @@ mod public_host;
 mod released;
 mod states;
 mod switch_from_tim;
+mod tenants;

@@ -16,7 +16,7 @@ pub(super) fn verb(mode: Mode) -> &'static str {
     }
 }
 
-pub(super) struct Progress<'a> {
+pub(crate) struct Progress<'a> {
     terminal: &'a Terminal,
     bar: ProgressBar,
     verb: &'static str,
@@ -25,7 +25,7 @@ pub(super) struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     /// `total` is an estimate.
-    pub(super) fn new(terminal: &'a Terminal, verb: &'static str, total: Option<u64>) -> Self {
+    pub(crate) fn new(terminal: &'a Terminal, verb: &'static str, total: Option<u64>) -> Self {
         let target = match terminal.can_redraw() && total != Some(0) {
             true => ProgressDrawTarget::stderr(),
             false => ProgressDrawTarget::hidden(),
@@ -47,7 +47,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    pub(super) fn advance(&self, records: usize) {
+    pub(crate) fn advance(&self, records: usize) {
         self.bar.inc(records as u64);
         let done = self.bar.position();
         if self.bar.length().is_some_and(|total| total < done) {
@@ -66,7 +66,7 @@ impl<'a> Progress<'a> {
     }
 
     /// Prints a line, which may quote the input, above the bar.
-    pub(super) fn message(&self, line: &str) {
+    pub(crate) fn message(&self, line: &str) {
         self.bar.suspend(|| self.terminal.message(sanitize(line)));
     }
 }

@@ -1,0 +1,122 @@
+//! The directory of an export. Its records get their final name only when they are complete.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+const RECORDS: &str = "records.jsonl";
+const PARTIAL: &str = "records.partial";
+const CHECKPOINT: &str = "checkpoint.json";
+const FILES: &str = "files";
+
+#[derive(Serialize, Deserialize)]
+struct Checkpoint<T> {
+    /// The length of the records that `state` accounts for.
+    bytes: u64,
+    state: T,
+}
+
+pub(super) struct ExportDirectory {
+    path: PathBuf,
+    records: File,
+}
+
+/// Opens a file that only its owner can read, for appending.
+fn open_private(path: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).mode(0o600).open(path)
+}
+
+impl ExportDirectory {
+    /// Also returns the state of the last [`Self::append`] of an interrupted export.
+    pub(super) fn open<T: DeserializeOwned>(path: &Path) -> io::Result<(Self, Option<T>)> {
+        let mut builder = DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(path)?;
+        if !path.join(PARTIAL).exists() && fs::read_dir(path)?.next().is_some() {
+            return Err(io::Error::other(
+                "it holds a complete export or other files; name a new directory",
+            ));
+        }
+        let records = open_private(&path.join(PARTIAL))?;
+        records
+            .try_lock()
+            .map_err(|error| io::Error::other(format!("another export may be writing to it: {error}")))?;
+        builder.create(path.join(FILES))?;
+        let checkpoint: Option<Checkpoint<T>> = match fs::read(path.join(CHECKPOINT)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            read => Some(serde_json::from_slice(&read?)?),
+        };
+        let bytes = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.bytes);
+        if records.metadata()?.len() < bytes {
+            return Err(io::Error::other(
+                "its records are shorter than its checkpoint; name a new directory",
+            ));
+        }
+        records.set_len(bytes)?;
+        Ok((
+            Self {
+                path: path.to_owned(),
+                records,
+            },
+            checkpoint.map(|checkpoint| checkpoint.state),
+        ))
+    }
+
+    /// Creates the file that a record names, in place of an earlier attempt.
+    pub(super) fn create_file(&self, path: &str) -> io::Result<File> {
+        match path.split_once('/') {
+            Some((FILES, name)) if name.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
+                let file = open_private(&self.path.join(path))?;
+                file.set_len(0)?;
+                Ok(file)
+            }
+            _ => Err(io::Error::other("the node has named a file outside the export")),
+        }
+    }
+
+    /// Makes lines durable together with the state after them.
+    pub(super) fn append(&mut self, lines: &str, state: impl Serialize) -> io::Result<()> {
+        File::open(self.path.join(FILES))?.sync_all()?;
+        self.records.write_all(lines.as_bytes())?;
+        self.records.sync_data()?;
+        let (bytes, temporary) = (self.records.metadata()?.len(), self.path.join("checkpoint.new"));
+        let mut file = File::create(&temporary)?;
+        file.write_all(&serde_json::to_vec(&Checkpoint { bytes, state })?)?;
+        file.sync_data()?;
+        fs::rename(temporary, self.path.join(CHECKPOINT))
+    }
+
+    /// Returns the file to import.
+    pub(super) fn finish(self) -> io::Result<PathBuf> {
+        fs::rename(self.path.join(PARTIAL), self.path.join(RECORDS))?;
+        fs::remove_file(self.path.join(CHECKPOINT))?;
+        File::open(&self.path)?.sync_all()?;
+        Ok(self.path.join(RECORDS))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interrupted_export_resumes_at_its_checkpoint() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || ExportDirectory::open::<u32>(folder.path());
+        let (mut first, state) = open().unwrap();
+        assert!(state.is_none() && open().is_err() && first.create_file("files/../x").is_err());
+        first.append("one\n", 1).unwrap();
+        first.records.write_all(b"tw").unwrap();
+        first.records.unlock().unwrap();
+        let (mut second, state) = open().unwrap();
+        assert_eq!(state, Some(1));
+        second.append("two\n", 2).unwrap();
+        assert_eq!(
+            fs::read_to_string(second.finish().unwrap()).unwrap(),
+            "one\ntwo\n"
+        );
+        assert!(open().is_err(), "a complete export is never overwritten");
+    }
+}

@@ -1,0 +1,104 @@
+//! The lists, and a tenant's move from one cluster to another.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::common::{Place, await_that, ensure_node_program, schema};
+use serde_json::{Value, json};
+use std::path::Path;
+
+fn start() -> Place {
+    let place = Place::with_example();
+    let settings = "      tenants: {enabled: true}\n      accounts: {deletion: {settle_seconds: 1}}\n";
+    place.edit("    inline:\n", &format!("    inline:\n{settings}"));
+    let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
+    assert_eq!(up.status.code(), Some(0), "{up:?}");
+    await_that("the feature level allows lists", || {
+        place.exit_code(&["bots", "list"]) == 0
+    });
+    place
+}
+
+fn document(place: &Place, name: &str, arguments: &[&str]) -> Value {
+    let output = place.run(&[arguments, &["--output", "json"][..]].concat());
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let document = serde_json::from_slice(&output.stdout).unwrap();
+    let violations = schema::violations(&schema::committed(&format!("{name}.schema.json")), &document);
+    assert!(violations.is_empty(), "{violations:?}");
+    document
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
+    ensure_node_program();
+    let (old, examples) = (
+        start(),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/import"),
+    );
+    let imported = document(
+        &old,
+        "bulk-import",
+        &["bulk-import", examples.join("sample.jsonl").to_str().unwrap()],
+    );
+    let rooms = document(&old, "room-list", &["rooms", "list"]);
+    assert_eq!(rooms["items"][0]["room"], imported["rooms"][0]["room"]);
+    let first = document(&old, "account-list", &["accounts", "list", "--limit", "2"]);
+    let rest = document(
+        &old,
+        "account-list",
+        &["accounts", "list", "--after", first["next"].as_str().unwrap()],
+    );
+    assert_eq!(
+        [first, rest].map(|list| list["items"].as_array().unwrap().len()),
+        [2, 1]
+    );
+
+    let out = old.folder.path().join("out");
+    let records = json!({"account": 3, "block": 1, "friendship": 1, "member": 1, "message": 3, "room": 1});
+    let counted = document(
+        &old,
+        "tenant-export",
+        &["tenants", "export", "", "out", "--dry-run"],
+    );
+    assert!(counted["records"] == records && !out.exists(), "{counted}");
+    assert_ne!(old.exit_code(&["tenants", "erase", ""]), 0, "it is not confirmed");
+    assert_eq!(
+        document(&old, "tenant-erasure", &["tenants", "erase", "", "--dry-run"])["accounts"],
+        3
+    );
+    assert_eq!(
+        document(&old, "tenant-export", &["tenants", "export", "", "out"])["records"],
+        records
+    );
+    let file = out
+        .join("files")
+        .read_dir()
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    assert_eq!(
+        std::fs::read(file).unwrap(),
+        std::fs::read(examples.join("agenda.txt")).unwrap()
+    );
+    assert_eq!(
+        document(&old, "tenant-erasure", &["tenants", "erase", "", "--yes"])["deletions"],
+        0
+    );
+    assert_eq!(
+        document(&old, "room-list", &["rooms", "list"])["items"],
+        json!([])
+    );
+    assert_eq!(old.exit_code(&["down"]), 0);
+
+    let new = start();
+    let moved = document(
+        &new,
+        "bulk-import",
+        &["bulk-import", out.join("records.jsonl").to_str().unwrap()],
+    );
+    assert_eq!(moved["comparison"]["message"]["verified"], 3);
+    assert_eq!(document(&new, "room-list", &["rooms", "list"]), rooms);
+    assert_eq!(new.exit_code(&["down"]), 0);
+}
