@@ -15,6 +15,7 @@ mod agreement;
 mod calls;
 mod checker;
 mod coverage;
+mod directory;
 mod driver;
 mod federation;
 mod frames;

@@ -23,6 +23,7 @@ pub mod datacenters;
 pub mod federation;
 pub mod http;
 mod in_process;
+pub mod lists;
 pub mod load;
 pub mod mailboxes;
 pub mod messenger;

@@ -24,6 +24,7 @@ mod cached;
 mod concurrency;
 mod connections;
 mod crash;
+mod directory;
 mod encryption;
 mod erase;
 mod failover;

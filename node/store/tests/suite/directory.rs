@@ -1,0 +1,184 @@
+//! The index of accounts and rooms: its query plans, the scan for older rows, and the cost of a page.
+
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
+
+use std::ops::Range;
+use std::time::Instant;
+
+use tim_core::conversation::RoomOperation;
+use tim_core::id::{AccountId, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_core::tenant::Tenant;
+use tim_store::directory::{Filter, Indexed, Kind};
+use tim_store::{Account, AccountPosition, Database};
+
+use crate::room::Room;
+use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, account, on_every_engine};
+
+on_every_engine!(
+    page_reads_its_own_index_in_order,
+    scan_adds_and_corrects_the_rows_of_older_nodes,
+    #[ignore = "slow"]
+    full_page_time_by_number_of_accounts,
+);
+
+/// The size of a page, and of the small tenant.
+const PAGE: usize = 50;
+
+async fn fill(database: &Database, numbers: Range<usize>) {
+    let numbered = |number: &usize| Account {
+        id: account(&format!("user{number}")),
+        password_hash: "hash".to_owned(),
+        created_ns: NOW_NS,
+        profile: Vec::new(),
+        revoked_ms: 0,
+        name: None,
+        domain: Some(if *number < PAGE { "small" } else { "large" }.to_owned()),
+    };
+    for chunk in Vec::from_iter(numbers).chunks(5_000) {
+        let accounts = Vec::from_iter(chunk.iter().map(|number| (numbered(number), EPOCH)));
+        database.create_accounts(&accounts).await.unwrap();
+    }
+}
+
+async fn page(database: &Database, filter: Filter<'_>, slot: u32) -> Vec<Indexed> {
+    let after = AccountPosition {
+        slot: Slot(slot),
+        ..AccountPosition::default()
+    };
+    database
+        .indexed_in_range(EPOCH, filter, after, PAGE)
+        .await
+        .unwrap()
+        .0
+}
+
+async fn analyze(fresh: &Fresh) {
+    let statement = match fresh.engine {
+        Engine::MariaDb => "ANALYZE TABLE tim_directory, tim_account",
+        Engine::Sqlite | Engine::Postgres => "ANALYZE",
+    };
+    Raw::open(fresh).await.run(statement).await;
+}
+
+async fn scan(database: &Database) {
+    let mut from = Slot(0);
+    while from.0 < SLOT_COUNT {
+        from = database.index_slots(EPOCH, from).await.unwrap();
+    }
+}
+
+/// A plan is recorded for the large tenant, where the primary key is most tempting, and may be reused for the small one.
+async fn page_reads_its_own_index_in_order(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, [small, large]) = (fresh.node().await, ["small", "large"].map(Tenant::new));
+    fill(&database, 0..1_500).await;
+    analyze(&fresh).await;
+    database.explain_from_now_on();
+    for (filter, rows) in [
+        (Filter::Within(Kind::People, &large), PAGE),
+        (Filter::Within(Kind::People, &small), PAGE),
+        (Filter::All(Kind::People), PAGE),
+        (Filter::All(Kind::Bots), 0),
+        (Filter::Pending, 0),
+    ] {
+        assert_eq!(page(&database, filter, 0).await.len(), rows, "{filter:?}");
+    }
+    let plans = database.explained();
+    for column in ["tenant", "kind", "pending"] {
+        let query = plans
+            .iter()
+            .find(|one| one.text.contains(&format!("ORDER BY {column}")))
+            .unwrap();
+        let has = |text: &str| query.plan.iter().any(|line| line.contains(text));
+        let sorts = ["Sort", "filesort", "TEMP B-TREE"].into_iter().any(has);
+        assert!(
+            has(&format!("tim_directory_{column}")) && !sorts && query.reads_all_of.is_empty(),
+            "{query:#?}"
+        );
+    }
+}
+
+async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, small) = (fresh.node().await, Tenant::new("small"));
+    let count = async |kind: Kind| {
+        database
+            .count_in_range(EPOCH, kind, &small, Slot(0))
+            .await
+            .unwrap()
+            .0
+    };
+    fill(&database, 0..1_100).await;
+    let (mut room, founder) = (Room::named("room"), account("user0"));
+    let creation = room.submission(&founder, &founder, RoomOperation::Create, room.creation());
+    room.run(&database, vec![creation]).await;
+    fresh
+        .sql("DELETE FROM tim_directory WHERE slot > 500000 OR pending = 1")
+        .await;
+    fresh.sql("UPDATE tim_directory SET tenant = subject").await;
+    assert_eq!(count(Kind::People).await, 0);
+    scan(&database).await;
+    assert_eq!(
+        (count(Kind::People).await, count(Kind::Deletions).await),
+        (PAGE as u64, 0)
+    );
+
+    // A settlement that has read the founder before it changed its tenant has no effect.
+    let stale = page(&database, Filter::Pending, 0).await.remove(0);
+    database
+        .unsettle_rooms(&[(room.conversation, EPOCH)])
+        .await
+        .unwrap();
+    let current = page(&database, Filter::Pending, 0).await.remove(0);
+    for (read, rooms) in [(stale, 0), (current, 1)] {
+        database
+            .settle_indexed(EPOCH, &[(read, Some(small.clone()))])
+            .await
+            .unwrap();
+        assert_eq!(count(Kind::Rooms).await, rooms);
+    }
+    database.record_indexed(EPOCH, 0, Slot(SLOT_COUNT)).await.unwrap();
+    for (rewind_epoch, until) in [(0, SLOT_COUNT), (1_800_000_000, 0)] {
+        assert_eq!(
+            database.indexed_until(EPOCH, rewind_epoch).await.unwrap(),
+            Slot(until)
+        );
+    }
+}
+
+/// Times all reads of a page of the admin API. `TIM_TEST_ACCOUNTS` replaces the million.
+async fn full_page_time_by_number_of_accounts(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, [small, large]) = (fresh.node().await, ["small", "large"].map(Tenant::new));
+    let most: usize = std::env::var("TIM_TEST_ACCOUNTS").map_or(1_000_000, |count| count.parse().unwrap());
+    for numbers in [0..1_000, 1_000..most] {
+        fill(&database, numbers.clone()).await;
+        analyze(&fresh).await;
+        for (name, filter, step) in [
+            ("all tenants", Filter::All(Kind::People), 8_000),
+            ("large tenant", Filter::Within(Kind::People, &large), 8_000),
+            ("small tenant", Filter::Within(Kind::People, &small), 0),
+        ] {
+            let mut times = Vec::new();
+            for round in 0..101_u32 {
+                let begun = Instant::now();
+                database.indexed_until(EPOCH, 0).await.unwrap();
+                let rows = page(&database, filter, round * step).await;
+                let ids = Vec::from_iter(
+                    rows.iter()
+                        .filter_map(Indexed::account)
+                        .map(|id: &AccountId| (id.clone(), EPOCH)),
+                );
+                assert_eq!(database.find_accounts(&ids).await.unwrap().len(), PAGE);
+                database.block_ends(&ids).await.unwrap();
+                times.push(begun.elapsed());
+            }
+            times.sort_unstable();
+            println!(
+                "{} accounts, {name}: median {:.2?} per page of {PAGE}",
+                numbers.end, times[50]
+            );
+        }
+    }
+}
