@@ -13,20 +13,9 @@ use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 
 use crate::account::AccountPosition;
+use crate::sql::index_row::IndexRow;
 
-pub(crate) use write::IndexRow;
-
-/// What a list holds. The numbers are stored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// Accounts other than bots.
-    People = 1,
-    Bots = 2,
-    /// Rooms that are not cancelled.
-    Rooms = 3,
-    /// Accounts that are being deleted.
-    Deletions = 4,
-}
+pub use crate::sql::index_row::Kind;
 
 /// Selects rows. Each variant has its own index.
 #[derive(Debug, Clone, Copy)]

@@ -18,12 +18,12 @@ use tracing::Instrument;
 
 use crate::admit::Admitted;
 use crate::annotation::AnnotationRow;
-use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::member_state::MemberStateId;
 use crate::schema::{CONVERSATION, LANE, MEMBER_STATE, MESSAGE, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::sql::index_row::IndexRow;
 use crate::sql::marks::CONVERSATION_KINDS;
 use crate::statement::{Cell, KeyRows, Row};
 use crate::store::{Database, Store};

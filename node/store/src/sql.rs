@@ -15,6 +15,7 @@ pub mod error;
 #[cfg(feature = "explain")]
 pub mod explain;
 pub mod fence;
+pub(crate) mod index_row;
 pub(crate) mod key_state;
 pub mod keys;
 pub(crate) mod large_reads;

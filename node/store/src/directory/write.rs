@@ -1,7 +1,6 @@
 //! Keeps the index in step with accounts and rooms.
 
-use tim_core::conversation::Room;
-use tim_core::id::{AccountId, ConversationId, Epoch, Slot};
+use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 
@@ -10,77 +9,11 @@ use crate::account::{ADDRESS_CREDENTIAL, Account, BOT_CREDENTIAL};
 use crate::admit::Admitted;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::keys::RowKey;
 use crate::schema::DIRECTORY;
-use crate::statement::{Cell, Row};
+use crate::sql::index_row::{IndexRow, VERSION_STEP};
+use crate::statement::Cell;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
-
-/// A row's version is that of its subject times this. The numbers in between count the changes of the row alone.
-const VERSION_STEP: i64 = 1 << 12;
-
-/// A row of `tim_directory`. The default is in no list.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct IndexRow {
-    pub(super) slot: Slot,
-    pub(super) subject: RowKey,
-    pub(super) kind: i64,
-    pub(super) tenant: RowKey,
-    pub(crate) is_pending: bool,
-    pub(super) version: i64,
-}
-
-impl IndexRow {
-    /// Returns the row of a room, unless the change from `before` leaves it in its lists.
-    pub(crate) fn of_room(
-        (slot, subject): (Slot, RowKey),
-        before: Option<&Room>,
-        room: &Room,
-        version: i64,
-    ) -> Option<Self> {
-        let is_same = |before: &Room| before.founder == room.founder && before.cancelled == room.cancelled;
-        (!before.is_some_and(is_same)).then_some(Self {
-            slot,
-            subject,
-            kind: if room.cancelled { 0 } else { Kind::Rooms as i64 },
-            tenant: RowKey::default(),
-            is_pending: !room.cancelled,
-            version: version.saturating_mul(VERSION_STEP),
-        })
-    }
-
-    pub(super) fn decode(row: &[Cell]) -> Self {
-        let key = |cell: &Cell| RowKey::try_from(cell.as_bytes()).unwrap_or_default();
-        Self {
-            slot: Slot(row[0].as_number() as u32),
-            subject: key(&row[1]),
-            kind: row[2].as_number(),
-            tenant: key(&row[3]),
-            is_pending: row[4].as_number() > 0,
-            version: row[5].as_number(),
-        }
-    }
-
-    pub(super) fn key(&self) -> Row {
-        vec![Cell::Number(self.slot.0.into()), Cell::bytes(&self.subject)]
-    }
-
-    fn encode(&self) -> Row {
-        let mut row = self.key();
-        row.extend([
-            Cell::Number(self.kind),
-            Cell::bytes(&self.tenant),
-            Cell::Number(self.is_pending.into()),
-            Cell::Number(self.version),
-        ]);
-        row
-    }
-
-    /// Until its tenant is looked up, a room stays in the list that it is in.
-    pub(super) fn keeps_tenant(&self) -> bool {
-        self.is_pending && self.kind == Kind::Rooms as i64
-    }
-}
 
 /// An address is not listed, because the account that owns it is.
 fn kind_of(password_hash: &str) -> Option<Kind> {

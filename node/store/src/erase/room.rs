@@ -4,13 +4,13 @@ use tim_core::conversation::{Rank, Room, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
 
-use crate::directory::IndexRow;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::outbox::Departure;
 use crate::read;
 use crate::schema::{CONVERSATION, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::sql::index_row::IndexRow;
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
