@@ -1,37 +1,8 @@
 import type { Cluster as Overview } from "../../../node/admin/console/types.d.ts";
-import type { Cluster } from "../support/cluster.ts";
-import { expect, type Open, test } from "../support/fixtures.ts";
-import type { Tab } from "../support/tab.ts";
+import { expect, test } from "../support/fixtures.ts";
+import { cells, checkAppearance, fact, openConsole, signIn } from "./steps.ts";
 
 const API = "**/api/v1/cluster";
-
-async function openConsole(open: Open, cluster: Cluster, path = "console"): Promise<Tab> {
-  const tab = await open(path, { base: cluster.adminUrl, viewport: { width: 1280, height: 720 } });
-  tab.expectsWebSocket = false;
-  tab.requestsMin = 5;
-  return tab;
-}
-
-async function signIn(tab: Tab, cluster: Cluster): Promise<void> {
-  await tab.enter("#token", cluster.tokens?.read ?? "");
-  await tab.shows("#updated", "served by chat-0");
-}
-
-const cells = (tab: Tab, table: string, name: string) => tab.at(`${table} tr:has(th:has-text("${name}")) td`);
-const fact = (tab: Tab, term: string) => tab.at(`dt:text-is("${term}") ~ dd`);
-
-/** Checks the page on a desktop and a phone, in both themes. */
-async function checkAppearance(tab: Tab, name: string): Promise<void> {
-  for (const colorScheme of ["light", "dark"] as const) {
-    await tab.emulate({ colorScheme });
-    for (const width of [390, 1280]) {
-      await tab.page.setViewportSize({ width, height: 600 });
-      expect(await tab.page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
-      await tab.saveScreenshot(`${name}-${colorScheme}-${width}`, { fullPage: true });
-    }
-    expect(await tab.accessibilityViolations()).toEqual([]);
-  }
-}
 
 test.describe("one node", () => {
   test.use({ clusterOptions: { admin: true } });
@@ -52,6 +23,7 @@ test.describe("one node", () => {
 
     await signIn(tab, cluster);
     await expect(tab.at("#alert")).toBeEmpty();
+    await expect(tab.at("#latent")).toContainText("TIM-N194");
     await tab.shows("#repartition", "No repartition is running");
     expect(await tab.page.context().storageState()).toEqual({ cookies: [], origins: [] });
     expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);
@@ -83,10 +55,14 @@ test.describe("one node", () => {
       const overview: Overview = await (await route.fetch()).json();
       overview.clusterId = overview.nodes[0].name = overview.databases[0].engine = markup;
       overview.nodes[0].summary?.problems.push({ code: "TIM-S103", detail: markup, remedy: markup });
+      const cause = { code: "TIM-S100", detail: markup, remedy: markup };
+      overview.nodes[0].summary?.capacity?.push(cause);
+      overview.rewind = { epoch: 1, closed: false, cause };
       await route.fulfill({ json: overview });
     });
     await signIn(tab, cluster);
-    for (const place of ["#updated", "#nodes", "#databases", "#problems"]) await tab.shows(place, markup);
+    for (const place of ["#updated", "#nodes", "#databases", "#problems", "#capacity", "#rewind"])
+      await tab.shows(place, markup);
     await expect(tab.at("img")).toHaveCount(0);
     await tab.page.unrouteAll({ behavior: "wait" });
   });
@@ -126,6 +102,9 @@ test.describe("three nodes", () => {
     await tab.shows("#repartition .badge", "Succeeded");
     await expect(cells(tab, "#databases", "d0")).toHaveText(["0–1023", "0.0977%", /./]);
     await expect(cells(tab, "#databases", "d1")).toHaveText(["1024–1048575", "99.9%", /./]);
+    // Another node than the serving one has acknowledged the messages.
+    await tab.shows("#rate", /peak [\d.]*[1-9]/);
+    await tab.shows("#latency", /p99 .*peak [\d.,]+ ms/);
   });
 
   test("stalled, failed and older nodes are shown as such", async ({ open, cluster }) => {
