@@ -15,8 +15,8 @@ mod verbs;
 
 pub use admin::{
     AdminOptions, BotsAction, BotsArguments, InvitationsAction, InvitationsArguments, ListArguments,
-    ListOptions, NewBotArguments, NewInvitationArguments, RevokeInvitationArguments, RoomsAction,
-    RoomsArguments,
+    ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments, RevokeInvitationArguments,
+    RoomsAction, RoomsArguments,
 };
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,

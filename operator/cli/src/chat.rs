@@ -11,7 +11,7 @@ mod kept;
 mod keys;
 mod network;
 mod opening;
-mod password;
+pub(crate) mod password;
 mod people;
 mod private;
 mod session;

@@ -4,7 +4,7 @@ use crate::bench::BenchDocument;
 use crate::chat::NetworkDocument;
 use crate::status::StatusDocument;
 use crate::verbs::abuse_reports::ReportsDocument;
-use crate::verbs::accounts::AccountsDocument;
+use crate::verbs::accounts::{AccountsDocument, NewAccountDocument};
 use crate::verbs::backup::list::BackupListDocument;
 use crate::verbs::bots::BotDocument;
 use crate::verbs::bulk_import::BulkImportDocument;
@@ -37,6 +37,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             schemars::schema_for!(InvitationsDocument),
         ),
         ("reports.schema.json", schemars::schema_for!(ReportsDocument)),
+        (
+            "new-account.schema.json",
+            schemars::schema_for!(NewAccountDocument),
+        ),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),
         (

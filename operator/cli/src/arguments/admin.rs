@@ -21,6 +21,20 @@ pub struct AdminOptions {
     pub cluster: Option<String>,
 }
 
+/// The options of `tim accounts create`.
+#[derive(Debug, Clone, Args)]
+pub struct NewAccountOptions {
+    /// Login name of the new account; the cluster does not store it
+    #[arg(long, value_name = "NAME", required_if_eq("action", "create"), conflicts_with_all = ["file", "dry_run", "limit", "after"])]
+    pub name: Option<String>,
+    /// Name that other users see (default: the account ID)
+    #[arg(long, value_name = "TEXT", requires = "name")]
+    pub display_name: Option<String>,
+    /// File with its password; - is standard input (default: TIM_PASSWORD, or a prompt)
+    #[arg(long, value_name = "FILE", requires = "name")]
+    pub password_file: Option<PathBuf>,
+}
+
 /// `tim bots`.
 #[derive(Debug, Clone, Args)]
 pub struct BotsArguments {
@@ -50,7 +64,7 @@ Examples
 /// The part of a list to print.
 #[derive(Debug, Clone, Args)]
 pub struct ListOptions {
-    /// List only this tenant; "" is the default one (default: all)
+    /// The tenant; "" is the default one (without it, a list has all)
     #[arg(long, value_name = "DOMAIN")]
     pub domain: Option<String>,
     /// Most rows to list; 0 lists all

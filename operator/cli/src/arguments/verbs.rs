@@ -1,6 +1,8 @@
 //! The subcommands and their arguments.
 
-use super::admin::{AdminOptions, BotsArguments, InvitationsArguments, ListOptions, RoomsArguments};
+use super::admin::{
+    AdminOptions, BotsArguments, InvitationsArguments, ListOptions, NewAccountOptions, RoomsArguments,
+};
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
 use super::bulk_import::BulkImportArguments;
@@ -223,9 +225,10 @@ Examples
   tim bench reconnect --sessions 5000  kill a local node and measure client failover time
   tim bench relay --url ws://127.0.0.1:5080/tim --output json")]
     Bench(BenchArguments),
-    /// List accounts, or import them with their password hashes
+    /// Create and list accounts, or import them with their password hashes
     #[command(before_help = "\
 Examples
+  tim accounts create --name dave --display-name Dave
   tim accounts list --domain shop                  list the first 100 accounts of a tenant
   tim accounts import accounts.ndjson              import into the local cluster
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
@@ -590,6 +593,8 @@ pub enum ClientLanguage {
 pub enum AccountsAction {
     /// Create accounts from newline-delimited JSON
     Import,
+    /// Create one account, and print its ID
+    Create,
     /// List the accounts that are not bots
     List,
 }
@@ -606,6 +611,9 @@ pub struct AccountsArguments {
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub list: ListOptions,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub new: NewAccountOptions,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

@@ -19,7 +19,7 @@ const REMEDY: &str = "choose another name with --as, or supply the password in T
 ///
 /// # Errors
 /// The file cannot be read, or begins with an empty line.
-pub(super) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
+pub(crate) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
     let Some(file) = file else {
         return Ok(std::env::var(VARIABLE)
             .ok()
@@ -54,7 +54,7 @@ pub(super) async fn ask(terminal: &Terminal, name: &str) -> Outcome<String> {
 }
 
 /// Reads a secret without showing it. Returns `None` if there is no terminal.
-pub(super) async fn prompt(terminal: &Terminal, question: &str) -> Outcome<Option<String>> {
+pub(crate) async fn prompt(terminal: &Terminal, question: &str) -> Outcome<Option<String>> {
     let hidden = Hidden::begin().filter(|_| terminal.can_ask());
     if hidden.is_none() {
         return Ok(None);

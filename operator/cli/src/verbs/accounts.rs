@@ -4,6 +4,9 @@
 //! node. A rejected line is reported by its number, and the import continues.
 
 mod batch;
+mod create;
+
+pub use create::NewAccountDocument;
 
 use crate::admin_api::{Call, Endpoint};
 use crate::arguments::{AccountsAction, AccountsArguments, Global};
@@ -93,6 +96,10 @@ impl AccountsDocument {
 /// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
     let file = match (arguments.action, &arguments.file) {
+        (AccountsAction::Create, _) => return Box::pin(create::run(terminal, global, arguments)).await,
+        _ if arguments.new.name.is_some() => {
+            return Err(Failure::usage("--name belongs to tim accounts create"));
+        }
         (AccountsAction::Import, Some(file)) => file,
         (AccountsAction::List, None) if !arguments.dry_run => {
             return super::lists::accounts(

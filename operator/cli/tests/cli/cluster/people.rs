@@ -247,6 +247,8 @@ fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
     assert_eq!(place.exit_code(&revoke), 0);
     assert!(errors(&revoke).contains("TIM-A123"));
 
+    administrator_creates_an_account_and_reads_reports(&place);
+
     // A bot needs no code.
     assert!(output(&["bots", "create", "helper"]).contains("\nBOT_TOKEN=tim-bot-"));
     let bot: serde_json::Value =
@@ -317,4 +319,23 @@ fn a_non_friend_answers_invitations(place: &Place, alice: &mut Running) {
     carol.type_line("thanks");
     alice.await_output("carol: thanks");
     assert_eq!(carol.finish().code(), Some(0));
+}
+
+fn administrator_creates_an_account_and_reads_reports(place: &Place) {
+    let run = |line: &str| place.run(&Vec::from_iter(line.split(' ')));
+    for (line, file) in [
+        (
+            "accounts create --name dave --display-name Davy --password-file password",
+            "new-account.schema.json",
+        ),
+        ("reports list --resolved --domain a&b", "reports.schema.json"),
+    ] {
+        let output = run(&format!("{line} --output json"));
+        assert!(output.status.success(), "{output:?}");
+        let document: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let violations = schema::violations(&schema::committed(file), &document);
+        assert!(violations.is_empty(), "{violations:?}");
+    }
+    assert!(String::from_utf8_lossy(&run("accounts list").stdout).contains("Davy"));
+    assert!(String::from_utf8_lossy(&run("reports resolve 1 dismissed").stderr).contains("TIM-A135"));
 }
