@@ -5,14 +5,13 @@ import {
   type AppStorage,
   Messenger,
   memoryStorage,
-  peek,
   type Timeline,
   type TimelineItem,
 } from "../../../node/clients/typescript/src/app/index.ts";
 import type { Client, Conversation, HistoryMessage } from "../../../node/clients/typescript/src/index.ts";
 import { expect } from "../support/fixtures.ts";
 import { snapshot } from "../support/rewind.ts";
-import { befriend, memoryStore, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";
+import { befriend, NodeWebSocket, record, test, webSocketUrl } from "./steps.ts";
 
 const SEEDS = Number(process.env.TIM_TEST_APP_SEEDS ?? (process.env.TIM_TEST_FULL ? 20 : 1));
 const STEPS = 120;
@@ -248,36 +247,6 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     }
   });
 }
-
-test.describe("on one node", () => {
-  test.use({ clusterOptions: { config } });
-
-  test("a suspended app peeks at an encrypted message, and then fetches it", async ({ cluster, logIn }) => {
-    const alice = await logIn("alice", undefined, { device: { id: "laptop" }, encryption: memoryStore() });
-    const [device, encryption, storage] = [{ id: "phone" }, memoryStore(), memoryStorage()];
-    const bob = await logIn("bob", undefined, { device, encryption });
-    await befriend(alice, bob);
-    for (const { encryption } of [alice, bob]) await encryption.create(await encryption.generateRecoveryKey(), "test");
-    await alice.encryption.enable({ account: bob.account });
-    const credentials = { credential: (await bob.createDeviceCredential()).credential };
-    bob.close();
-    const options = { url: webSocketUrl(cluster), credentials, device, encryption, storage, WebSocket: NodeWebSocket };
-    const peeked = async () => (await peek(options, 150_000)).map(({ preview }) => preview?.text);
-    const saved = async () => [await storage.read(""), await encryption.load(bob.account)];
-    const messenger = await Messenger.open(options);
-    try {
-      expect(await messenger.fetch(150_000)).toBe(true);
-      await messenger.suspend();
-      await alice.send({ account: bob.account }, "secret");
-      const before = await saved();
-      expect([await peeked(), await saved()]).toEqual([["secret"], before]);
-      expect([await messenger.fetch(150_000), messenger.status.getSnapshot().state]).toEqual([true, "suspended"]);
-      expect([String(await storage.read("message/")), await peeked()]).toEqual([expect.stringContaining("secret"), []]);
-    } finally {
-      await messenger.close();
-    }
-  });
-});
 
 test.describe("with account deletion", () => {
   test.use({ clusterOptions: { config: `${config}[accounts.deletion]\nsettle_seconds = 1\n` } });

@@ -2,6 +2,7 @@
 
 #[path = "../../../clients/app/tests/histories/mod.rs"]
 mod histories;
+mod lifecycle;
 
 use crate::support::TestCluster;
 use crate::support::datacenters::{Deployment, EAST};

@@ -253,11 +253,7 @@ async fn fetch_and_repair(bob: Device, alice: &Device) -> Device {
         .filter_map(|entry| entry.preview?.text)
         .collect();
     assert!(previews.contains(&"pushed".to_owned()), "{previews:?}");
-    bob.network.set(Mode::Down);
-    assert_eq!(bob.messenger.fetch(100).await, Ok(false));
-    bob.network.set(Mode::Up);
     assert_eq!(bob.messenger.fetch(u32::MAX).await, Ok(true));
-    assert_eq!(bob.messenger.status(), Status::Suspended);
     let is_pushed =
         |event| matches!(event, Event::Message { item, .. } if item.text.as_deref() == Some("pushed"));
     while !is_pushed(bob.messenger.next_event().await.unwrap()) {}

@@ -8,7 +8,7 @@ pub(crate) mod deployments;
 mod device;
 pub(crate) mod features;
 mod management;
-mod network;
+pub(crate) mod network;
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
