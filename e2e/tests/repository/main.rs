@@ -1,5 +1,6 @@
 //! Checks of the source tree and its generated files.
 
+mod app_layers;
 mod effects;
 mod error_codes;
 mod generated_files;
