@@ -34,6 +34,8 @@ mod diff;
 mod error;
 #[cfg(feature = "uniffi")]
 mod foreign_error;
+#[cfg(feature = "uniffi")]
+mod foreign_wait;
 mod list;
 mod logging;
 mod media;
@@ -58,6 +60,8 @@ pub use compat::{
     TimelineSnapshot, peek,
 };
 pub use error::{Error, Result};
+#[cfg(feature = "uniffi")]
+pub use foreign_wait::CancellableWait;
 pub use list::ConversationList;
 pub use logging::{LogLevel, Logger, set_logger};
 pub use media::Thumbnail;
