@@ -63,6 +63,9 @@ def main() -> None:
     arguments = snapshot.parse_arguments(__doc__, "the installed package timcluster")
     modules = (ast.parse((arguments.directory / file).read_bytes()) for file in FILES)
     current = {statement for module in modules for statement in statements("", module.body)}
+    if not arguments.write:
+        # A function that returned nothing may return a value.
+        current |= {f"{statement.split(' -> ')[0]} -> None" for statement in current if " -> " in statement}
     (snapshot.write if arguments.write else snapshot.check)(arguments.snapshot, current)
 
 

@@ -1,4 +1,4 @@
-"""Checks the wheel's errors, iteration and cancellation, which need no server."""
+"""Checks the wheel's errors, values, iteration and cancellation, which need no server."""
 
 import asyncio
 import unittest
@@ -42,6 +42,30 @@ class Offline(unittest.IsolatedAsyncioTestCase):
             await asyncio.wait_for(self.messenger.next_event(), 0.05)
         await self.messenger.close()
         self.assertEqual([event async for event in tim.events(self.messenger)], [])
+
+    async def test_cancelled_wait_ends_and_loses_no_change(self) -> None:
+        conversations, wait = self.messenger.conversations(), tim.CancellableWait()
+        await conversations.snapshot()
+        asyncio.get_running_loop().call_soon(wait.cancel)
+        with self.assertRaises(tim.TimError.Closed):
+            await wait.list_changes(conversations)
+        await (await self.messenger.timeline(tim.ConversationId.ROOM(room="notes"))).set_draft("milk")
+        self.assertEqual(len(await tim.CancellableWait().list_changes(conversations)), 1)
+
+    async def test_async_with_closes_the_messenger(self) -> None:
+        async with self.messenger as messenger:
+            self.assertIsNone(await messenger.account())
+        with self.assertRaises(tim.TimError.Closed):
+            await messenger.account()
+
+    def test_values_hash_compare_and_print(self) -> None:
+        chat = tim.ConversationId
+        self.assertEqual(len({chat.ROOM("a"), chat.ROOM("a"), chat.DIRECT("a"), chat.SYSTEM(), chat.SYSTEM()}), 3)
+        self.assertIn(tim.Outgoing(mentions=["a"]), {tim.Outgoing(mentions=["a"])})
+        self.assertNotEqual(tim.Outgoing(), None)
+        values = [chat.ROOM("a"), tim.Receipt(account="b", mid=1)]
+        self.assertEqual(str(values), "[ConversationId.ROOM(room='a'), Receipt(account='b', mid=1)]")
+        self.assertNotIn(str(self.config.store_key), f"{self.config} {self.config!r}")
 
 
 unittest.main()

@@ -11,6 +11,11 @@ from pathlib import Path
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 # UniFFI omits the types of an error's fields. All others are strings.
 INTEGER_FIELDS = {("Rejected", "code")}
+# python/timcluster/_idioms.py adds these.
+CONTEXT_MANAGER = """
+async def __aenter__(self) -> Messenger: ...
+async def __aexit__(self, *_: object) -> None: ...
+"""
 
 
 def comment(node: ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) -> list[ast.stmt]:
@@ -21,6 +26,7 @@ def declare_function(function: ast.FunctionDef | ast.AsyncFunctionDef) -> ast.st
     function.body = comment(function)
     function.returns = function.returns or ast.Constant(None)
     function.args.kw_defaults = [default and ast.Constant(...) for default in function.args.kw_defaults]
+    function.args.defaults = [ast.Constant(...) for _ in function.args.defaults]
     return function
 
 
@@ -29,6 +35,9 @@ def declare_fields(owner: str, constructor: ast.FunctionDef) -> list[ast.stmt]:
     body: list[ast.stmt] = []
     for field in fields:
         field.annotation = field.annotation or ast.Name("int" if (owner, field.arg) in INTEGER_FIELDS else "str")
+        # A field such as `bytes` hides its own type.
+        if ast.unparse(field.annotation) == field.arg:
+            field.annotation = ast.Name(f"builtins.{field.arg}")
         body.append(ast.AnnAssign(ast.Name(field.arg), field.annotation, None, 1))
     return [*body, declare_function(constructor)]
 
@@ -44,7 +53,9 @@ def declare_class(node: ast.ClassDef, parent: str | None) -> ast.stmt:
             body.append(declare_function(member))
         elif isinstance(member, ast.Assign) and isinstance(member.targets[0], ast.Name):
             body.append(member)
-    if parent or node.name == "TimError":
+    if node.name == "Messenger":
+        body += ast.parse(CONTEXT_MANAGER).body
+    if parent or node.name.endswith("Error"):
         node.bases = [ast.Name(parent or "Exception")]
     node.body, node.decorator_list = body, []
     return node
@@ -58,7 +69,7 @@ def main(path: str) -> None:
             stubs[node.name] = declare_class(node, None)
         elif isinstance(node, FUNCTIONS) and not node.name.startswith("_"):
             stubs[node.name] = declare_function(node)
-    print("import asyncio\nimport enum\nimport typing as _typing")
+    print("import asyncio\nimport builtins\nimport enum\nimport typing as _typing")
     for stub in stubs.values():
         # A field named `typing` would hide the module.
         print(re.sub(r"\btyping\.(?=[A-Z])", "_typing.", ast.unparse(stub)))

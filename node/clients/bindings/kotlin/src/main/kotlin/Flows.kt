@@ -10,6 +10,12 @@ private fun <T> untilClosed(read: suspend () -> T): Flow<T> =
 /** Emits the messenger's events until it is shut down. Each event reaches one collector. */
 fun Messenger.events(): Flow<Event> = untilClosed { nextEvent() }
 
+/** Emits the events after the acknowledged one. It needs the option `durableEvents`. */
+fun Messenger.storedEvents(): Flow<StoredEvent> = untilClosed { nextStoredEvent() }
+
+/** Emits the conversations whose profile, room or members have changed, or `null` for any. */
+fun Messenger.detailsChanges(): Flow<ConversationId?> = untilClosed { nextDetailsChange() }
+
 /** Emits batches of changes until the messenger is shut down. */
 fun Timeline.changes(): Flow<List<TimelineChange>> = untilClosed { next() }
 
