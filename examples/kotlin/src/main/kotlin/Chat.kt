@@ -9,12 +9,15 @@ fun main(arguments: Array<String>) = runBlocking {
     val (url, name, friend) = arguments
     val key = HexFormat.of().parseHex(environment("TIM_STORE_KEY"))
     val messenger = Messenger.open(Config(server = url, storePath = "$name.db", storeKey = key))
-    if (messenger.status() is Status.LoginRequired) {
+    if (messenger.account() == null) {
         messenger.register(name, environment("TIM_PASSWORD"), null)
         val recoveryKey = generateRecoveryKey()
         println("Recovery key: $recoveryKey")
         messenger.setUpEncryption(recoveryKey)
         messenger.addFriend(friend, "")
+    } else if (!runCatching { messenger.isLoggedIn(10_000u) }.getOrDefault(true)) {
+        // The device was removed, or its credential has expired. Without a response, the chat starts offline.
+        messenger.login(name, environment("TIM_PASSWORD"))
     }
     val conversation = ConversationId.Direct(friend)
     val timeline = messenger.timeline(conversation)
