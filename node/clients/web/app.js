@@ -13,6 +13,7 @@ import { Code, TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind } from "./shared/server.js";
 import { lastingLogin, lastName, session, theme } from "./shared/storage.js";
 import { connect, eraseWork, keepWork } from "./account/session.js";
+import { adoptProvidedName, endSignOn, finishSignOn, savedGrant, signOnRefusal } from "./account/sign_on.js";
 import { tabTurn } from "@timcluster/client/app";
 
 /** @import { Chat } from "./chat.js" */
@@ -26,7 +27,7 @@ const TAB_RESPONSE_MS = 500;
 
 /** The server links a manifest if `chat_page.demo` is off. */
 const isWebApp = document.querySelector("link[rel=manifest]") !== null;
-const hasDemo = about.registration && !isWebApp;
+const hasDemo = about.registration && !isWebApp && !about.signOn;
 
 const { AddressSession } = about.federation ? await import("./account/network.js") : {};
 let view = new AbortController();
@@ -75,18 +76,22 @@ function showPaused(name, isLoading = false) {
 /** @param {TimError} error */
 function showEnded(error) {
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
-  if (error.code === Code.Token && !session.get()) lastingLogin.set(undefined);
+  // An administrator's logout cannot revoke a provider's tokens.
+  const isOver = error.code === Code.Token || (error.kind === "loggedOut" && lastingLogin.get()?.grant);
+  if (isOver && !session.get()) lastingLogin.set(undefined);
   if (error.kind !== "timeout") session.set(undefined);
-  showEntrance(describe(error, "login"));
+  showEntrance(signOnRefusal(error) ?? describe(error, "login"));
 }
 
 /** @param {string} name */
 function showLoggedOut(name) {
+  const grant = savedGrant(name);
   if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
   session.set(undefined);
   clearHash();
   showEntrance();
   toast(t`You are logged out.`);
+  if (grant) endSignOn(grant);
 }
 
 /**
@@ -101,6 +106,7 @@ function showMessenger(chat, name) {
   showConnection(client.state ?? "connecting");
   alertWhileAway(chat, client);
   attempt(keepWork(chat));
+  attempt(adoptProvidedName(chat));
   chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
@@ -113,7 +119,8 @@ function showMessenger(chat, name) {
     showLoggedOut(name);
   });
   // The credential may be lost. Only a session that has used the password can replace it.
-  client.on("rewind", () => void (lastingLogin.get()?.name === name && stayLoggedIn(client, name).catch(() => {})));
+  const hasCredential = () => lastingLogin.get()?.name === name && !savedGrant(name);
+  client.on("rewind", () => void (hasCredential() && stayLoggedIn(client, name).catch(() => {})));
   for (const event of ["online", "pageshow"]) addEventListener(event, () => messenger.resume(), { signal });
   // Otherwise only missing ping responses would reveal it. A server on this computer is still reachable.
   const reconnect = () => {
@@ -172,6 +179,7 @@ translateDocument();
 byId("not-started").remove();
 // The page works without the worker. Notifications have their own registration, which a logout removes.
 if (isWebApp) navigator.serviceWorker?.register(workerUrl, { scope: "chat" }).catch(() => {});
+const problem = await finishSignOn().then(() => "", describe);
 const { name } = savedLogin() ?? {};
-if (name) showPaused(name, true);
-else showEntrance();
+if (name && !problem) showPaused(name, true);
+else showEntrance(problem);

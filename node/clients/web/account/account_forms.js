@@ -5,6 +5,7 @@ import { element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { stayLoggedIn } from "./login.js";
 import { stopNotifications } from "./push.js";
+import { savedGrant, tokenSource } from "./sign_on.js";
 import { joinRequests, lastingLogin, lastName } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
@@ -59,7 +60,8 @@ export async function exportAccount(client, name, progress) {
  */
 export function deleteAccount(client, name) {
   const warning = t`This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.`;
-  const fields = [{ name: "password", label: t`Password`, password: "current-password" }];
+  const grant = savedGrant(name);
+  const fields = grant ? [] : [{ name: "password", label: t`Password`, password: "current-password" }];
   const form = {
     title: t`Delete your account`,
     label: t`Delete account`,
@@ -67,7 +69,7 @@ export function deleteAccount(client, name) {
     fields,
   };
   return showForm({ ...form, context: "password", danger: true }, async (value) => {
-    await client.deleteAccount(value("password"), name);
+    await client.deleteAccount(grant ? await tokenSource(name, grant)() : value("password"), name);
     lastName.set(undefined);
     joinRequests(client.account).set(undefined);
     toast(t`Your account was deleted.`);

@@ -1,13 +1,15 @@
-// Logging in with a password, and storing what resumes that login.
+// The login form, and storing what resumes a login.
 
-import { byId, find, input, onSubmit, setText, template, toast } from "../shared/dom.js";
-import { describe } from "../shared/errors.js";
+import { button, byId, find, input, onSubmit, setText, template, toast } from "../shared/dom.js";
+import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
 import { Code, register, requestToken, TimError } from "@timcluster/client";
 import { about, socketUrl } from "../shared/server.js";
 import { lastingLogin, lastName, session } from "../shared/storage.js";
+import { askForDisplayName } from "./display_name.js";
 import { connect } from "./session.js";
+import { beginSignOn, savedGrant, tokenSource } from "./sign_on.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Client, ClientOptions } from "@timcluster/client" */
@@ -15,8 +17,13 @@ import { connect } from "./session.js";
 /** @returns {{name: string, credentials: ClientOptions["credentials"]} | undefined} */
 export function savedLogin() {
   const [brief, lasting] = [session.get(), lastingLogin.get()];
-  if (brief) return { name: brief.name, credentials: brief };
-  return lasting && { name: lasting.name, credentials: { credential: lasting.credential } };
+  const { name = "" } = brief ?? lasting ?? {};
+  const grant = savedGrant(name);
+  if (grant) return { name, credentials: { token: tokenSource(name, grant) } };
+  // Passwords belong to the default tenant.
+  if (about.signOn?.tenant) return undefined;
+  if (brief) return brief.token ? { name, credentials: { name, token: brief.token } } : undefined;
+  return lasting?.credential ? { name, credentials: { credential: lasting.credential } } : undefined;
 }
 
 /** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
@@ -60,6 +67,33 @@ function invitationText() {
 }
 
 /**
+ * Puts the provider's button in the place of the password fields.
+ * @param {HTMLElement} form
+ * @param {HTMLElement} error
+ * @param {import("../shared/server.js").SignOnSettings} settings
+ */
+function offerSignOn(form, error, { label, tenant }) {
+  const begin = () => {
+    setText(error, "");
+    beginSignOn(input("stay").checked).catch((cause) => setText(error, describe(cause)));
+  };
+  const text = label ? t`Log in with ${label}` : t`Log in with single sign-on`;
+  const signOn = button(text, begin, { id: "sign-on", className: "primary" });
+  const parts = form.querySelectorAll(":is(label:not(.switch), .buttons):not([hidden])");
+  for (const part of parts) part.toggleAttribute("hidden", true);
+  const showPassword = () => {
+    for (const part of parts) part.removeAttribute("hidden");
+    usePassword.remove();
+    signOn.className = "";
+    input("name").focus();
+  };
+  const usePassword = button(t`Use a password`, showPassword, { hidden: Boolean(tenant) });
+  setText(find(form, "h2", HTMLElement), t`Log in`);
+  byId("resume").before(signOn, usePassword);
+  signOn.focus();
+}
+
+/**
  * @param {string} problem Why the previous session ended.
  * @param {(chat: Chat, name: string) => void} done
  * @param {() => void} resume
@@ -85,6 +119,7 @@ export function loginView(problem, done, resume) {
   name.value = lastName.get() ?? "";
   setText(error, problem);
   (name.value ? password : name).focus();
+  if (about.signOn) offerSignOn(form, error, about.signOn);
   onSubmit(form, async ({ submitter }) => {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";
@@ -99,6 +134,7 @@ export function loginView(problem, done, resume) {
       if (isNew) await chat.client.updateProfile({ nickName: account.name }).catch(console.warn);
       lastName.set(account.name);
       done(chat, account.name);
+      if (!isNew) attempt(askForDisplayName(chat, account.name));
       if (stays && lastingLogin.get()?.name !== account.name) toast(t`This login lasts only until you close the tab.`);
     } catch (cause) {
       setText(error, describe(cause, "login"));

@@ -3,21 +3,30 @@
 import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
 
-/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string}} About */
+/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string, signOn?: SignOnSettings}} About */
+/** @typedef {Record<"issuer" | "audience" | "clientId" | "redirectUrl" | "label" | "scope" | "nameClaim" | "parameters", string> & {tenant: string | null, origins: string[]}} SignOnSettings */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
 
 /** @returns {Promise<About>} */
 async function fetchAbout() {
+  const tenant = new URLSearchParams(location.search).get("tenant");
+  const url = tenant ? `chat/about?${new URLSearchParams({ tenant })}` : "chat/about";
   try {
-    return await (await fetch("chat/about", { signal: AbortSignal.timeout(10_000) })).json();
+    return await (await fetch(url, { signal: AbortSignal.timeout(10_000) })).json();
   } catch {
     return { registration: false, nodes: [] };
   }
 }
 
 export const about = await fetchAbout();
+
+/** Names a key of the issuer's settings in the server's configuration. @param {string} key */
+export function jwtSetting(key) {
+  const tenant = about.signOn?.tenant ?? null;
+  return tenant === null ? `accounts.jwt.${key}` : `tenants.list.jwt.${key} (domain = "${tenant}")`;
+}
 
 export const hideRewind = () => byId("rewind").replaceChildren();
 

@@ -29,16 +29,23 @@ function slot(area, key) {
 
 /** @template T @typedef {ReturnType<typeof slot<T>>} Slot */
 
+/**
+ * The tokens of single sign-on, and their provider. `token` is for the node, and `expiresAt` is on this computer's clock.
+ * @typedef {{issuer: string, clientId: string, tenant: string | null, token: string, expiresAt: number, idToken: string, refreshToken?: string}} Grant
+ */
+
 /** @type {Slot<string>} */
 export const lastName = slot("localStorage", "tim.name");
 /** @type {Slot<string>} */
 export const theme = slot("localStorage", "tim.theme");
 /** @type {Slot<string>} */
 const device = slot("localStorage", "tim.device");
-/** The login that a reload resumes. @type {Slot<{name: string, token: string}>} */
+/** The login that a reload resumes. @type {Slot<{name: string, token?: string, grant?: Grant}>} */
 export const session = slot("sessionStorage", "tim.session");
-/** The login of a user who stays logged in. @type {Slot<{name: string, credential: string}>} */
+/** The login of a user who stays logged in. @type {Slot<{name: string, credential?: string, grant?: Grant}>} */
 export const lastingLogin = slot("localStorage", "tim.login");
+/** Set while this tab is at the provider's login page. @type {Slot<boolean>} */
+export const isSigningOn = slot("sessionStorage", "tim.signingOn");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
 export const demoAccounts = slot("sessionStorage", "tim.pair");
 /** The account that this browser gets push notifications for. @type {Slot<string>} */
