@@ -169,7 +169,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 36] = [
+const TABLES: [&str; 37] = [
     "binding",
     "bootstrap",
     "fence",
@@ -206,6 +206,7 @@ const TABLES: [&str; 36] = [
     "mailbox_entry",
     "remote_usage",
     "report",
+    "directory",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
