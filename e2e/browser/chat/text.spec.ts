@@ -45,7 +45,7 @@ test("every string has a Chinese translation with the same placeholders, and non
   expect(untranslated.filter((text) => !names.test(text))).toEqual([]);
 });
 
-type Part = string | { tag: string; value?: string; parts: Part[] };
+type Part = string | { tag: string; isBlock?: boolean; value?: string; parts: Part[] };
 const show = (parts: Part[]): string =>
   parts.map((part) => (typeof part === "string" ? part : `‹${part.tag} ${show(part.parts)}›`)).join("");
 
@@ -81,6 +81,14 @@ test("Markdown has blocks, a link shows its host, and other text stays as it was
     ["[a](javascript:alert(1)) [b](data:image/png;base64,AA) [c](//a.example) [d](/chat) ![e](blob:x)"],
     ["[a](http://bank.example@evil.example)"],
     ["<b>a</b> &amp; *\n    indented\n[note]: hidden\n==="],
+    [String.raw`\\files\team\_release C:\Users\me\.ssh C:\*.a D:\*.b \_a\_`],
+    [">5 errors today\n>_<\n>>> 1\n******\n# press #"],
+    ["- old line\n+ new line"],
+    ["src/*/a/*.js *.a,*.b count(*), sum(*) 2**3**4 handlers[0]() a/_b_"],
+    ["> a\n>\n> b\n>5\nc", "‹blockquote a\n\nb›>5\nc"],
+    ["- a\n```\n+ b\n```", "‹ul ‹li a››‹pre + b›"],
+    ["```first line\nb\n```", "‹pre first line\nb›"],
+    ["|a|\n|-|\n|b|c|", "‹table ‹thead ‹tr ‹th a››››|b|c|"],
     ["+"],
     ["#"],
   ]) {
@@ -94,7 +102,17 @@ test("Markdown has blocks, a link shows its host, and other text stays as it was
 
 test("only a visible mention names an account", () => {
   const names = ["everyone", "maya", "a*b*"];
-  for (const text of ["@maya", "@Maya", "＠MAYA", "**@maya**", "> @maya", "| a |\n|-|\n| @maya |", "`a` @maya"]) {
+  for (const text of [
+    "@maya",
+    "@Maya",
+    "＠MAYA",
+    "**@maya**",
+    "> @maya",
+    "| a |\n|-|\n| @maya |",
+    "`a` @maya",
+    '[a](http://a.example "@maya")',
+    "| a |\n|-|\n| b | @maya |",
+  ]) {
     expect(mentionedNames(text, names), text).toEqual(["maya"]);
   }
   expect(mentionedNames("@a\\*b\\* @Everyone", names)).toEqual(["everyone", "a*b*"]);
@@ -105,8 +123,6 @@ test("only a visible mention names an account", () => {
     "https://example.org/@maya/post",
     "example.org/a/@maya",
     "[@maya](http://a.example) [a](http://a.example/@maya) ![@maya](http://a.example)",
-    '[a](http://a.example "@maya")',
-    "| a |\n|-|\n| b | @maya |",
     "me@maya.example @mayas",
     `${"word ".repeat(4000)}@maya`,
   ]) {
@@ -114,18 +130,70 @@ test("only a visible mention names an account", () => {
   }
 });
 
-test("formatting drops nothing but its markers", () => {
-  const pieces = ["*", "**", "_", "~~", "`", " ", "1", "好", "，", "(", ")", ".", "http://b.example", "\n", "```"];
-  const unmarked = (text: string) => text.replace(/[*_~`\n ]/g, "").replace(/(?<=1)[.)]+/g, "");
+/** Returns a pattern for the source of these parts, without white space. Each element accounts for only its own marks. */
+function sourceOf(parts: Part[], tags: string[] = []): string {
+  const quotes = tags.includes("blockquote") ? ">*" : "";
+  const exact = (text = "") =>
+    text
+      .replace(/[^\w\s]/g, (mark) => (mark === "|" && tags.includes("table") ? "\\\\?\\|" : `\\${mark}`))
+      .replace(/\s+/g, (space) => (space.includes("\n") || tags.includes("code") ? quotes : ""));
+  const isLabel = (part?: Part) => typeof part === "object" && part.tag === "label";
+  const sources = parts.map((part, index) => {
+    if (typeof part === "string") return exact(part);
+    const [{ tag }, inner, value] = [part, sourceOf(part.parts, [...tags, part.tag]), exact(part.value)];
+    const fence = "(?:`{3,}|~{3,})";
+    const marked: Record<string, string> = {
+      em: `[*_]${inner}[*_]`,
+      strong: `\\*\\*${inner}\\*\\*`,
+      s: `~~${inner}~~`,
+      code: `\`+${quotes}${inner}${quotes}\`+`,
+      label: `!?\\[${inner}\\]`,
+      link: isLabel(parts[index - 2]) ? value + quotes : `(?:${value}|!?\\[${value}\\]\\(${value}${quotes}\\))`,
+      pre: `${fence}${value}${quotes}${inner}${quotes}${fence}?`,
+      blockquote: `>+${inner}>*`,
+      li: `${value ? `${value}[.)]` : "[-*]"}${inner}`,
+      hr: "-{3,}",
+      thead: `${inner}[-:|]+`,
+      tr: `\\|?${inner}`,
+      th: `${inner}\\|?`,
+      td: `${inner}\\|?`,
+    };
+    const source = /^h\d$/.test(tag) ? `#{${tag[1]}}${inner}` : (marked[tag] ?? inner);
+    return part.isBlock ? quotes + source + quotes : source;
+  });
+  return sources.join("");
+}
+
+test("text loses no character except the marks of formatting that was applied", () => {
+  const blocks = ["> ", "- ", "+ ", "1. ", "# ", "---\n", "```", "|a|\n|-|\n|"].map((start) => `\n${start}`);
+  const inline = [
+    "**",
+    "~~",
+    " *a",
+    " **a",
+    " ~~a",
+    "&amp;",
+    "http://b.example",
+    "[a](",
+    "[a](http://b.example",
+    ' "a")',
+    "[a]()",
+  ];
+  const pieces = [..."!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~ \t\n\n01a好，", ...blocks, ...inline];
+  const seen = new Set<string>();
   let seed = 1;
   const next = () => {
     seed = (seed * 48271) % 2147483647;
     return pieces[seed % pieces.length];
   };
-  for (let round = 0; round < 5000; round++) {
-    // The line that opens a code block is shown apart from the code.
+  for (let round = 0; round < (process.env.TIM_TEST_FULL ? 100_000 : 3000); round++) {
     const text = Array.from({ length: 12 }, next).join("");
-    if (/(```|~~~)[^`\n]/.test(text)) continue;
-    if (unmarked(flatten(parse(text))) !== unmarked(text)) throw new Error(JSON.stringify(text));
+    const parts = parse(text);
+    for (const [, tag] of show(parts).matchAll(/‹(\w+)/g)) seen.add(tag);
+    if (!new RegExp(`^${sourceOf(parts)}$`).test(text.replace(/\s/g, "")))
+      throw new Error(JSON.stringify([text, show(parts)]));
   }
+  expect([...seen]).toEqual(
+    expect.arrayContaining("em strong s code label link pre blockquote ul ol hr h1 td".split(" ")),
+  );
 });

@@ -14,7 +14,10 @@ import { expand, formatBounded } from "../shared/limits.js";
 /** @typedef {string | Markup} Part */
 
 /** Text without these needs no parser. */
-const MAY_HAVE_MARKUP = /[*_~`\\|]|:\/\/|\]\(|^ *(?:[#>+-]|\d+[.)])/m;
+const MAY_HAVE_MARKUP = /[*_~`|]|:\/\/|\]\(|^ *(?:[#>-]|\d+[.)])/m;
+
+/** The composer puts a backslash before these in a mentioned name. */
+const MARKERS = "*_~`[|";
 
 export const markup = late(() => import("./markup_view.js"));
 
@@ -34,12 +37,20 @@ export const flatten = (parts) =>
     })
     .join("");
 
+/** @param {string} name */
+const withoutEscapes = (name) => [...MARKERS].reduce((text, mark) => text.replaceAll(`\\${mark}`, mark), name);
+
 /** Matches `@name` in any case, with the longest name that fits, but not in `a@b` or `a.example/@b`. @param {string[]} names */
 function mentionPattern(names) {
   const escaped = names
     .filter(Boolean)
     .sort((one, other) => other.length - one.length)
-    .map((name) => name.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"));
+    .map((name) =>
+      name.replace(
+        /[!-/:-@[-`{-~]/g,
+        (mark) => `${MARKERS.includes(mark) ? "\\\\?" : ""}\\x${mark.charCodeAt(0).toString(16)}`,
+      ),
+    );
   return new RegExp(`([@＠](?<!\\w.|\\w\\.\\w{2,20}/[!-~]{0,100}.)(?:${escaped.join("|") || "(?!)"}))(?!\\w)`, "iu");
 }
 
@@ -54,7 +65,9 @@ export function format(text, isWhole, names) {
   /** @type {(part: Part) => Part | Part[]} */
   const mark = (part) => {
     if (typeof part === "string") {
-      return part.split(pattern).map((text, index) => (index % 2 ? { tag: "mention", parts: [text] } : text));
+      return part
+        .split(pattern)
+        .map((text, index) => (index % 2 ? { tag: "mention", parts: [withoutEscapes(text)] } : text));
     }
     return ["link", "label", "code", "pre"].includes(part.tag) ? part : { ...part, parts: part.parts.flatMap(mark) };
   };
@@ -65,7 +78,7 @@ export function format(text, isWhole, names) {
 /** Returns those of the names that the expanded text shows as mentions. @param {string} text @param {string[]} names */
 export function mentionedNames(text, names) {
   /** @param {string} name */
-  const fold = (name) => name.toLowerCase().toUpperCase();
+  const fold = (name) => name.replaceAll("\\", "").toLowerCase().toUpperCase();
   /** @type {(part: Part) => string | string[]} */
   const find = (part) => {
     if (typeof part === "string") return [];

@@ -42,7 +42,12 @@ export function toElement(part, children, isCut) {
   }
   // It isolates the label's direction, so that it cannot reorder the link.
   if (tag === "label") return element("bdi", {}, ...children);
-  if (tag === "li") return element("li", value ? { value: Number(value) } : {}, ...children);
+  if (tag === "li") {
+    const item = element("li", value ? { value: Number(value) } : {}, ...children);
+    // A number would lose its leading zeros.
+    if (value.startsWith("0")) item.style.listStyleType = `"${value}. "`;
+    return item;
+  }
   if (tag === "table") {
     const properties = { className: "table", tabIndex: 0, role: "group", ariaLabel: t`Table` };
     return element("div", properties, element("table", {}, ...children));

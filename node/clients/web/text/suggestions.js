@@ -10,7 +10,7 @@ import { candidates, mayMentionEveryone } from "./mentions.js";
 const SUGGESTIONS_MAX = 6;
 const TYPED = /(?<!\w)[@＠]([^\s@＠]{0,64})$/;
 /** In a name, these would be read as formatting. */
-const MARKERS = /[*~`[\\|]|(?<![a-z\d_])_(?!_)/gi;
+const MARKERS = /[*~`[|]|(?<![a-z\d_])_(?!_)/gi;
 
 /** @param {HTMLTextAreaElement} field @param {Chat} chat @param {Conversation} conversation */
 export function suggestions(field, chat, conversation) {

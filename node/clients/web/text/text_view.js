@@ -77,6 +77,8 @@ export function textView(item, resized) {
    * @param {"fixed" | "growing" | "plain"} mode `plain` shows only the start of the text, as it is.
    */
   function update(text, names, mode) {
+    // A writer without text yet sends spaces.
+    if (mode !== "fixed") text = text.trimStart();
     current = [text, names, mode];
     const [now, isPlain] = [performance.now(), mode === "plain"];
     clearTimeout(timer);
