@@ -94,6 +94,19 @@ test("a room is made from contacts, and has Markdown, mentions and emoji", async
   expect(await alice.page.evaluate(() => navigator.clipboard.readText())).toBe('echo "<b>"');
   expect(await alice.accessibilityViolations()).toEqual([]);
 
+  await maya.send({ room }, "Hello Dana\nשלום?");
+  const [letter, questionMark] = await message(alice, "Dana")
+    .locator(".text")
+    .evaluate(({ firstChild }) =>
+      [14, 15].map((offset) => {
+        const range = new Range();
+        range.setStart(firstChild as Text, offset);
+        range.setEnd(firstChild as Text, offset + 1);
+        return range.getBoundingClientRect().left;
+      }),
+    );
+  expect(questionMark).toBeLessThan(letter);
+
   // The button would copy only a part of a collapsed block.
   await maya.send({ room }, `\`\`\`\n${"line\n".repeat(120)}\`\`\``);
   await expect(message(alice, "line").locator(".code")).toBeVisible();
