@@ -14,10 +14,13 @@ export type MediaSignal =
 export interface Sending {
   audio: boolean;
   video: boolean;
+  /** Set while the pictures show a screen instead of a camera. */
+  screen?: boolean;
 }
 
 export interface MediaHost {
   servers(): Promise<Omit<IceServers, "serverTime">>;
+  sending(): Sending;
   send(signal: MediaSignal): void;
   linkChanged(isUp: boolean): void;
   peerChanged(sending: Sending): void;
@@ -137,8 +140,8 @@ export class CallMedia {
     this.#channel.onopen = () => this.tracksChanged();
     this.#channel.onmessage = ({ data }) => {
       try {
-        const { audio, video } = JSON.parse(data);
-        this.#host.peerChanged({ audio: audio === true, video: video === true });
+        const { audio, video, screen } = JSON.parse(data);
+        this.#host.peerChanged({ audio: audio === true, video: video === true, ...(screen === true && { screen }) });
       } catch {}
     };
     // This is how a hang-up arrives while the server is unreachable, or from a closed tab.
@@ -190,7 +193,6 @@ export class CallMedia {
     for (const { sender, receiver } of this.connection?.getTransceivers() ?? []) {
       await sender.replaceTrack(find(receiver.track.kind) ?? null);
     }
-    const sending = { audio: Boolean(find("audio")?.enabled), video: Boolean(find("video")?.enabled) };
-    if (this.#channel?.readyState === "open") this.#channel.send(JSON.stringify(sending));
+    if (this.#channel?.readyState === "open") this.#channel.send(JSON.stringify(this.#host.sending()));
   }
 }

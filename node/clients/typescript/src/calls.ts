@@ -1,6 +1,7 @@
 // `@timcluster/client/calls`: one-to-one voice and video calls. Joins the state machine, the client and WebRTC.
 
 import { toAccount } from "./address.ts";
+import { CallCapture, type CallDevices } from "./call_capture.ts";
 import { type CallKeys, decrypt, deriveKey, encrypt, generateKeys } from "./call_cipher.ts";
 import { CallMedia, callFailure, type MediaHost, type MediaSignal, type Sending } from "./call_media.ts";
 import { MEDIA_SIGNALS_MAX, type Signal, toContent, toSignal } from "./call_signals.ts";
@@ -11,11 +12,13 @@ import { type Edit, type Message, newMessageId } from "./model.ts";
 import { clock } from "./platform.ts";
 
 export { type CallRecord, callRecord, formatDuration, type Outcome } from "./call_signals.ts";
-export type { EndReason, Phase, Sending };
+export type { CallDevices, EndReason, Phase, Sending };
 
 export interface CallOptions {
   /** Sends all media through the TURN server, so that the other account does not learn this device's IP address. */
   relayOnly?: boolean;
+  /** The first choice of devices. `setDevice` changes it. */
+  devices?: CallDevices;
 }
 
 /** A snapshot. Each change makes a new one. */
@@ -38,6 +41,8 @@ export interface Call {
   remoteVideo?: MediaStream;
   sending: Sending;
   receiving: Sending;
+  /** Set while the microphone has gone and no other could be opened. Unmuting or connecting one tries again. */
+  microphoneLost?: boolean;
 }
 
 export interface CallEvents {
@@ -52,7 +57,7 @@ export interface CallEvents {
 /** What a call holds beside its state. */
 interface Resources {
   keys?: CallKeys;
-  localStream?: MediaStream;
+  capture?: CallCapture;
   media?: CallMedia;
   cipher?: Promise<CryptoKey>;
   /** The invitation, which the record replaces. */
@@ -69,6 +74,7 @@ interface Resources {
 export class Calls {
   #client: Client;
   #options: CallOptions;
+  #devices: CallDevices;
   #state = new CallState();
   #resources = new WeakMap<CallData, Resources>();
   #current?: Call;
@@ -82,6 +88,7 @@ export class Calls {
   constructor(client: Client, options: CallOptions = {}) {
     this.#client = client;
     this.#options = options;
+    this.#devices = { ...options.devices };
     this.#unsubscribe = [
       client.on("message", (message) => this.receive(message)),
       client.on("edited", (edit) => this.receive(edit)),
@@ -132,24 +139,30 @@ export class Calls {
   }
 
   setMuted(isMuted: boolean): void {
-    const call = this.#state.active;
-    if (!call) return;
-    for (const track of this.#of(call).localStream?.getAudioTracks() ?? []) track.enabled = !isMuted;
-    this.#tracksChanged(call);
+    this.#capture?.setMuted(isMuted);
   }
 
-  /** Turning it off releases the camera. */
+  /** Turning it off releases the camera. Turning it on ends the sharing of a screen. */
   async setCamera(isOn: boolean): Promise<void> {
-    const call = this.#state.active;
-    const stream = call && this.#of(call).localStream;
-    if (!call || !stream) return;
-    const added = isOn ? (await navigator.mediaDevices.getUserMedia({ video: true })).getTracks() : [];
-    for (const track of stream.getVideoTracks()) {
-      track.stop();
-      stream.removeTrack(track);
+    await this.#capture?.setCamera(isOn);
+  }
+
+  /** Lets the user pick a screen or window, which takes the camera's place until it ends. Call it from a click. */
+  async setScreen(isOn: boolean): Promise<void> {
+    if (isOn && !globalThis.navigator?.mediaDevices?.getDisplayMedia) {
+      throw new TimError("unsupported", "this browser cannot share a screen; use one on a computer");
     }
-    for (const track of added) call.phase === "ended" ? track.stop() : stream.addTrack(track);
-    this.#tracksChanged(call);
+    await this.#capture?.setScreen(isOn);
+  }
+
+  /** Chooses a device, or without an ID the default one, for this call and later ones. A failure keeps the earlier choice. */
+  async setDevice(device: keyof CallDevices, deviceId?: string): Promise<void> {
+    const earlier = this.#devices[device];
+    this.#devices[device] = deviceId;
+    await this.#capture?.reopen(device).catch((error) => {
+      if (this.#devices[device] === deviceId) this.#devices[device] = earlier;
+      throw error;
+    });
   }
 
   /** Hangs up, unless the call only rings here, and stops listening. Closing the client does this too. */
@@ -189,10 +202,15 @@ export class Calls {
     }
     if (this.#isClosed || !isWanted()) return undefined;
     const keys = await generateKeys();
-    const localStream = await navigator.mediaDevices.getUserMedia({ audio: true, video });
-    if (!this.#isClosed && isWanted()) return { keys, localStream };
-    for (const track of localStream.getTracks()) track.stop();
+    const capture = await CallCapture.open(this.#devices, video);
+    capture.onChange = () => this.#tracksChanged();
+    if (!this.#isClosed && isWanted()) return { keys, capture };
+    capture.close();
     return undefined;
+  }
+
+  get #capture(): CallCapture | undefined {
+    return this.#state.active && this.#of(this.#state.active).capture;
   }
 
   #of(call: CallData): Resources {
@@ -210,9 +228,9 @@ export class Calls {
     if (!call) return;
     const resources = Object.assign(this.#of(call), prepared);
     if (before?.endReason === "crossed" && before !== call) {
-      const { keys, localStream } = this.#of(before);
-      Object.assign(resources, { keys, localStream });
-      this.#of(before).localStream = undefined;
+      const { keys, capture } = this.#of(before);
+      Object.assign(resources, { keys, capture });
+      this.#of(before).capture = undefined;
     }
     if (before?.phase === "ended") this.#release(before, input.kind === "signal");
     if (call.phase === "connecting") resources.media ??= this.#connect(call, resources);
@@ -234,9 +252,9 @@ export class Calls {
   }
 
   #connect(call: CallData, resources: Resources): CallMedia | undefined {
-    const { keys, localStream } = resources;
+    const { keys, capture } = resources;
     const { id, peer, peerKey } = call;
-    if (!keys || !localStream || !peerKey) return undefined;
+    if (!keys || !capture || !peerKey) return undefined;
     const cipher = deriveKey(keys.privateKey, peerKey, id);
     resources.cipher = cipher;
     cipher.catch((error) => this.#fail(call, error));
@@ -248,6 +266,7 @@ export class Calls {
     };
     const host: MediaHost = {
       servers: () => this.#servers(),
+      sending: () => capture.sending,
       // Candidates that are found while a message is in flight share the next one.
       send: (signal) => resources.unsent.push(signal) === 1 && this.#enqueue(call, flush),
       linkChanged: (isUp) => this.#apply({ kind: isUp ? "linkUp" : "linkDown" }),
@@ -259,7 +278,7 @@ export class Calls {
         this.#apply({ kind: "signal", peer, signal: { type: "end", id, reason: "hungUp", key: peerKey } }),
       failed: (error) => this.#fail(call, error),
     };
-    return new CallMedia(host, call.outgoing, localStream);
+    return new CallMedia(host, call.outgoing, capture.stream);
   }
 
   async #servers(): ReturnType<MediaHost["servers"]> {
@@ -304,26 +323,27 @@ export class Calls {
       resources.error ??= callFailure(resources.media?.diagnose() ?? (isByPeer ? "peerFailed" : "noResponse"));
     }
     resources.media?.close();
-    for (const track of resources.localStream?.getTracks() ?? []) track.stop();
-    Object.assign(resources, { keys: undefined, cipher: undefined, localStream: undefined, media: undefined });
+    resources.capture?.close();
+    Object.assign(resources, { keys: undefined, cipher: undefined, capture: undefined, media: undefined });
   }
 
-  #tracksChanged(call: CallData): void {
+  #tracksChanged(): void {
+    const call = this.#state.active;
+    if (!call) return;
     this.#of(call).media?.tracksChanged();
-    if (call === this.#state.active) this.#publish(call);
+    this.#publish(call);
   }
 
   #publish(call: CallData): void {
     const { id, peer, video, outgoing, phase, endReason } = call;
-    const { localStream, media, connectedAt, error, receiving = { audio: true, video } } = this.#of(call);
-    const isOn = (tracks: MediaStreamTrack[] = []) => tracks.some(({ enabled }) => enabled);
-    const sending = { audio: isOn(localStream?.getAudioTracks()), video: isOn(localStream?.getVideoTracks()) };
+    const { capture, media, connectedAt, error, receiving = { audio: true, video } } = this.#of(call);
     const streams = {
-      localStream,
+      localStream: capture?.stream,
       remoteAudio: media?.remoteAudio,
       remoteVideo: media?.remoteVideo,
-      sending,
+      sending: capture?.sending ?? { audio: false, video: false },
       receiving,
+      ...(capture?.hasMicrophone === false && { microphoneLost: true }),
     };
     this.#current = { id, peer, video, outgoing, phase, connectedAt, endReason, error, ...streams };
     this.#emit("change", this.#current);

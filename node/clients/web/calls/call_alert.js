@@ -1,10 +1,26 @@
-// Draws the user's attention to an incoming call.
+// The ringing of a call, on both of its sides.
 
 import { t } from "../shared/i18n.js";
 
-const TONE_HZ = 440;
-const PERIOD_SECONDS = 3;
-const RINGS_MAX = 20;
+const RING_SECONDS = 60;
+
+/** Plays a tone for one second of each period. Returns a function that stops it. @type {(frequency: number, periodSeconds: number, gain: number) => () => void} */
+function ring(frequency, periodSeconds, gain) {
+  // A browser plays no sound before the user has touched the page.
+  if (!navigator.userActivation?.hasBeenActive) return () => {};
+  const audio = new AudioContext();
+  const [tone, volume] = [new OscillatorNode(audio, { frequency }), new GainNode(audio, { gain: 0 })];
+  for (let start = 0; start < RING_SECONDS; start += periodSeconds) {
+    volume.gain.setTargetAtTime(gain, start, 0.02);
+    volume.gain.setTargetAtTime(0, start + 1, 0.02);
+  }
+  tone.connect(volume).connect(audio.destination);
+  tone.start();
+  return () => void audio.close();
+}
+
+/** The quieter tone that the caller hears. */
+export const ringBack = () => ring(425, 4, 0.06);
 
 /** Rings, and notifies if the tab is hidden. Returns a function that stops both. */
 export function alertUser() {
@@ -17,19 +33,9 @@ export function alertUser() {
       notification.onclick = () => window.focus();
     } catch {}
   }
-  // A browser plays no sound before the user has touched the page.
-  const audio = navigator.userActivation?.hasBeenActive ? new AudioContext() : undefined;
-  if (audio) {
-    const [tone, volume] = [new OscillatorNode(audio, { frequency: TONE_HZ }), new GainNode(audio, { gain: 0 })];
-    for (let ring = 0; ring < RINGS_MAX; ring++) {
-      volume.gain.setTargetAtTime(0.15, ring * PERIOD_SECONDS, 0.02);
-      volume.gain.setTargetAtTime(0, ring * PERIOD_SECONDS + 1, 0.02);
-    }
-    tone.connect(volume).connect(audio.destination);
-    tone.start();
-  }
+  const silence = ring(440, 3, 0.15);
   return () => {
     notification?.close();
-    audio?.close();
+    silence();
   };
 }

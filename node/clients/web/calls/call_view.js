@@ -1,17 +1,23 @@
 // A call: the dialog of an incoming one, and the panel above the chats while it lasts.
 
-import { alertUser } from "./call_alert.js";
+import { alertUser, ringBack } from "./call_alert.js";
+import { applySpeaker, showDevices } from "./call_devices.js";
 import { callName, drawing, OUTCOMES, PHONE } from "./call_button.js";
 import { button, byId, drawAvatar, element, keepFocus, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
+import { callDevices } from "../shared/storage.js";
 import { Calls, formatDuration } from "@timcluster/client/calls";
 import { TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Call } from "@timcluster/client/calls" */
 
-const MUTED = "M9 9v3a3 3 0 0 0 5 2m1-4V6a3 3 0 0 0-5.7-1.3M5 12a7 7 0 0 0 12 5m2-5v1m-7 6v3M4 4l16 16";
+const MICROPHONE = "M9 6a3 3 0 0 1 6 0v6a3 3 0 0 1-6 0zM5 12a7 7 0 0 0 14 0m-7 7v3";
+const SCREEN = "M3 4h18v13H3zm5 17h8m-4-7V8m-3 2 3-3 3 3";
+const SLIDERS = "M4 7h16M4 17h16M9 4v6m6 4v6";
+const EXPAND = "M4 9V4h5m6 0h5v5m0 6v5h-5m-6 0H4v-5";
+const CROSSED_OUT = "M3 3l18 18";
 const CAMERA = "M3 7h12v10H3zm12 4 6-3v8l-6-3";
 
 /** By a `TimError`'s reason, or a device error's name. */
@@ -64,7 +70,7 @@ export async function callsOf(chat) {
 
 /** @param {Chat} chat */
 function callView(chat) {
-  const calls = new Calls(chat.client);
+  const calls = new Calls(chat.client, { devices: callDevices.get() });
   /** @type {{key: string, draw: (call: Call) => void, close: () => void} | undefined} */
   let shown;
   const draw = () => calls.current && shown?.draw(calls.current);
@@ -143,29 +149,88 @@ function play(player, stream) {
   if (player.srcObject !== (stream ?? null)) player.srcObject = stream ?? null;
 }
 
+/** @param {string} shape @param {string} label @param {() => unknown} action */
+const control = (shape, label, action) =>
+  button(drawing(shape), action, { className: "icon", ariaLabel: label, title: label });
+
+/** @param {HTMLElement} node @param {string} shape @param {boolean} isOn */
+function drawDevice(node, shape, isOn) {
+  node.classList.toggle("off", !isOn);
+  node.querySelector("path")?.setAttribute("d", isOn ? shape : shape + CROSSED_OUT);
+}
+
+/** @param {Calls} calls @param {HTMLAudioElement} sound */
+function controlsView(calls, sound) {
+  let [isHeard, isSeen, isSharing] = [false, false, false];
+  /** @type {HTMLDialogElement | undefined} */
+  let sheet;
+  const mute = control(MICROPHONE, t`Mute microphone`, () => calls.setMuted(isHeard));
+  const camera = control(CAMERA, t`Camera`, () => calls.setCamera(!isSeen).catch(report));
+  // Cancelling the browser's picker gives the same error as a system that forbids sharing.
+  const notShared = () => toast(t`The screen is not shared. The browser or the system may need your permission.`);
+  const screen = control(SCREEN, t`Share screen`, () =>
+    calls.setScreen(!isSharing).catch(isSharing ? report : notShared),
+  );
+  const devices = control(SLIDERS, t`Call devices`, () => {
+    sheet = showDevices(calls, sound, explain);
+  });
+  const hangUp = control(PHONE, t`Hang up`, () => calls.hangUp());
+  hangUp.className = "icon primary hang-up";
+  screen.hidden = !navigator.mediaDevices?.getDisplayMedia;
+  return {
+    node: element("div", { className: "switches" }, mute, camera, screen, devices, hangUp),
+    /** @param {Call} call */
+    draw({ sending }) {
+      [isHeard, isSeen, isSharing] = [sending.audio, sending.video && !sending.screen, Boolean(sending.screen)];
+      drawDevice(mute, MICROPHONE, isHeard);
+      drawDevice(camera, CAMERA, isSeen);
+      mute.ariaPressed = String(!isHeard);
+      camera.ariaPressed = String(isSeen);
+      screen.ariaPressed = String(isSharing);
+      screen.classList.toggle("primary", isSharing);
+    },
+    close: () => sheet?.close(),
+  };
+}
+
+/** @param {Call} call */
+function statusOf({ phase, sending, receiving }) {
+  if (phase === "ended") return t`The call failed.`;
+  const notes = [
+    PHASES[phase] ?? (!receiving.audio && t`Their microphone is off`),
+    sending.screen && t`You are sharing your screen`,
+  ];
+  return notes.filter(Boolean).join(" · ");
+}
+
 /** @param {Chat} chat @param {Calls} calls @param {Call} first */
 function panelView(chat, calls, first) {
   let call = first;
   /** @param {string} className */
-  const picture = (className) => element("video", { className, autoplay: true, muted: true, playsInline: true });
+  const picture = (className) =>
+    element("video", { className, autoplay: true, muted: true, playsInline: true, ariaHidden: "true" });
   const [remote, local, sound] = [picture("remote"), picture("local"), element("audio", { autoplay: true })];
   const [avatar, name] = [element("span"), element("h2", { dir: "auto" })];
   const [state, duration] = [element("span", { role: "status" }), element("span", { role: "timer" })];
   const error = element("p", { className: "error", role: "alert" });
-  /** @param {string} shape @param {string} label @param {() => unknown} action */
-  const control = (shape, label, action) =>
-    button(drawing(shape), action, { className: "icon", ariaLabel: label, title: label });
-  const mute = control(MUTED, t`Mute microphone`, () => calls.setMuted(call.sending.audio));
-  const camera = control(CAMERA, t`Camera`, () => calls.setCamera(!call.sending.video).catch(report));
-  const hangUp = control(PHONE, t`Hang up`, () => calls.hangUp());
-  hangUp.className = "icon primary hang-up";
+  const controls = controlsView(calls, sound);
+  const enlarge = control(EXPAND, t`Full screen`, () => remote.requestFullscreen().catch(report));
   const dismiss = button(t`Close`, () => keepFocus(close));
   const titles = element("div", { className: "titles" }, name, element("p", {}, duration, " ", state));
-  const bar = element("div", { className: "bar" }, avatar, titles, mute, camera, hangUp, dismiss);
-  const stage = element("div", { className: "stage", ariaHidden: "true" }, remote, local);
+  const bar = element("div", { className: "bar" }, avatar, titles, controls.node, dismiss);
+  const stage = element("div", { className: "stage" }, remote, local, enlarge);
   const node = element("section", { id: "call", ariaLabel: t`Call` }, stage, bar, error, sound);
   const timer = setInterval(() => draw(call), 1000);
+  let silence = first.phase === "calling" ? ringBack() : undefined;
+  const findSpeaker = () => applySpeaker(sound);
+  navigator.mediaDevices?.addEventListener("devicechange", findSpeaker);
+  findSpeaker();
   byId("view").before(node);
+  // The voice recorder gives way until the panel closes, and then learns whether the user is still logged in.
+  const closed = new Promise((resolve) =>
+    node.addEventListener("close", () => resolve(chat.client.state !== "closed")),
+  );
+  dispatchEvent(new CustomEvent("tim-call", { detail: closed }));
 
   /** @param {Call} latest */
   function draw(latest) {
@@ -177,17 +242,18 @@ function panelView(chat, calls, first) {
     setText(name, subject.name);
     const seconds = Math.max(0, Math.floor((Date.now() - (connectedAt ?? 0)) / 1000));
     setText(duration, connectedAt && !isEnded ? formatDuration(seconds) : "");
-    setText(
-      state,
-      isEnded ? t`The call failed.` : (PHASES[phase] ?? (receiving.audio ? "" : t`Their microphone is off`)),
-    );
-    setText(error, isEnded ? explain(call.error) : "");
-    mute.ariaPressed = String(!sending.audio);
-    camera.ariaPressed = String(sending.video);
-    for (const each of [mute, camera, hangUp]) each.hidden = isEnded;
+    setText(state, statusOf(call));
+    const warning = call.microphoneLost ? t`You cannot be heard, because the microphone is gone. Connect one.` : "";
+    setText(error, isEnded ? explain(call.error) : warning);
+    if (phase !== "calling") silence = void silence?.();
+    controls.draw(call);
+    controls.node.hidden = isEnded;
     dismiss.hidden = !isEnded;
     remote.hidden = !(connectedAt && receiving.video) || isEnded;
-    local.hidden = !sending.video;
+    // A picture of this screen would repeat itself without end.
+    local.hidden = !sending.video || Boolean(sending.screen);
+    enlarge.hidden = remote.hidden || !document.fullscreenEnabled;
+    if (remote.hidden && document.fullscreenElement === remote) document.exitFullscreen().catch(() => {});
     stage.hidden = remote.hidden && local.hidden;
     play(sound, connectedAt ? call.remoteAudio : undefined);
     play(remote, remote.hidden ? undefined : call.remoteVideo);
@@ -195,6 +261,10 @@ function panelView(chat, calls, first) {
   }
   function close() {
     clearInterval(timer);
+    silence = void silence?.();
+    navigator.mediaDevices?.removeEventListener("devicechange", findSpeaker);
+    controls.close();
+    node.dispatchEvent(new Event("close"));
     node.remove();
   }
   return { draw, close };

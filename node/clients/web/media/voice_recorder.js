@@ -75,15 +75,30 @@ async function record(recorder, release, send) {
   });
 
   const form = { title: t`Voice message`, label: t`Send`, content: [timer, state], fields: [] };
-  const closed = showForm(form, async () => {
+  async function submit() {
     recorder.stop();
     const millis = await stopped;
     const file = new File(chunks, `${t`Voice message`}.${type.replace("audio/", "").replace("mp4", "m4a")}`, { type });
     if (file.size === 0) throw new Error(t`Nothing was recorded. Cancel and try again.`);
     if (timer.isConnected) send(file, { voiceMillis: Math.max(1, millis) });
-  });
+  }
+  /** @type {Promise<boolean> | undefined} */
+  let callEnd;
+  /** A call needs the microphone and the screen. The dialog returns after it. @param {Event} event */
+  function giveWay(event) {
+    callEnd = /** @type {CustomEvent} */ (event).detail;
+    recorder.stop();
+    if (timer.isConnected) timer.closest("dialog")?.close();
+  }
+  addEventListener("tim-call", giveWay);
+  let closed = showForm(form, submit);
   tick();
   find(timer.parentElement ?? timer, ".primary", HTMLElement).focus();
-  await closed;
+  while (!(await closed) && (await callEnd)) {
+    callEnd = undefined;
+    setText(state, t`A call has stopped the recording. Send it to the chat in which you began it, or cancel.`);
+    closed = showForm(form, submit);
+  }
+  removeEventListener("tim-call", giveWay);
   recorder.stop();
 }

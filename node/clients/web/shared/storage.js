@@ -54,6 +54,8 @@ export const pushAccount = slot("localStorage", "tim.push");
 export const notifiedAccount = slot("localStorage", "tim.notify");
 /** @type {Slot<boolean>} */
 export const playsSound = slot("localStorage", "tim.sound");
+/** @type {Slot<{microphone?: string, camera?: string, speaker?: string}>} */
+export const callDevices = slot("localStorage", "tim.callDevices");
 
 /** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
 export const demoKeys = {

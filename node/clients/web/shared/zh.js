@@ -181,6 +181,19 @@ export default {
   "The other device did not respond. It may have lost its connection.": "对方设备没有响应，可能已断开连接。",
   "The other device is unreachable, even through the TURN server. Try another network.":
     "即使通过 TURN 服务器也无法连接对方设备，请换一个网络再试。",
+  Microphone: "麦克风",
+  Speaker: "扬声器",
+  "System default": "系统默认",
+  "Call devices": "通话设备",
+  "Share screen": "共享屏幕",
+  "Full screen": "全屏",
+  "You are sharing your screen": "你正在共享屏幕",
+  "The screen is not shared. The browser or the system may need your permission.":
+    "屏幕未共享。浏览器或系统可能需要你的授权。",
+  "You cannot be heard, because the microphone is gone. Connect one.":
+    "麦克风已断开，对方听不到你的声音。请连接麦克风。",
+  "A call has stopped the recording. Send it to the chat in which you began it, or cancel.":
+    "录音因通话而停止。可以发送到开始录音时的聊天，或取消。",
   "Their microphone is off": "对方已静音",
   "There is no direct path to the other device. Ask an administrator to set up a TURN server.":
     "无法直接连接对方设备，请联系管理员配置 TURN 服务器。",
