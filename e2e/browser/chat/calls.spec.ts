@@ -4,17 +4,22 @@ import { writeFileSync } from "node:fs";
 import { startCoturn } from "../support/coturn.ts";
 import { expect, type Open, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { addressOf, choose, LOGIN, logIn, openDetails, pick, press, register, requestFriend } from "./steps.ts";
+import { addressOf, choose, LOGIN, logIn, openDetails, pick, press, register, reload, requestFriend } from "./steps.ts";
 
 /** With these permissions, Chromium announces no names through multicast DNS. */
 const openDevice = (open: Open) =>
   open(LOGIN, { permissions: ["microphone", "camera"], initScript: recordConnections });
 
-type Recorded = { connections: RTCPeerConnection[]; tracks: MediaStreamTrack[] };
+type Recorded = {
+  connections: RTCPeerConnection[];
+  tracks: MediaStreamTrack[];
+  tones: BaseAudioContext[];
+  isUnplugged?: boolean;
+};
 
 /** Runs in the page. */
 function recordConnections(): void {
-  const recorded: Recorded = { connections: [], tracks: [] };
+  const recorded: Recorded = { connections: [], tracks: [], tones: [] };
   Object.assign(window, recorded);
   window.RTCPeerConnection = class extends RTCPeerConnection {
     constructor(configuration?: RTCConfiguration) {
@@ -22,8 +27,12 @@ function recordConnections(): void {
       recorded.connections.push(this);
     }
   };
+  OscillatorNode.prototype.start = function () {
+    recorded.tones.push(this.context);
+  };
   const { getUserMedia } = MediaDevices.prototype;
   MediaDevices.prototype.getUserMedia = async function (constraints) {
+    if ((window as unknown as Recorded).isUnplugged) throw new DOMException("", "NotFoundError");
     const stream = await getUserMedia.call(this, constraints);
     recorded.tracks.push(...stream.getTracks());
     return stream;
@@ -90,8 +99,64 @@ async function recordSignals(tab: Tab): Promise<string[]> {
 
 const hasRecord = (tab: Tab, text: string | RegExp) => expect(tab.at(".messages .text").last()).toHaveText(text);
 
+const playsTone = (tab: Tab) =>
+  tab.page.evaluate(() => (window as unknown as Recorded).tones.some(({ state }) => state !== "closed"));
+
+/** Returns the name of the device that the call sends from, or `screen`. */
+const source = (tab: Tab, kind: string) =>
+  tab.page.evaluate((kind) => {
+    const senders = (window as unknown as Recorded).connections.at(-1)?.getSenders();
+    const track = senders?.find(({ track }) => track?.kind === kind && track.readyState === "live")?.track;
+    return track?.getSettings().displaySurface ? "screen" : track?.label;
+  }, kind);
+
+/** Ends a sent track as the browser does when its source disappears. */
+const endTrack = (tab: Tab, kind: string, isUnplugged = false) =>
+  tab.page.evaluate(
+    ({ kind, isUnplugged }) => {
+      const { connections } = Object.assign(window as unknown as Recorded, { isUnplugged });
+      const track = connections
+        .at(-1)
+        ?.getSenders()
+        .find(({ track }) => track?.kind === kind)?.track;
+      track?.stop();
+      track?.dispatchEvent(new Event("ended"));
+    },
+    { kind, isUnplugged },
+  );
+
+async function changesDevices(alice: Tab, bob: Tab): Promise<void> {
+  await expect(alice.at("#call .off")).toHaveCount(0);
+  await press(alice, "Call devices");
+  await alice.page.getByRole("combobox", { name: "Microphone" }).selectOption("Fake Audio Input 2");
+  await expect.poll(() => source(alice, "audio")).toBe("Fake Audio Input 2");
+  const [speaker] = await alice.page.getByRole("combobox", { name: "Speaker" }).selectOption({ index: 1 });
+  await expect(alice.at("#call audio")).toHaveJSProperty("sinkId", speaker);
+  await alice.review("devices");
+  await pick(alice, "Close");
+
+  await endTrack(alice, "audio", true);
+  await alice.shows("#call .error", "You cannot be heard");
+  await expect(alice.at("#call .off")).toHaveAccessibleName("Mute microphone");
+  await bob.shows("#call", "Their microphone is off");
+  await alice.page.evaluate(() => {
+    Object.assign(window, { isUnplugged: false });
+    navigator.mediaDevices.dispatchEvent(new Event("devicechange"));
+  });
+  await expect(bob.at("#call")).not.toContainText("Their microphone is off");
+
+  const camera = await source(alice, "video");
+  await press(alice, "Share screen");
+  await expect.poll(() => source(alice, "video")).toBe("screen");
+  await decodes(bob);
+  await alice.page.setViewportSize({ width: 390, height: 700 });
+  await alice.saveScreenshot("sharing");
+  await endTrack(alice, "video");
+  await expect.poll(() => source(alice, "video")).toBe(camera);
+}
+
 test.describe("without a TURN server", () => {
-  test.use({ clusterOptions: { config: "[sessions]\nper_account_max = 4\n" } });
+  test.use({ clusterOptions: { attachments: true, config: "[sessions]\nper_account_max = 4\n" } });
 
   test("a direct call rings on all devices, decodes media and survives its node", async ({ open, cluster }) => {
     const [[alice, bob], tablet] = await Promise.all([friends(open), openDevice(open)]);
@@ -105,10 +170,16 @@ test.describe("without a TURN server", () => {
     for (const tab of [alice, bob]) await hasRecord(tab, "Voice call · Declined");
     await expect(bob.at("#incoming-call")).toHaveCount(0);
 
+    await press(bob, "Record a voice message");
+    await bob.shows("dialog", "Recording…");
     await call(alice, "Video call");
     for (const tab of [bob, tablet]) await tab.shows("#incoming-call", "Video call");
     await bob.review("ringing");
-    expect([await usage(alice), await usage(bob)]).toEqual([[0, "audio", "video"], [0]]);
+    expect([await usage(alice), await usage(bob)]).toEqual([
+      [0, "audio", "video"],
+      [0, "audio"],
+    ]);
+    expect([await usage(tablet), await playsTone(alice)]).toEqual([[0], true]);
     await pick(bob, "Answer");
     await expect(tablet.at("#incoming-call")).toHaveCount(0);
     await decodes(alice, bob);
@@ -118,6 +189,8 @@ test.describe("without a TURN server", () => {
     await bob.review("video");
     expect(frames.filter((frame) => frame.includes('\\"media\\"')).length).toBeGreaterThan(1);
     expect(frames.filter((frame) => /candidate:|a=ice/.test(frame))).toEqual([]);
+    expect([await usage(bob), await playsTone(alice)]).toEqual([[1, "audio", "video"], false]);
+    await changesDevices(alice, bob);
 
     await cluster.kill();
     await alice.shows("#connection", "Reconnecting");
@@ -128,6 +201,7 @@ test.describe("without a TURN server", () => {
     await bob.hides("#call .remote");
     await press(bob, "Hang up");
     await expect(alice.at("#call")).toHaveCount(0);
+    await bob.shows("dialog", "A call has stopped the recording");
     await cluster.start();
     for (const tab of [alice, bob]) await hasRecord(tab, /^Video call · \d+:\d\d$/);
     await tablet.shows("#conversations", /Video call · \d+:\d\d/);
@@ -163,6 +237,8 @@ relayed("an encrypted call is relayed by coturn, and a wrong secret is named", a
   const frames = await recordSignals(alice);
 
   await call(alice, "Voice call");
+  await bob.shows("#incoming-call", "alice");
+  await reload(bob);
   await pick(bob, "Answer");
   for (const tab of [alice, bob]) {
     await expect(tab.at("#call")).toHaveAttribute("data-phase", "connected");
@@ -170,7 +246,7 @@ relayed("an encrypted call is relayed by coturn, and a wrong secret is named", a
   }
   await decodes(alice, bob);
   expect([(await received(alice)).path, (await received(bob)).path]).toEqual(["relay", "relay"]);
-  await press(alice, "Hang up");
+  await reload(alice);
   for (const tab of [alice, bob]) await hasRecord(tab, /^Voice call · \d+:\d\d$/);
   expect(frames.filter((frame) => frame.includes("timcluster.ring"))).not.toEqual([]);
   expect(frames.filter((frame) => frame.includes("timcluster.call"))).toEqual([]);

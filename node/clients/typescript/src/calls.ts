@@ -4,6 +4,7 @@ import { toAccount } from "./address.ts";
 import { CallCapture, type CallDevices } from "./call_capture.ts";
 import { type CallKeys, decrypt, deriveKey, encrypt, generateKeys } from "./call_cipher.ts";
 import { CallMedia, callFailure, type MediaHost, type MediaSignal, type Sending } from "./call_media.ts";
+import { CallRecovery, type CallStore } from "./call_recovery.ts";
 import { MEDIA_SIGNALS_MAX, type Signal, toContent, toSignal } from "./call_signals.ts";
 import { type CallData, CallState, type EndReason, type Input, type Phase, RING_MS } from "./call_state.ts";
 import type { Client } from "./client.ts";
@@ -12,13 +13,18 @@ import { type Edit, type Message, newMessageId } from "./model.ts";
 import { clock } from "./platform.ts";
 
 export { type CallRecord, callRecord, formatDuration, type Outcome } from "./call_signals.ts";
-export type { CallDevices, EndReason, Phase, Sending };
+export type { CallDevices, CallStore, EndReason, Phase, Sending };
+
+/** The precision of the duration that a caller records after it has vanished. */
+const SAVE_MS = 1000;
 
 export interface CallOptions {
   /** Sends all media through the TURN server, so that the other account does not learn this device's IP address. */
   relayOnly?: boolean;
   /** The first choice of devices. `setDevice` changes it. */
   devices?: CallDevices;
+  /** After a restart, an unanswered call then rings again, and an outgoing one gets its record. */
+  store?: CallStore;
 }
 
 /** A snapshot. Each change makes a new one. */
@@ -75,6 +81,7 @@ export class Calls {
   #client: Client;
   #options: CallOptions;
   #devices: CallDevices;
+  #recovery: CallRecovery;
   #state = new CallState();
   #resources = new WeakMap<CallData, Resources>();
   #current?: Call;
@@ -89,7 +96,15 @@ export class Calls {
     this.#client = client;
     this.#options = options;
     this.#devices = { ...options.devices };
+    this.#recovery = new CallRecovery(options.store);
+    const host = {
+      receive: (message: Message) => this.receive(message),
+      edited: (edit: Edit) => this.#emit("edited", edit),
+    };
+    const resume = () => void (client.state === "online" && this.#recovery.resume(client, host));
+    resume();
     this.#unsubscribe = [
+      client.on("state", resume),
       client.on("message", (message) => this.receive(message)),
       client.on("edited", (edit) => this.receive(edit)),
       client.on("state", ({ state }) => state === "closed" && this.close()),
@@ -168,9 +183,11 @@ export class Calls {
   /** Hangs up, unless the call only rings here, and stops listening. Closing the client does this too. */
   close(): void {
     const call = this.#state.active;
-    // The account's other devices keep ringing.
-    if (call?.phase === "ringing") call.deadline = -Infinity;
-    this.#apply({ kind: call?.phase === "ringing" ? "tick" : "hangUp" });
+    // The account's other devices keep ringing, and this one rings again after a restart.
+    const ringing = call?.phase === "ringing" ? call : undefined;
+    if (ringing) ringing.deadline = -Infinity;
+    this.#apply({ kind: ringing ? "tick" : "hangUp" });
+    if (ringing) this.#save(ringing);
     this.#isClosed = true;
     clearTimeout(this.#timer);
     for (const off of this.#unsubscribe) off();
@@ -192,6 +209,11 @@ export class Calls {
       );
     }
     this.#apply({ kind: "signal", peer, signal, own: from === me, age });
+    const call = this.#state.active;
+    if (signal.type === "invite" && call?.id === signal.id && call.peer === peer && call.phase === "ringing") {
+      this.#of(call).mid = message.mid;
+      this.#save(call);
+    }
   }
 
   /** Returns nothing unless `isWanted` holds both before and after the user has granted access. */
@@ -239,16 +261,33 @@ export class Calls {
       if (effect.kind === "send") {
         const { peer, signal } = effect;
         const owner = [call, before].find((each) => each?.id === signal.id && each.peer === peer);
+        if (owner?.phase === "ended" && signal.type === "record") this.#save(owner, signal);
         this.#enqueue(owner, () => this.#send(peer, signal, owner && this.#of(owner)));
       } else if (resources.cipher) {
         const text = resources.cipher.then((key) => decrypt(key, !call.outgoing, effect.number, effect.data));
         resources.media?.receive(text.then(JSON.parse));
       }
     }
+    if (before && !before.outgoing && before.phase !== "ringing") this.#recovery.forget(before.id);
+    const isSaved = this.#options.store && call.outgoing && call.phase !== "ended";
+    if (isSaved) this.#saveProgress(call);
     clearTimeout(this.#timer);
-    if (call.deadline < Infinity)
-      this.#timer = setTimeout(() => this.#apply({ kind: "tick" }), call.deadline - clock());
+    const wait = Math.min(call.deadline - clock(), isSaved ? SAVE_MS : Infinity);
+    if (wait < Infinity) this.#timer = setTimeout(() => this.#apply({ kind: "tick" }), wait);
     if (before ? before !== call || phase !== call.phase : call.phase !== "ended") this.#publish(call);
+  }
+
+  #save(call: CallData, record?: Signal): void {
+    const { mid } = this.#of(call);
+    if (mid !== undefined) this.#recovery.save({ id: call.id, peer: call.peer, mid, record });
+  }
+
+  /** Saves the record that hanging up now would write. */
+  #saveProgress(call: CallData): void {
+    const copy = Object.assign(new CallState(), { call: { ...call } });
+    for (const effect of copy.apply({ kind: "hangUp" }, clock())) {
+      if (effect.kind === "send" && effect.signal.type === "record") this.#save(call, effect.signal);
+    }
   }
 
   #connect(call: CallData, resources: Resources): CallMedia | undefined {
@@ -307,6 +346,7 @@ export class Calls {
     else if (resources?.mid !== undefined) {
       // The user may have deleted the message. The call goes on without a record.
       const edit = await client.edit(to, resources.mid, content).catch(() => undefined);
+      if (edit && signal.outcome !== "answered") this.#recovery.forget(signal.id);
       if (edit) this.#emit("edited", edit);
     }
   }

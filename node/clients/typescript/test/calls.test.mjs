@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { webcrypto } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { CallCapture } from "../dist/call_capture.js";
 import { decrypt, deriveKey, encrypt } from "../dist/call_cipher.js";
+import { CallRecovery } from "../dist/call_recovery.js";
 import { toContent, toSignal } from "../dist/call_signals.js";
 import { CallState } from "../dist/call_state.js";
 import { Calls } from "../dist/calls.js";
@@ -65,4 +67,46 @@ test("only an authentic invitation that is fresh by the server's clock rings", a
   assert.equal(await phaseAfter(1000, { ...invitation, conversation: { account: "secret" } }), undefined);
   assert.equal(await phaseAfter(1000, { ...invitation, encrypted: { retired: true } }), undefined);
   assert.equal(await phaseAfter(1000, { ...invitation, conversation: { account: "bob", room: "r" } }), undefined);
+});
+
+test("a lost microphone gives way to the default one, which stays muted and ends with the call", async () => {
+  const [opened, present] = [[], new Set(["headset", "default"])];
+  async function getUserMedia({ audio }) {
+    const id = audio.deviceId?.exact ?? "default";
+    if (!present.has(id)) throw new DOMException("", "OverconstrainedError");
+    const track = Object.assign(new EventTarget(), { id, kind: "audio", enabled: true, readyState: "live" });
+    track.stop = () => Object.assign(track, { readyState: "ended" });
+    opened.push(track);
+    const tracks = new Set([track]);
+    const all = () => [...tracks];
+    return { getTracks: all, getAudioTracks: all, addTrack: (it) => tracks.add(it), removeTrack: (it) => tracks.delete(it) };
+  }
+  const mediaDevices = { getUserMedia, enumerateDevices: async () => [] };
+  Object.defineProperty(globalThis, "navigator", { value: { mediaDevices } });
+  const capture = await CallCapture.open({ microphone: "headset" }, false);
+  capture.setMuted(true);
+  present.delete("headset");
+  opened[0].dispatchEvent(new Event("ended"));
+  await new Promise(setImmediate);
+  assert.deepEqual(capture.stream.getTracks().map(({ id, enabled }) => [id, enabled]), [["default", false]]);
+  const reopening = capture.reopen("microphone");
+  capture.close();
+  await reopening;
+  assert.deepEqual(opened.map(({ readyState }) => readyState), ["ended", "ended", "ended"]);
+});
+
+test("a restarted caller completes only the open record of its own call", async () => {
+  const record = { type: "record", id: "1", video: false, outcome: "completed", seconds: 65 };
+  for (const [stored, expected] of [
+    [{ outcome: "answered" }, ["Voice call (1:05)"]],
+    [{ seconds: 66 }, []],
+    [{ outcome: "answered", id: "2" }, []],
+  ]) {
+    const [texts, edits] = [[], []];
+    const store = { get: () => texts.at(-1), set: (text) => texts.push(text) };
+    new CallRecovery(store).save({ id: "1", peer: "bob", mid: 7, record });
+    const client = { fetchMessage: async () => toContent({ ...record, ...stored }), edit: async (_to, _mid, content) => content };
+    await new CallRecovery(store).resume(client, { edited: ({ text }) => edits.push(text) });
+    assert.deepEqual([edits, store.get()], [expected, undefined]);
+  }
 });

@@ -9,6 +9,7 @@ import { selected } from "../shared/navigation.js";
 import { calls } from "../on_demand.js";
 import { callRecord, formatDuration } from "@timcluster/client";
 import { about } from "../shared/server.js";
+import { savedCall } from "../shared/storage.js";
 import { isLocal } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -68,5 +69,6 @@ export function callButton(chat, signal) {
   chat.watchers.add(draw);
   addEventListener("hashchange", draw, { signal });
   signal.addEventListener("abort", () => chat.watchers.delete(draw));
+  if (savedCall(chat.me).get()) attempt(calls(chat));
   chat.changed();
 }

@@ -6,7 +6,7 @@ import { callName, drawing, OUTCOMES, PHONE } from "./call_button.js";
 import { button, byId, drawAvatar, element, keepFocus, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { callDevices } from "../shared/storage.js";
+import { callDevices, savedCall } from "../shared/storage.js";
 import { Calls, formatDuration } from "@timcluster/client/calls";
 import { TimError } from "@timcluster/client";
 
@@ -70,7 +70,7 @@ export async function callsOf(chat) {
 
 /** @param {Chat} chat */
 function callView(chat) {
-  const calls = new Calls(chat.client, { devices: callDevices.get() });
+  const calls = new Calls(chat.client, { devices: callDevices.get(), store: savedCall(chat.me) });
   /** @type {{key: string, draw: (call: Call) => void, close: () => void} | undefined} */
   let shown;
   const draw = () => calls.current && shown?.draw(calls.current);

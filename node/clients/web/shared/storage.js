@@ -56,6 +56,8 @@ export const notifiedAccount = slot("localStorage", "tim.notify");
 export const playsSound = slot("localStorage", "tim.sound");
 /** @type {Slot<{microphone?: string, camera?: string, speaker?: string}>} */
 export const callDevices = slot("localStorage", "tim.callDevices");
+/** The call that a reload would interrupt. @param {string} account @returns {Slot<string>} */
+export const savedCall = (account) => slot("localStorage", `tim.call.${account}`);
 
 /** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
 export const demoKeys = {
