@@ -162,6 +162,9 @@ test.describe("without a TURN server", () => {
     const [[alice, bob], tablet] = await Promise.all([friends(open), openDevice(open)]);
     await logIn(tablet, "bob");
     const frames = await recordSignals(alice);
+    await expect(bob.page.getByRole("button", { name: "Call", exact: true })).toBeVisible();
+    const startUp = bob.requests.filter((url) => !url.endsWith("/tim2"));
+    expect(startUp.length, startUp.join(" ")).toBeLessThanOrEqual(15);
     expect(bob.requests.filter((url) => url.includes("/call_view-"))).toEqual([]);
 
     await call(alice, "Voice call");

@@ -13,7 +13,7 @@ const STAGES: [(&str, usize); 3] = [
     ("/chat/parts/panels-", 238_322),
     ("/chat/parts/zh-", 270_653),
 ];
-/// Start-up takes at most 15 requests, of which two are for `/chat/about`.
+/// 15 requests, less `/chat/about`, `/route` and the WebSocket, plus the service worker, which is linked but optional.
 const START_FILES_MAX: usize = 13;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {
