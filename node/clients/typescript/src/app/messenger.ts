@@ -200,6 +200,11 @@ export class Messenger {
     return this.#search.find(text, options);
   }
 
+  /** Reports a message, an account or a room to the administrators. It needs a connection. */
+  report(...parameters: Parameters<Client["report"]>): Promise<void> {
+    return this.#client.ifOnline(() => this.#client.report(...parameters));
+  }
+
   /** Sets the status text that friends see, until the messenger closes. */
   setPresence(status: string): void {
     if (!this.#context.settings.presence) throw new TypeError("setPresence needs the option presence");
