@@ -7,6 +7,12 @@ export type Module = typeof import("../wasm/e2ee.js");
 
 let loading: Promise<Module> | undefined;
 
+let loader: () => Promise<Module> = load;
+
+export function setLoader(other: typeof loader): void {
+  loader = other;
+}
+
 export function loadModule(): Promise<Module> {
   const missing = ["WebAssembly", "crypto", "TextEncoder", "TextDecoder"].find(
     (name) => !Reflect.get(globalThis, name),
@@ -17,7 +23,7 @@ export function loadModule(): Promise<Module> {
       `this runtime has no ${missing}; encryption needs a browser, or Node.js 20 or newer`,
     );
   }
-  loading ??= load().catch((cause) => {
+  loading ??= loader().catch((cause) => {
     loading = undefined;
     if (cause instanceof TimError) throw cause;
     throw new TimError("disconnected", `cannot load the encryption module: ${cause}`, { cause });
