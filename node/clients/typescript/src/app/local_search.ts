@@ -27,6 +27,8 @@ const toMessage = ({ key, encoded }: Entry) => ({
   conversation: conversationOf(key),
 });
 
+const newestFirst = (one: Entry, other: Entry) => other.timestamp - one.timestamp || other.mid - one.mid;
+
 export class LocalSearch {
   #store: Store;
   #index?: Promise<Map<string, Entry>>;
@@ -49,14 +51,17 @@ export class LocalSearch {
     if (!(offset >= 0)) throw new RangeError("offset must be at least 0");
     this.#index ??= this.#read();
     const [words, literal, prefix] = [wordsOf(text), matcher(text), conversation && Key.messages(chatId(conversation))];
-    const found: Entry[] = [];
+    const wanted = offset + limit;
+    let [found, oldest] = [[] as Entry[], -Infinity];
     for (const entry of (await this.#index).values()) {
-      if (prefix && !entry.key.startsWith(prefix)) continue;
+      if (entry.timestamp < oldest || (prefix && !entry.key.startsWith(prefix))) continue;
       const matches = words.length > 0 ? words.every((word) => entry.folded.includes(word)) : literal(toMessage(entry));
-      if (matches) found.push(entry);
+      if (!matches || found.push(entry) < 2 * wanted) continue;
+      // Sorting all matches of a common word would take longer than finding them.
+      found = found.sort(newestFirst).slice(0, wanted);
+      oldest = found.at(-1)?.timestamp ?? oldest;
     }
-    found.sort((one, other) => other.timestamp - one.timestamp || other.mid - one.mid);
-    return found.slice(offset, offset + limit).map(toMessage);
+    return found.sort(newestFirst).slice(offset, wanted).map(toMessage);
   }
 
   /** Frees the memory until the next search. */
