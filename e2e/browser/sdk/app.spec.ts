@@ -248,6 +248,57 @@ for (let seed = 1; seed <= SEEDS; seed++) {
   });
 }
 
+test.describe("on one node", () => {
+  test.use({ clusterOptions: { config } });
+
+  test("an app manages a room, has its members and their profiles offline, and deletes its account", async ({
+    cluster,
+    logIn,
+  }) => {
+    const [alice, bob] = await Promise.all([logIn("alice"), logIn("bob")]);
+    await befriend(alice, bob);
+    const device = new Device(webSocketUrl(cluster), "alice", []);
+    await device.start();
+    try {
+      const { rooms, account, conversations } = device.messenger;
+      const room = await rooms.createRoom("old");
+      const known = () => {
+        const { messenger } = device;
+        const all = [messenger.room(room), messenger.members(room), messenger.profile(alice.account)] as const;
+        for (const { subscribe } of all) subscribe(() => {});
+        return [
+          all[0].getSnapshot().value?.topic,
+          all[1].getSnapshot().value?.length,
+          all[2].getSnapshot().value?.cover,
+        ];
+      };
+      await expect.poll(known).toEqual(["old", 1, undefined]);
+      await rooms.addMember(room, bob.account);
+      await rooms.updateRoom(room, { topic: "new" });
+      expect(conversations.getSnapshot()).toContainEqual(expect.objectContaining({ topic: "new" }));
+      await account.updateProfile({ cover: "avatar" });
+      await expect.poll(known).toEqual(["new", 2, "avatar"]);
+      const [timeline, { mid }] = [device.messenger.timeline({ room }), await bob.send({ room }, "pinned")];
+      await timeline.pin(mid);
+      expect(timeline.getSnapshot().pins).toMatchObject([{ text: "pinned" }]);
+      expect(await timeline.forward(mid, { account: bob.account })).toMatchObject({ text: "pinned", forwarded: true });
+      await device.messenger.close();
+      device.isOffline = true;
+      await device.start();
+      await expect.poll(known).toEqual(["new", 2, "avatar"]);
+      await expect(device.messenger.report({ room }, { reason: "spam" })).rejects.toMatchObject({
+        kind: "disconnected",
+      });
+      device.setOffline(false);
+      await device.messenger.online();
+      await device.messenger.deleteAccount("secret");
+      expect([device.messenger.status.getSnapshot().ended, await device.storage.read("")]).toEqual(["loggedOut", []]);
+    } finally {
+      device.kill();
+    }
+  });
+});
+
 test.describe("with account deletion", () => {
   test.use({ clusterOptions: { config: `${config}[accounts.deletion]\nsettle_seconds = 1\n` } });
 

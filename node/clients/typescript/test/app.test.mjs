@@ -3,81 +3,12 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { existsSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { encryptedStorage, Messenger, memoryStorage, peek } from "../dist/app/index.js";
+import { encryptedStorage, memoryStorage, peek } from "../dist/app/index.js";
+import { full, gatedStorage, isOp, keys, on, open, own, requests, texts, tick, until, used, wire } from "./fake_app.mjs";
 import { fakeServer } from "./fake_server.mjs";
-
-const BOB = { account: "bob" };
-const wire = (mid) => ({ msType: 2, odType: 1, id: mid, mid, fromTid: { node: "bob" }, dataString: `text ${mid}` });
-const texts = ({ items }) => items.map(({ text }) => text);
-const keys = async (storage, prefix) => (await storage.read(prefix)).map(([key]) => key);
-const tick = () => new Promise(setImmediate);
-
-const until = ({ subscribe, getSnapshot }, holds) =>
-  new Promise((resolve) => {
-    const check = () => holds(getSnapshot()) && resolve(getSnapshot());
-    subscribe(check);
-    check();
-  });
-
-/** A storage whose `gate` can delay or fail the writes that add data. */
-function gatedStorage() {
-  const { read, write } = memoryStorage();
-  const storage = {
-    read,
-    async write(changes) {
-      if (changes.some(([, value]) => value !== undefined)) await storage.gate?.();
-      return write(changes);
-    },
-  };
-  return storage;
-}
-const full = () => Promise.reject(Object.assign(new Error(), { name: "QuotaExceededError" }));
-
-async function open(context, storage, options) {
-  const { login, ...connection } = fakeServer();
-  const messenger = await Messenger.open({ ...connection, storage, ...options });
-  context.after(() => messenger.close());
-  const [socket] = await login();
-  return { messenger, login, timeline: messenger.timeline(BOB), ...on(socket) };
-}
-
-function on(socket) {
-  const sent = (command) => socket.sent.filter(([first]) => first === (command | 128)).map((frame) => frame.subarray(1));
-  /** Waits for the nth frame of a command that `matches`. */
-  const frame = async (command, matches = () => true, index = 0) => {
-    const all = () => sent(command).map((body) => JSON.parse(body)).filter(matches);
-    while (!all()[index]) await once(socket, "sent");
-    return all()[index];
-  };
-  return {
-    socket,
-    sent,
-    frame,
-    deliver: (message) => socket.push([218, 0, 0, 0, 7], message),
-    respond: async (op, response, index) =>
-      socket.push([98], { ...response, id: (await frame(98, (request) => request.op === op, index)).id }),
-  };
-}
-
-/** Returns a storage with the messages 1 to 3, and an unsent reply. */
-async function used(context) {
-  const storage = gatedStorage();
-  const { messenger, socket, timeline, deliver, respond } = await open(context, storage);
-  socket.answer();
-  const preview = { ...wire(1), extend: { "tim.revision": "a" } };
-  await respond("conversations", { token: "t", conversations: [{ key: "k", peer: "bob", timestamp: 1, preview }] });
-  await until(messenger.conversations, ({ length }) => length === 1);
-  for (const mid of [1, 2, 3]) deliver(wire(mid));
-  await until(timeline, ({ items }) => items.length === 3);
-  await timeline.send({ text: "unsent", replyTo: 3, data: Buffer.of(1, 2) });
-  timeline.setDraft("draft");
-  await messenger.close();
-  return storage;
-}
 
 test("it opens without a network, with its list, messages, draft and outbox", async (context) => {
   const { messenger, timeline, socket, frame } = await open(context, await used(context));
@@ -241,10 +172,6 @@ test("the list's markers delete erased, expired and cleared messages from the st
     assert.equal(JSON.parse(socket.sent[0].subarray(1)).extend["tim.store"], "1");
   }
 });
-
-const own = (fields) => ({ msType: 2, odType: 1, fromTid: { node: "me" }, toTid: { node: "bob" }, ...fields });
-const isOp = (name) => (request) => request.op === name;
-const requests = (sent, op) => sent(98).map((body) => JSON.parse(body)).filter(isOp(op));
 
 test("a sent message and an edit have the text that the server has stored", async (context) => {
   const { messenger, socket, timeline, frame } = await open(context, memoryStorage());
