@@ -1,7 +1,7 @@
 // A chat that works offline. docs/clients/first-app.md explains it.
 
-import { Code, type Conversation, conversationId, register } from "@timcluster/client";
-import { indexedDbStorage, Messenger, type Observable, type TimelineItem } from "@timcluster/client/app";
+import { type ClientOptions, Code, type Conversation, conversationId, register } from "@timcluster/client";
+import { indexedDbStorage, Messenger, type Observable, type TimelineItem, tabTurn } from "@timcluster/client/app";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { createRoot } from "react-dom/client";
 
@@ -13,16 +13,19 @@ function useSnapshot<Snapshot>({ subscribe, getSnapshot }: Observable<Snapshot>)
   return useSyncExternalStore(subscribe, getSnapshot);
 }
 
+const open = (name: string, credentials: ClientOptions["credentials"]) =>
+  Messenger.open({ url, credentials, storage: indexedDbStorage(name) });
+
 /** Logs in with the password once, and keeps a device credential instead of it. */
 async function logIn(name: string, password: string): Promise<void> {
   await register(url, { name, password }).catch((error) => {
     if (error.code !== Code.Exists) throw error;
   });
-  const messenger = await Messenger.open({ url, credentials: { name, password }, storage: indexedDbStorage(name) });
+  const messenger = await open(name, { name, password });
   try {
     await messenger.client.connect();
-    await messenger.client.updateProfile({ nickName: name });
-    const { credential } = await messenger.client.createDeviceCredential();
+    await messenger.account.updateProfile({ nickName: name });
+    const { credential } = await messenger.account.createDeviceCredential();
     localStorage.setItem("login", JSON.stringify({ name, credential }));
   } finally {
     await messenger.close();
@@ -34,9 +37,16 @@ async function start(): Promise<void> {
   const login = JSON.parse(localStorage.getItem("login") ?? "null");
   if (!login) return root.render(<Login />);
   const { name, credential } = login;
-  const messenger = await Messenger.open({ url, credentials: { credential }, storage: indexedDbStorage(name) });
-  addEventListener("online", () => messenger.client.reconnectNow());
-  root.render(<App messenger={messenger} />);
+  root.render(<App name={name} messenger={await open(name, { credential })} />);
+}
+
+async function logOut(messenger: Messenger): Promise<void> {
+  if (messenger.unsent.getSnapshot().length > 0 && !confirm("Delete your unsent messages?")) return;
+  localStorage.removeItem("login");
+  const { deviceRemoved } = await messenger.logout({ discardUnsent: true });
+  root.render(
+    <Login note={deviceRemoved ? "" : "Your messages are deleted here, but the server may still list this device."} />,
+  );
 }
 
 /** Returns the last failure, and a function that records one. */
@@ -52,43 +62,43 @@ function useFailure(): [string, (action: Promise<unknown>) => Promise<void>] {
   ];
 }
 
-function Login() {
+function Login({ note }: { note?: string }) {
   const [failure, attempt] = useFailure();
   return (
     <form action={(form) => attempt(logIn(String(form.get("name")), String(form.get("password"))))}>
       <input name="name" aria-label="Name" placeholder="Name" required />
       <input name="password" aria-label="Password" placeholder="Password" type="password" required />
       <button type="submit">Log in or register</button>
-      <p role="alert">{failure}</p>
+      <p role="alert">{failure || note}</p>
     </form>
   );
 }
 
-function App({ messenger }: { messenger: Messenger }) {
-  const { client } = messenger;
-  const { state, cause, error } = useSnapshot(messenger.status);
+function App({ name, messenger }: { name: string; messenger: Messenger }) {
+  const { state, ended, error } = useSnapshot(messenger.status);
   const conversations = useSnapshot(messenger.conversations);
-  const [open, setOpen] = useState<Conversation>();
+  const [shown, show] = useState<Conversation>();
   const [failure, attempt] = useFailure();
 
-  async function addFriend(name: string) {
-    const account = await client.findAccount(name);
-    if (!account) throw new Error(`${name} is not registered`);
-    await client.addFriend(account);
-  }
+  useEffect(() => {
+    const effect = new AbortController();
+    addEventListener("online", () => messenger.resume(), { signal: effect.signal });
+    if (ended === "otherTab") tabTurn(name, effect.signal).then(start).catch(console.debug);
+    return () => effect.abort();
+  }, [name, messenger, ended]);
 
-  async function logOut() {
-    // A closed messenger has an invalid credential. Its unsent messages wait for the next login.
-    if (state !== "closed") await messenger.erase();
-    localStorage.removeItem("login");
-    await start();
+  async function addFriend(friend: string) {
+    const account = await messenger.contacts.findAccount(friend);
+    if (!account) throw new Error(`${friend} is not registered`);
+    await messenger.contacts.addFriend(account);
   }
 
   return (
     <main>
       <nav>
-        <p role="status">{state === "closed" ? cause?.message : state}</p>
-        <button type="button" onClick={() => attempt(logOut())}>
+        <p role="status">{ended === "otherTab" ? "open in another tab" : state}</p>
+        {ended === "loginRequired" && <Login note="Log in again. Your unsent messages are kept." />}
+        <button type="button" onClick={() => attempt(logOut(messenger))}>
           Log out
         </button>
         <form action={(form) => attempt(addFriend(String(form.get("name"))))}>
@@ -97,12 +107,12 @@ function App({ messenger }: { messenger: Messenger }) {
         <ul>
           {conversations.map(({ key, conversation, topic, unread, contact }) => (
             <li key={key}>
-              <button type="button" onClick={() => setOpen(conversation)}>
+              <button type="button" onClick={() => show(conversation)}>
                 {topic ?? <Name messenger={messenger} account={conversation.account ?? ""} />}
                 {unread > 0 && ` (${unread})`}
               </button>
               {contact === "incoming" && (
-                <button type="button" onClick={() => attempt(client.addFriend(conversation.account ?? ""))}>
+                <button type="button" onClick={() => attempt(messenger.contacts.addFriend(conversation.account ?? ""))}>
                   Accept
                 </button>
               )}
@@ -116,22 +126,13 @@ function App({ messenger }: { messenger: Messenger }) {
           </button>
         )}
       </nav>
-      {open && <Chat key={conversationId(open)} messenger={messenger} conversation={open} />}
+      {shown && !ended && <Chat key={conversationId(shown)} messenger={messenger} conversation={shown} />}
     </main>
   );
 }
 
-/** The SDK does not store profiles, so this keeps the last known name. */
 function Name({ messenger, account }: { messenger: Messenger; account: string }) {
-  const [name, setName] = useState(localStorage.getItem(`name ${account}`) ?? account);
-  useEffect(() => {
-    messenger.client.profiles([account]).then((profiles) => {
-      const nickName = profiles.get(account)?.nickName ?? account;
-      localStorage.setItem(`name ${account}`, nickName);
-      setName(nickName);
-    }, console.debug);
-  }, [messenger, account]);
-  return name;
+  return useSnapshot(messenger.profile(account)).value?.nickName ?? account;
 }
 
 function Chat({ messenger, conversation }: { messenger: Messenger; conversation: Conversation }) {
@@ -194,7 +195,7 @@ function Chat({ messenger, conversation }: { messenger: Messenger; conversation:
           value={draft}
           onChange={({ target }) => {
             timeline.setDraft(target.value);
-            messenger.client.sendTyping(conversation);
+            timeline.sendTyping();
           }}
         />
       </form>
@@ -203,4 +204,5 @@ function Chat({ messenger, conversation }: { messenger: Messenger; conversation:
   );
 }
 
+navigator.serviceWorker?.register("worker.js").catch(console.warn);
 start().catch(({ message }) => root.render(<p role="alert">{message}</p>));

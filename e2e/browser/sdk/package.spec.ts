@@ -3,11 +3,11 @@
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { copyFile, cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { appendFile, copyFile, cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { basename, extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import type { Page } from "@playwright/test";
@@ -114,24 +114,94 @@ test("it exchanges an encrypted message and a file with the chat page", async ({
   expect((await Promise.all([peer, chat()]))[0]).toBe("encrypted: from the page; list.txt: eggs\n");
 });
 
-test("the React example builds, and chats across a restart without a network", async ({ cluster, browser }) => {
+/** What the test adds to the React example, to encrypt in its bundle and to decrypt in its service worker. */
+const ADDITIONS = {
+  "app.tsx": `import * as sdk from "@timcluster/client";
+    Object.assign(globalThis, { sdk, app: { indexedDbStorage, Messenger } });`,
+  "push.ts": `import { indexedDbStorage, indexedDbStore, peek } from "@timcluster/client/worker";
+    const stores = { storage: indexedDbStorage("dave"), encryption: indexedDbStore(), wasmUrl: "/wasm/e2ee_bg.wasm" };
+    onmessage = ({ data, source }) => peek({ ...data, ...stores }, 150000)
+      .then(([{ preview }]) => preview.text ?? preview.unreadable).catch(String).then((it) => source.postMessage(it));`,
+};
+
+/** Builds and serves the React example. */
+async function serveExample() {
   // Below the application, so that it finds the installed package.
   const example = join(app, "react");
   await cp(inCheckout("examples/react"), example, { recursive: true, verbatimSymlinks: true });
   await rm(join(example, "node_modules/@timcluster"), { recursive: true, force: true });
   await run(TSC, "--project", example);
-  await run("npm", "run", "build", "--prefix", example);
+  for (const [file, text] of Object.entries(ADDITIONS)) await appendFile(join(example, file), text);
+  await run("npm", "run", "build", "--prefix", example, "--", "push=push.ts");
+  const types: Record<string, string> = { ".js": "text/javascript", ".wasm": "application/wasm" };
   const server = createServer(async ({ url = "" }, response) => {
-    const [file, type] = url === "/dist/app.js" ? [url, "text/javascript"] : ["index.html", "text/html"];
-    response.setHeader("content-type", type).end(await readFile(join(example, file)));
+    const type = types[extname(url)];
+    const content = await readFile(join(example, type ? url : "index.html"));
+    response.setHeader("content-type", type ?? "text/html").end(content);
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  return server;
+}
+
+/** Runs in the example's page. Returns what a service worker reads of an encrypted message to a closed app. */
+async function peekInWorker(url: string): Promise<unknown> {
+  const { sdk, app } = globalThis as unknown as {
+    sdk: typeof import("../../../node/clients/typescript/src/index.ts");
+    app: typeof import("../../../node/clients/typescript/src/app/index.ts");
+  };
+  const options = (name: string) => ({ url, credentials: { name, password: "secret" } });
+  const open = async (name: string) => {
+    await sdk.register(url, options(name).credentials);
+    const stores = { storage: app.indexedDbStorage(name), encryption: sdk.indexedDbStore() };
+    const messenger = await app.Messenger.open({ ...options(name), ...stores });
+    await messenger.online();
+    await messenger.encryption.create(await messenger.encryption.generateRecoveryKey(), "browser");
+    return messenger;
+  };
+  const [carol, dave] = await Promise.all([open("carol"), open("dave")]);
+  const chat = { account: dave.client.account };
+  await carol.contacts.addFriend(chat.account);
+  await dave.contacts.addFriend(carol.client.account);
+  await dave.close();
+  await carol.encryption.enable(chat);
+  await carol.client.send(chat, "Secret");
+  const found = (await carol.search("secret")).map(({ text, encrypted }) => encrypted && text);
+  await carol.close();
+  const { installing, waiting, active } = await navigator.serviceWorker.register("push.js", {
+    type: "module",
+    scope: "push",
+  });
+  return new Promise((resolve) => {
+    navigator.serviceWorker.onmessage = ({ data }) => resolve({ found, peeked: data });
+    (installing ?? waiting ?? active)?.postMessage(options("dave"));
+  });
+}
+
+async function switchTabsAndLogOut(first: Page): Promise<void> {
+  const openTab = async () => {
+    const tab = await first.context().newPage();
+    await tab.goto(first.url());
+    await expect(tab.getByRole("status")).toHaveText("online");
+    await expect(first.getByRole("status")).toHaveText("open in another tab");
+    return tab;
+  };
+  await (await openTab()).close();
+  await expect(first.getByRole("status")).toHaveText("online");
+  await openTab();
+  await first.getByRole("button", { name: "Log out" }).dispatchEvent("click");
+  await expect(first.getByLabel("Password")).toBeVisible();
+  await expect(first.getByRole("alert")).toBeEmpty();
+  expect(await first.evaluate('app.indexedDbStorage("alice").read("")')).toEqual([]);
+}
+
+test("the React example chats offline and in two tabs, encrypts, and logs out", async ({ cluster, browser }) => {
+  const server = await serveExample();
   const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}/?server=${webSocketUrl(cluster)}`;
   const errors: Error[] = [];
   let isOffline = false;
   const [alice, bob] = await Promise.all(
     ["alice", "bob"].map(async (name) => {
-      const page = (await browser.newPage()).on("pageerror", (error) => errors.push(error));
+      const page = (await (await browser.newContext()).newPage()).on("pageerror", (error) => errors.push(error));
       await page.routeWebSocket(/tim$/, (socket) => (isOffline ? socket.close() : socket.connectToServer()));
       await page.goto(address);
       await page.getByLabel("Name").fill(name);
@@ -160,13 +230,18 @@ test("the React example builds, and chats across a restart without a network", a
   await alice.getByRole("button", { name: "Like" }).click();
   await expect(bob.locator(".sent")).toContainText(["Hello 👍"]);
 
+  expect(await bob.evaluate(peekInWorker, webSocketUrl(cluster))).toEqual({ found: ["Secret"], peeked: "Secret" });
+
+  // From here on, only the service worker has the page.
+  await alice.evaluate(async () => void (await navigator.serviceWorker.ready));
+  server.close().closeAllConnections();
   await reopen(true);
   await enter(alice, "Message", "From the tunnel");
   await reopen(true);
   await expect(alice.locator("section li")).toContainText(["Hello", "From the tunnel sending"]);
   await reopen(false);
   for (const page of [alice, bob]) await expect(page.locator(".sent")).toHaveText([/Hello 👍/, /From the tunnel/]);
+  await switchTabsAndLogOut(alice);
   expect(errors).toEqual([]);
-  await Promise.all([alice.close(), bob.close()]);
-  server.close();
+  await Promise.all([alice, bob].map((page) => page.context().close()));
 });
