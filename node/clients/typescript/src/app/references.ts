@@ -13,7 +13,10 @@ export class References {
   #wanted = new Set<number>();
   /** Undefined until the application wants them. */
   #pins?: number[];
-  #pinsRequest?: object;
+  #arePinsRequested = false;
+  #lastRequest = 0;
+  /** The responses to the requests up to this one are outdated. */
+  #superseded = 0;
 
   constructor(context: Context, chat: Chat, changed: () => void) {
     this.#context = context;
@@ -42,20 +45,21 @@ export class References {
     const [{ client }, { state, conversation }] = [this.#context, this.#chat];
     this.#pins ??= [];
     if (!this.#mayFetch()) return;
-    const request = client.pins(conversation);
-    this.#pinsRequest = request;
-    const pins = await request;
-    if (this.#pinsRequest !== request) return;
+    const number = ++this.#lastRequest;
+    this.#arePinsRequested = true;
+    const pins = await client.pins(conversation);
+    if (number <= this.#superseded) return;
+    this.#superseded = number;
     for (const message of pins) {
       state.quoted.set(message.mid, state.toItem(message));
-      state.requests.set(message.mid, request);
+      state.requests.set(message.mid, pins);
     }
     this.#pins = pins.map(({ mid }) => mid).sort((one, other) => other - one);
     this.#changed();
   }
 
   pinsChanged(): void {
-    this.#pinsRequest = undefined;
+    this.#arePinsRequested = false;
   }
 
   /** Call it after a rewind, and when nothing shows the references. */
@@ -63,12 +67,13 @@ export class References {
     this.#wanted.clear();
     this.#chat.state.dropQuoted();
     this.#pins &&= [];
+    this.#superseded = this.#lastRequest;
     this.pinsChanged();
   }
 
   /** Requests what is missing or outdated. The next login repeats a failed request. */
   fetch(): void {
-    const arePinsDue = this.#pins && !this.#pinsRequest;
+    const arePinsDue = this.#pins && !this.#arePinsRequested;
     if (arePinsDue) this.loadPins().catch(() => {});
     const lost = arePinsDue ? [] : (this.#pins ?? []).filter((mid) => this.#item(mid) === null);
     for (const mid of [...this.#wanted, ...lost]) this.#fetchQuote(mid);
