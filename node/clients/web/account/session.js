@@ -6,7 +6,7 @@ import { Chat } from "../chat.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { showRewind, socketUrl } from "../shared/server.js";
-import { deviceId, LoginArea, savedWork } from "../shared/storage.js";
+import { deviceId, LoginArea, savedCall, savedWork } from "../shared/storage.js";
 import { PAGE_MESSAGES } from "../thread/thread.js";
 import { deviceName } from "./device_name.js";
 
@@ -76,5 +76,6 @@ export async function keepWork({ messenger, client, area, people }) {
 export function eraseWork({ area, me }) {
   area.erase();
   savedWork(me).set(undefined);
+  savedCall(me).set(undefined);
   new LoginArea(addressSession(me)).erase();
 }
