@@ -238,6 +238,9 @@ let toastTimer = 0;
 /** Shows a short notice. Screen readers can still reach it after it has disappeared. @param {string} text */
 export function toast(text) {
   const notice = Object.assign(byId("toast"), { textContent: clip(text), className: text ? "toast" : "" });
+  // Only the top layer is above a modal dialog.
+  notice.popover = null;
+  if (text && document.querySelector("dialog[open]")) Object.assign(notice, { popover: "manual" }).showPopover?.();
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => notice.classList.replace("toast", "unseen"), TOAST_MS);
 }
