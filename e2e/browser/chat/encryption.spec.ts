@@ -1,4 +1,5 @@
 import { readFile, writeFile } from "node:fs/promises";
+import type { Cluster } from "../support/cluster.ts";
 import { expect, test } from "../support/fixtures.ts";
 import { snapshot } from "../support/rewind.ts";
 import type { Tab } from "../support/tab.ts";
@@ -47,6 +48,46 @@ async function download(tab: Tab, start: () => Promise<void>): Promise<string> {
   const event = tab.page.waitForEvent("download");
   await start();
   return (await event).path();
+}
+
+/** Reports bob's message in the open room twice, then bob and the room. */
+async function reportsDiscloseOnlyTheChosenText(tab: Tab, account: string, cluster: Cluster): Promise<void> {
+  const send = async (reason: string) => {
+    await tab.page.getByLabel("Reason").selectOption(reason);
+    await pick(tab, "Send report");
+    await expect(tab.at("dialog[open]")).toHaveCount(0);
+  };
+  const isLoaded = () => tab.requests.some((url) => url.includes("report_form"));
+  expect(isLoaded()).toBe(false);
+  await actOn(tab, "to the room", "Report");
+  await send("spam");
+  expect(isLoaded()).toBe(true);
+  await actOn(tab, "to the room", "Report");
+  await tab.page.getByLabel("Include the text").check();
+  await tab.page.getByLabel("Comment").fill("<b>rude</b>");
+  await tab.review("report");
+  await send("harassment");
+  await openDetails(tab);
+  await press(tab, "Manage bob");
+  await pick(tab, "Report");
+  await send("violence");
+  await press(tab, "Report");
+  await send("other");
+  await press(tab, "Report");
+  await tab.page.getByLabel("Reason").selectOption("spam");
+  await pick(tab, "Send report");
+  await tab.shows("dialog .error", "too many reports today");
+  await pick(tab, "Cancel");
+  await press(tab, "Close details");
+
+  const headers = { authorization: `Bearer ${cluster.tokens?.operate}` };
+  const { reports } = await (await fetch(`${cluster.adminUrl}api/v1/reports`, { headers })).json();
+  expect(reports).toMatchObject([
+    { reason: "spam", account, message: { text: null, encrypted: true, verified: false } },
+    { reason: "harassment", comment: "<b>rude</b>", message: { text: "to the room", verified: false } },
+    { reason: "violence", kind: "account", account, message: null },
+    { reason: "other", kind: "room", account: null, message: null },
+  ]);
 }
 
 test("the page requests persistent storage for its keys, and warns if it is refused", async ({ open }) => {
@@ -127,7 +168,9 @@ test.describe("on three nodes", () => {
 });
 
 test.describe("between two browsers", () => {
-  test.use({ clusterOptions: { config, attachments: true } });
+  test.use({
+    clusterOptions: { config: `${config}[reports]\nper_account_per_day = 4\n`, attachments: true, admin: true },
+  });
 
   test("a chat stays readable across tabs and devices, and a changed identity stops it", async ({ open }) => {
     const [alice, bob] = await friends(open);
@@ -216,7 +259,10 @@ test.describe("between two browsers", () => {
     await bob.review("accepted-identity");
   });
 
-  test("an invitation link verifies its sender, a room is encrypted, and an account is deleted", async ({ open }) => {
+  test("an invitation link verifies its sender, an encrypted room is reported, and an account is deleted", async ({
+    open,
+    cluster,
+  }) => {
     const [alice, bob] = await users(open);
     for (const tab of [alice, bob]) await setUp(tab);
     await expect(alice.at("#my-invitation")).toHaveAttribute("href", /&key=\w{40}$/);
@@ -242,6 +288,7 @@ test.describe("between two browsers", () => {
     await hasReceipt(bob, "to the room", /Sent|Read/);
     await press(alice, "Close details");
     await receives(alice, "to the room");
+    await reportsDiscloseOnlyTheChosenText(alice, await addressOf(bob), cluster);
     await openDetails(bob);
     await press(bob, "Manage alice");
     await pick(bob, "Compare fingerprints");

@@ -11,6 +11,10 @@ export const loaded = (module) =>
 /** The messenger requests these in the background, so that they also work during an outage. */
 export const panels = () => loaded(import("./panels.js"));
 
+/** @type {typeof import("./conversations/report_form.js").showReport} */
+export const report = (...subject) =>
+  loaded(import("./conversations/report_form.js")).then(({ showReport }) => showReport(...subject));
+
 export const privateForms = () => loaded(import("./encryption/private_forms.js"));
 
 /** @param {import("./chat.js").Chat} chat */

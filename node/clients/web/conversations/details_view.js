@@ -16,6 +16,7 @@ import {
 } from "../shared/dom.js";
 import { compareFingerprints, encryptChat } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
+import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { invitation, select } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
@@ -120,6 +121,7 @@ export class DetailsView {
         ? [...this.#encryptionActions(account ?? "", summary), ...this.#contactActions(account ?? "", summary)]
         : this.#roomActions(room, summary);
     actions.splice(actions.findLastIndex(({ danger }) => !danger) + 1, 0, ...this.#listActions(summary));
+    if (account !== this.#chat.me) actions.push(this.#reportAction(this.#conversation));
     drawActions(subject, actions);
   }
 
@@ -218,6 +220,11 @@ export class DetailsView {
     return [{ label: t`Encrypt this chat`, run: () => attempt(encryptChat(this.#chat, { account })) }];
   }
 
+  /** @param {Conversation} conversation @returns {Action} */
+  #reportAction(conversation) {
+    return { label: t`Report`, run: () => attempt(report(this.#chat, conversation)), danger: true };
+  }
+
   /** @param {string} account @returns {Action} */
   #compareAction(account) {
     const run = () => attempt(compareFingerprints(this.#chat, account).then(() => this.#fetchRoom()));
@@ -283,6 +290,7 @@ export class DetailsView {
           actions.unshift(this.#action(t`Admit`, () => chat.client.encryption.admit(room, [account])));
         }
         if (encrypted && !chat.isAddress && account !== chat.me) actions.unshift(this.#compareAction(account));
+        if (account !== chat.me) actions.push(this.#reportAction({ account }));
         return { account, note: problem || (["", t`Manager`, t`Owner`][rank(account)] ?? ""), actions };
       }),
     );

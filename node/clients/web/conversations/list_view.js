@@ -15,6 +15,7 @@ import {
 } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { excerpt, listTime } from "../shared/format.js";
+import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { hashOf, selected } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
@@ -136,6 +137,7 @@ function requestRow(chat, { conversation: { account, room = "" } }) {
     button(t`Accept`, () => attempt(chat.apply(accept()), account && "friend"), { className: "primary" }),
     button(t`Decline`, () => attempt(chat.apply(decline()))),
     button(t`Block`, () => attempt(chat.apply(block())), { className: "danger" }),
+    button(t`Report`, () => attempt(report(chat, account ? { account } : { room })), { className: "danger" }),
   ];
 
   /** @param {ConversationSummary} summary */

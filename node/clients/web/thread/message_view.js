@@ -10,7 +10,7 @@ import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
 import { EVERYONE } from "../text/mentions.js";
-import { panels } from "../on_demand.js";
+import { panels, report } from "../on_demand.js";
 import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -294,6 +294,9 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   });
   if (removals.length > 0) {
     actions.push({ label: t`Remove a reaction`, run: () => showMenu(anchor, guarded(removals.slice(-REMOVALS_MAX))) });
+  }
+  if (isOnServer && !isMine) {
+    actions.push({ label: t`Report`, run: () => attempt(report(chat, conversation, item, isCurrent)), danger: true });
   }
   if (isMine || (account !== undefined && isOnServer) || moderator) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
