@@ -1,6 +1,8 @@
+import { register } from "../../../node/clients/typescript/src/index.ts";
+import { webSocketUrl } from "../sdk/steps.ts";
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { actOn, createRoom, friends, LOGIN, openStream, press, receives, say, users } from "./steps.ts";
+import { actOn, createRoom, friends, LOGIN, openStream, press, receives, say } from "./steps.ts";
 
 const THEMES = [{ colorScheme: "light" }, { colorScheme: "dark" }, { forcedColors: "active" }] as const;
 
@@ -70,7 +72,7 @@ test("every view passes axe in every theme, and fits 320 pixels", async ({ open 
 });
 
 test("everything works by keyboard, and errors are sentences", async ({ open }) => {
-  await users(open, ["taken"]);
+  await register(webSocketUrl(open.cluster), { name: "taken", password: "secret" });
   const tab = await open(LOGIN);
   const keys = async (...all: string[]) => {
     for (const key of all) await tab.page.keyboard.press(key);

@@ -7,6 +7,7 @@ import {
   choose,
   confirmInDetails,
   friends,
+  friendsByForm,
   hasReceipt,
   logIn,
   logOut,
@@ -29,7 +30,7 @@ test.describe("with TLS", () => {
 
   test("two users chat, delete messages, go offline and part", async ({ open, cluster }) => {
     expect(cluster.url).toMatch(/^https:/);
-    const [alice, bob] = await friends(open);
+    const [alice, bob] = await friendsByForm(open);
     await say(alice, "hello bob 哈");
     await receives(bob, "hello bob 哈");
     await bob.shows("#announcements", "alice: hello bob 哈");
@@ -149,7 +150,7 @@ test.describe("with attachments", () => {
 
 test("users' text never becomes markup, and only web addresses become links", async ({ open }) => {
   const hostile = `<img src=x onerror="document.title='owned'"><script>document.title='owned'</script>`;
-  const [mallory, bob] = await friends(open, ["<b onclick=1>mallory</b>", "bob"]);
+  const [mallory, bob] = await friendsByForm(open, ["<b onclick=1>mallory</b>", "bob"]);
   await say(mallory, hostile);
   await receives(bob, hostile);
   await say(

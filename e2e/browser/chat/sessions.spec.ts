@@ -18,6 +18,7 @@ import {
   say,
   setStatus,
   users,
+  usersByForm,
 } from "./steps.ts";
 
 const warnsBeforeUnload = (tab: Tab) =>
@@ -27,7 +28,7 @@ const stored = (tab: Tab) => tab.page.evaluate(() => ({ ...localStorage, ...sess
 test("a login and a draft survive closing the tab and follow the user between tabs, until the logout", async ({
   open,
 }) => {
-  const [first] = await users(open, ["alice"]);
+  const [first] = await usersByForm(open, ["alice"]);
   await choose(first, "Notes to self");
   await say(first, "between us");
   await hasReceipt(first, "between us", "Sent");
@@ -78,7 +79,7 @@ test.describe("on a server without device credentials", () => {
   test.use({ clusterOptions: { config: "[accounts]\ndevice_credential_seconds = 0\n" } });
 
   test("the login lasts as long as the tab, and the page says so", async ({ open }) => {
-    const [alice] = await users(open, ["alice"]);
+    const [alice] = await usersByForm(open, ["alice"]);
     await alice.shows("#toast", "only until you close the tab");
     await reload(alice);
   });

@@ -1,6 +1,8 @@
 // Steps that the chat page's tests share.
 
 import { deflateSync, gzipSync } from "node:zlib";
+import * as sdk from "../../../node/clients/typescript/src/index.ts";
+import { befriend, NodeWebSocket, webSocketUrl } from "../sdk/steps.ts";
 import { expect, type Open } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 
@@ -29,8 +31,34 @@ export async function reload(tab: Tab): Promise<void> {
   await tab.shows("#connection", "Online");
 }
 
-/** Registers each name in a tab of its own. */
-export function users(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
+/** Registers through the SDK, which is cheaper than the forms. `start` hands the device over to a new tab. */
+async function prepareUser(open: Open, name: string) {
+  const [url, credentials, id] = [webSocketUrl(open.cluster), { name, password: "secret" }, "web-prepared"];
+  await sdk.register(url, credentials);
+  const client = new sdk.Client({ url, credentials, device: { id }, extensions: true, WebSocket: NodeWebSocket });
+  await client.connect();
+  await client.updateProfile({ nickName: name });
+  const { credential } = await client.createDeviceCredential();
+  const saved = JSON.stringify(
+    Object.entries({ "tim.name": name, "tim.device": id, "tim.login": { name, credential } }),
+  );
+  const initScript = `if (location.host && !localStorage["tim.device"])
+    for (const [key, value] of ${saved}) localStorage[key] = JSON.stringify(value)`;
+  async function start(hash = ""): Promise<Tab> {
+    client.close();
+    const tab = await open(`chat${hash}`, { initScript });
+    await expect(tab.at("#conversations")).toContainText("Notes to self");
+    return tab;
+  }
+  return { client, start };
+}
+
+/** Returns a new user for each name, logged in in a tab of its own. */
+export const users = (open: Open, names = ["alice", "bob"]) =>
+  Promise.all(names.map(async (name) => (await prepareUser(open, name)).start()));
+
+/** Like `users`, through the page's form. */
+export function usersByForm(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
   return Promise.all(
     names.map(async (name) => {
       const tab = await open(LOGIN);
@@ -59,7 +87,16 @@ export async function requestFriend(tab: Tab, ...values: string[]): Promise<void
 
 /** Returns two new friends, each with their conversation open. */
 export async function friends(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
-  const [alice, bob] = await users(open, names);
+  const both = await Promise.all(names.map((name) => prepareUser(open, name)));
+  await befriend(both[0].client, both[1].client);
+  const tabs = await Promise.all(both.map(({ start }, index) => start(`#account=${both[1 - index].client.account}`)));
+  for (const tab of tabs) await tab.shows("#peer-state", "online");
+  return tabs;
+}
+
+/** Like `friends`, through the page's forms. */
+export async function friendsByForm(open: Open, names = ["alice", "bob"]): Promise<Tab[]> {
+  const [alice, bob] = await usersByForm(open, names);
   await requestFriend(alice, await addressOf(bob));
   await bob.click("#requests button", "Accept");
   await choose(bob, names[0]);

@@ -5,10 +5,11 @@ import { Tab } from "./tab.ts";
 export { expect } from "@playwright/test";
 
 /** Opens a path below `base` (default: the client port) in a new browser profile, or in that of another tab. */
-export type Open = (
+type OpenPath = (
   path: string,
-  options?: BrowserContextOptions & { base?: string; sameProfileAs?: Tab; initScript?: () => void },
+  options?: BrowserContextOptions & { base?: string; sameProfileAs?: Tab; initScript?: string | (() => void) },
 ) => Promise<Tab>;
+export type Open = OpenPath & { cluster: Cluster };
 
 interface Fixtures {
   /** Set with `test.use`. */
@@ -29,7 +30,7 @@ export const test = base.extend<Fixtures>({
   },
   open: async ({ browser, cluster }, use) => {
     const tabs: Tab[] = [];
-    await use(async (path, { base = cluster.url, sameProfileAs, initScript, ...options } = {}) => {
+    const open: OpenPath = async (path, { base = cluster.url, sameProfileAs, initScript, ...options } = {}) => {
       const context = sameProfileAs?.page.context() ?? (await browser.newContext(options));
       if (initScript) await context.addInitScript(initScript);
       const tab = new Tab(await context.newPage(), base);
@@ -37,7 +38,8 @@ export const test = base.extend<Fixtures>({
       await tab.record();
       await tab.goto(path);
       return tab;
-    });
+    };
+    await use(Object.assign(open, { cluster }));
     await Promise.all(tabs.map(({ page }) => page.context().close()));
     for (const tab of tabs) tab.verify();
   },
