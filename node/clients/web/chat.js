@@ -17,6 +17,16 @@ import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 /** @import { Messenger, UnsentMessage } from "@timcluster/client/app" */
 /** @import { LoginArea } from "./shared/storage.js" */
 
+/** One message changes the app layer in several microtasks. A hidden tab would delay a timer. @param {() => void} work */
+function inNextTask(work) {
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = () => {
+    port1.close();
+    work();
+  };
+  port2.postMessage(undefined);
+}
+
 export class Chat {
   /** The conversations that have been opened, by `keyOf`. @type {Map<string, Thread>} */
   threads = new Map();
@@ -136,7 +146,7 @@ export class Chat {
   changed() {
     if (this.#redrawQueued) return;
     this.#redrawQueued = true;
-    queueMicrotask(() => {
+    inNextTask(() => {
       this.#redrawQueued = false;
       if (this.client.state !== "closed") for (const draw of [this.on.change, ...this.watchers]) draw();
     });
