@@ -57,6 +57,24 @@ test("a login and a draft survive closing the tab and follow the user between ta
   await alice.hides("#resume");
 });
 
+test("on plain HTTP, tabs hand a draft over too, and a full storage stops no message", async ({ open, cluster }) => {
+  const base = cluster.url.replace("127.0.0.1", "chat.example");
+  const first = await open(LOGIN, { base });
+  await register(first, "alice");
+  await choose(first, "Notes to self");
+  await first.at("textarea").fill("half a thought");
+  const second = await open(first.page.url(), { base, sameProfileAs: first });
+  for (const tab of [first, second]) tab.expectedProblems.push(/Cross-Origin-Opener-Policy header has been ignored/);
+  await first.shows("#paused", "open in another tab");
+  await second.page.evaluate(() => {
+    Storage.prototype.setItem = () => {
+      throw new DOMException("full", "QuotaExceededError");
+    };
+  });
+  await second.at("textarea").press("Enter");
+  await hasReceipt(second, "half a thought", "Sent");
+});
+
 test("without staying logged in, a token survives reloads until the logout", async ({ open }) => {
   const alice = await open(LOGIN);
   await alice.at("#stay").uncheck();

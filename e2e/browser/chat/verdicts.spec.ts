@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { test as base, expect } from "../support/fixtures.ts";
-import { friends, message, reload, say } from "./steps.ts";
+import { actOn, friends, message, reload, say } from "./steps.ts";
 
 function moderate({ content: { dataString = "" } }: { content: { dataString?: string } }) {
   if (dataString.includes("turnip")) return { action: "refuse", reason: "no vegetables" };
@@ -54,6 +54,15 @@ test("the page shows a hook's replacement and refusal, and a lost network at onc
   await expect(note).toContainText("no vegetables");
   await reload(alice);
   await expect(note).toContainText("no vegetables");
+
+  // A refused edit is undone, and its text is kept.
+  await actOn(alice, "**** it", "Edit");
+  await say(alice, "two turnips");
+  await expect(alice.at("[data-state=failed]").filter({ hasText: "two turnips" })).toContainText(
+    /Edit message.*no vegetables/,
+  );
+  await expect(alice.at("[data-state=sent] .text")).toHaveText(["**** it"]);
+  await alice.saveScreenshot("refused");
 
   // No timer may be needed, so the banner is read in the event's own task.
   const banner = () => document.querySelector("#connection")?.textContent;
