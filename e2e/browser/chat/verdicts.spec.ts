@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { test as base, expect } from "../support/fixtures.ts";
-import { actOn, friends, message, reload, say } from "./steps.ts";
+import { actOn, friends, hasReceipt, message, reload, say } from "./steps.ts";
 
 function moderate({ content: { dataString = "" } }: { content: { dataString?: string } }) {
   if (dataString.includes("turnip")) return { action: "refuse", reason: "no vegetables" };
@@ -70,6 +70,12 @@ test("the page shows a hook's replacement and refusal, and a lost network at onc
   alice.expectedProblems.push(/net::ERR_INTERNET_DISCONNECTED/);
   await alice.page.context().setOffline(true);
   await expect.poll(() => alice.page.evaluate("window.banner")).toBe("Reconnecting…");
+  await actOn(alice, "**** it", "Edit");
+  await say(alice, "never mind");
+  await hasReceipt(alice, "never mind", "Waiting to send");
+  await actOn(alice, "never mind", "Delete", "Delete");
+  await alice.shows(".text", "Deleting…");
   await alice.page.context().setOffline(false);
   await alice.shows("#connection", "Online");
+  await alice.shows(".text", "This message was deleted.");
 });

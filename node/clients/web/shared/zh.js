@@ -107,6 +107,7 @@ export default {
   "Delete this room and its history?": "解散此群聊并删除聊天记录？",
   "Delete your account": "注销你的账号",
   "Deleted message": "已删除的消息",
+  "Deleting…": "正在删除…",
   Details: "详情",
   Devices: "设备",
   Discard: "丢弃",

@@ -100,8 +100,8 @@ export function messageView(host, first) {
     setText(author, name);
     drawQuote(host, item, quote);
     drawMedia(host, item, media);
-    const absent =
-      item.state === "erased" ? t`This message was deleted.` : item.unreadable && whyUnreadable(item.unreadable);
+    const erased = item.queued ? t`Deleting…` : t`This message was deleted.`;
+    const absent = item.state === "erased" ? erased : item.unreadable && whyUnreadable(item.unreadable);
     const shown =
       absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild || item.change ? "" : excerpt(item)));
     const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));

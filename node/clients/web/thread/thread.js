@@ -1,11 +1,11 @@
 // A conversation's timeline, with what only the page knows of it: joins and leaves, and the reading position. No DOM.
 
-import { isLocal } from "../conversations/summaries.js";
+import { isLocal, keyOf } from "../conversations/summaries.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Timeline, TimelineItem, TimelineSnapshot } from "@timcluster/client/app" */
 
-/** @typedef {TimelineItem & {queued?: boolean}} Item `queued`: a message to a private contact is saved, but not delivered yet. */
+/** @typedef {TimelineItem & {queued?: boolean}} Item `queued`: its edit or deletion is not confirmed yet, or a private message is not delivered. */
 /** @typedef {{key: string, state: "joined" | "left", from: string, after: number}} Marker It follows the `mid` `after`. */
 /**
  * The part of a timeline that a private contact has too.
@@ -71,9 +71,13 @@ export class Thread {
     const [{ items, newest }, { hasOlder, hasNewer }] = [this, this.snapshot];
     const first = hasOlder ? (items.find(({ mid }) => mid > 0)?.mid ?? Infinity) : 0;
     const markers = this.#markers.filter(({ after }) => after >= first && (!hasNewer || after <= newest));
+    const changing = this.#changing;
     const rows = items.flatMap((item) => {
       const mid = item.state === "failed" ? 0 : item.mid || Infinity;
-      return [...markers.splice(0, markers.findLastIndex(({ after }) => after < mid) + 1), item];
+      return [
+        ...markers.splice(0, markers.findLastIndex(({ after }) => after < mid) + 1),
+        changing.has(mid) ? { ...item, editedAt: undefined, queued: true } : item,
+      ];
     });
     return [...rows, ...markers];
   }
@@ -143,6 +147,14 @@ export class Thread {
   discard() {
     this.#unfollowMembers?.();
     this.timeline.setDraft("");
+  }
+
+  /** The `mid`s with a queued edit or deletion, which the timeline shows as done. */
+  get #changing() {
+    const key = keyOf(this.timeline.conversation);
+    const unsent = this.#chat.messenger.unsent.getSnapshot().filter(({ conversation }) => keyOf(conversation) === key);
+    const changes = unsent.filter(({ item }) => item.state === "sending" && item.change && item.change !== "reaction");
+    return new Set(changes.map(({ item }) => item.replyTo));
   }
 
   async #loadExtras() {
