@@ -54,6 +54,7 @@ test("the page shows a hook's replacement and refusal, and a lost network at onc
   await expect(note).toContainText("no vegetables");
   await reload(alice);
   await expect(note).toContainText("no vegetables");
+  await expect(alice.at(".text")).toHaveText(["**** it", "a turnip"]);
 
   // A refused edit is undone, and its text is kept.
   await actOn(alice, "**** it", "Edit");

@@ -108,7 +108,11 @@ export class TimelineState<Extra extends object = object> {
   restore(messages: StoredMessage[]): void {
     for (const message of messages) if (this.covers(message.mid)) this.items.push(this.fill({}, message));
     this.newest = Math.max(this.newest, messages.at(-1)?.mid ?? 0);
-    // Their place among these messages is not stored.
+    this.placeFailed();
+  }
+
+  /** Moves the failed items that precede all messages behind them, because their place is not stored. */
+  placeFailed(): void {
     for (const item of this.items) if (item.state === "failed" && item.position < 1) item.position = this.newest + 0.5;
     this.#sort();
   }

@@ -112,7 +112,12 @@ export class Chat {
       if (page.more && page.messages.length === 0) throw new TimError("disconnected", "the server sent an empty page");
       return { ...page, ...range };
     };
-    const fetched = this.#lastFetch.then(() => this.update((state) => state.load(request(), place)));
+    const merge = async (state: TimelineState) => {
+      await state.load(request(), place);
+      // The storage may have had no message to place them behind.
+      if (range.before === undefined && range.after === undefined) state.placeFailed();
+    };
+    const fetched = this.#lastFetch.then(() => this.update(merge));
     this.#lastFetch = fetched.catch(() => {});
     return fetched;
   }
