@@ -40,7 +40,7 @@ test("every string has a Chinese translation with the same placeholders, and non
   expect(pairs.filter(([english, translation]) => placeholders(translation) !== placeholders(english))).toEqual([]);
   expect(pairs.filter(([, translation]) => !/[\p{sc=Han}。]/u.test(translation))).toEqual([]);
   // A capitalised word that is followed by another, or stands alone, is text for users or one of these names.
-  const names = /^(Enter|Escape|Tab|Files|Notification|Python|Go|Rust)$/;
+  const names = /^(Enter|Escape|Tab|Files|Notification|Python|Go|Rust|Bearer \S+)$/;
   const untranslated = scripts.replace(TRANSLATED, "").match(/(?<=["`])[A-Z][a-z]+(?=["`…]|[ .:])[^"`\n]*/g) ?? [];
   expect(untranslated.filter((text) => !names.test(text))).toEqual([]);
 });
