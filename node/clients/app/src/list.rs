@@ -18,6 +18,7 @@ pub struct ConversationList {
     shown: Mutex<Vec<Conversation>>,
 }
 
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl ConversationList {
     /// Returns the stored list, which later changes refer to.

@@ -46,6 +46,7 @@ pub struct Timeline {
     shown: Mutex<TimelineSnapshot>,
 }
 
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
     /// Returns the stored content, which later changes refer to.

@@ -40,6 +40,7 @@ pub struct ServerInfo {
 }
 
 /// These calls need a connection, except for the logout.
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Removes this device with its credential and push registration, if the server can be reached in time. In any case, it

@@ -38,6 +38,7 @@ pub struct ProfileChange {
 }
 
 /// These calls need a connection, except for `profiles` and `set_presence`.
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the ID of the account with exactly this login name.

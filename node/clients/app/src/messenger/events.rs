@@ -27,6 +27,7 @@ pub struct StoredEvent {
 }
 
 /// The waits are cancel safe.
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Waits for the next event since the messenger was opened. A crash loses the waiting ones.

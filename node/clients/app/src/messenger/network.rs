@@ -78,6 +78,7 @@ fn convert(found: network::Network) -> Network {
 }
 
 /// These calls need a connection.
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the network, with this account's address if it has one.

@@ -26,6 +26,7 @@ pub struct Found {
     pub item: Item,
 }
 
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the stored messages that have each word of `text` in their text or file name, newest first.

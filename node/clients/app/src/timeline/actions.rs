@@ -17,6 +17,7 @@ use crate::timeline_state::{Input, Message, Messages as _};
 use crate::{ConversationId, Error, Result, convert};
 
 /// These calls need a connection, except for the download of a cached file.
+#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
     /// Writes the file of a message to `path`, which exists only once the content is complete and authentic.
