@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-ZTWJP57P.js";import"./chunk-VZMNINUV.js";import"./chunk-3GQK47BH.js";import"./chunk-WKWVIZY5.js";export{a as PICTURE,b as PICTURE_PIXELS_MAX,d as attachmentView,c as fileLabel};
