@@ -9,7 +9,6 @@ use super::Messenger;
 use crate::complete::{Event, Item};
 use crate::state::State;
 use crate::state::events::EventRow;
-use crate::store::Kind;
 use crate::timeline_state::Messages as _;
 use crate::{ConversationId, Error, ItemState, Result, media};
 
@@ -38,7 +37,7 @@ impl Messenger {
 
     /// Waits for the next stored event, from the first that is not acknowledged. It needs the option `durable_events`.
     ///
-    /// A message has its latest content, and is skipped if it has been erased.
+    /// A message has its latest content, and is skipped if it has been erased. One that has left the store waits for a connection.
     pub async fn next_stored_event(&self) -> Result<StoredEvent> {
         if !self.core.options.durable_events {
             return Err(Error::invalid(
@@ -102,9 +101,8 @@ impl Messenger {
                 conversation,
                 mid,
                 id,
-                rewind_epoch,
             } => {
-                let item = self.announced_item(&conversation, mid, rewind_epoch).await?;
+                let item = self.announced_item(&conversation, mid).await?;
                 let item = item.filter(|item| item.id == id && item.state == ItemState::Sent);
                 return Ok(item
                     .map(media::decode)
@@ -125,27 +123,21 @@ impl Messenger {
         }))
     }
 
-    /// A rewind or a repair empties the store, so only the server knows whether the message still exists.
-    async fn announced_item(&self, id: &ConversationId, mid: i64, rewind_epoch: i64) -> Result<Option<Item>> {
+    /// A rewind, a repair or a new list empties the store, so only the server knows whether a missing message exists.
+    async fn announced_item(&self, id: &ConversationId, mid: i64) -> Result<Option<Item>> {
         let name = id.clone();
         let load = move |state: &mut State| {
-            let is_repaired = state
-                .store
-                .get::<i64>(Kind::Announced, state.store.scope(&name))?
-                .is_none();
-            Ok((
-                state.messages(&name).get(mid)?,
-                is_repaired || state.account.rewind_epoch != rewind_epoch,
-            ))
+            let floor = state.local.get(&name).map_or(0, |local| local.timeline.floor);
+            Ok((state.messages(&name).get(mid)?, floor))
         };
-        match (self.core.shared.with(load).await?, self.core.link()) {
-            ((None, was_emptied), link) if *id != ConversationId::System && (was_emptied || link.is_ok()) => {
-                match link?.look_up(id, mid).await {
-                    Err(Error::Rejected { .. }) => Ok(None),
-                    item => item,
-                }
-            }
-            ((stored, _), _) => Ok(stored),
+        let (stored, floor) = self.core.shared.with(load).await?;
+        if stored.is_some() || mid <= floor || *id == ConversationId::System {
+            return Ok(stored);
+        }
+        let link = self.core.link()?;
+        match link.look_up(id, mid).await {
+            Err(Error::Rejected { .. }) => Ok(None),
+            item => item,
         }
     }
 }

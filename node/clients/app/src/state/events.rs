@@ -16,7 +16,6 @@ pub(crate) enum EventRow {
         conversation: ConversationId,
         mid: i64,
         id: i64,
-        rewind_epoch: i64,
     },
     FriendRequest {
         account: String,
@@ -44,7 +43,6 @@ impl State {
                     conversation,
                     mid: item.mid.unwrap_or(0),
                     id: item.id,
-                    rewind_epoch: self.account.rewind_epoch,
                 },
                 Event::FriendRequest { account } => EventRow::FriendRequest { account },
                 Event::SendFailed {

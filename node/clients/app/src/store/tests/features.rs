@@ -1,6 +1,7 @@
 //! Search, files, stored events, suspension and the previous version's store.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::*;
 use crate::complete::Event;
@@ -224,6 +225,26 @@ async fn stored_events_cover_a_message_from_history_once_and_report_an_overflow(
             "{event:?}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_event_waits_for_the_server_if_its_message_has_left_the_store() {
+    let directory = TempDir::new().unwrap();
+    let config = config(directory.path());
+    let reset = |state: &mut State| {
+        state.options.durable_events = true;
+        deliver(state, &room(0), 1, String::new())?;
+        deliver(state, &room(1), 1, String::new())?;
+        state.apply(&room(0), Input::Reset)
+    };
+    shared(&config).write(reset).await.unwrap();
+    let options = Options {
+        durable_events: true,
+        ..Options::default()
+    };
+    let messenger = Messenger::open_with(config, options).await.unwrap();
+    let next = tokio::time::timeout(Duration::from_secs(5), messenger.next_stored_event()).await;
+    assert!(next.is_err(), "{next:?}");
 }
 
 #[tokio::test]
