@@ -175,7 +175,10 @@ impl Store {
 
     /// Lets another messenger open the store.
     pub(crate) fn unlock(&mut self) {
-        self.lock = None;
+        // Closing is not enough while a forked child shares the descriptor.
+        if let Some(lock) = self.lock.take() {
+            let _ = lock.unlock();
+        }
     }
 
     /// Makes the reads share one transaction until the result is dropped.

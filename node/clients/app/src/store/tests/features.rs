@@ -184,6 +184,15 @@ async fn suspended_messenger_hands_its_store_over_and_reads_it_again() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }
 
+#[test]
+fn inherited_descriptor_does_not_keep_the_store_locked() {
+    let directory = TempDir::new().unwrap();
+    let mut store = Store::open(&directory.path().join("store"), &[7; KEY_BYTES]).unwrap();
+    let _inherited = store.lock.as_ref().unwrap().try_clone().unwrap();
+    store.unlock();
+    assert_eq!(store.lock(), Ok(()));
+}
+
 #[tokio::test]
 async fn stored_events_cover_a_message_from_history_once_and_report_an_overflow() {
     let directory = TempDir::new().unwrap();
