@@ -20,6 +20,13 @@ pub async fn connect(cluster: &TestCluster, index: usize) -> NodeControlClient<C
     let node = &cluster.nodes[index];
     let address = SocketAddr::from(([127, 0, 0, 1], node.peer_port));
     let name = NodeName::new(&node.name).unwrap();
-    let channel = operator_channel(&trust, CLUSTER, &name, address).await.unwrap();
-    NodeControlClient::new(channel)
+    let mut wait = super::wait::Wait::start();
+    loop {
+        match operator_channel(&trust, CLUSTER, &name, address).await {
+            Ok(channel) => return NodeControlClient::new(channel),
+            // On a busy machine, the handshake can time out.
+            Err(error) => assert!(wait.continues(), "{error}"),
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
 }

@@ -91,7 +91,8 @@ async fn begin_patch(port: u16, path: &str, content: &[u8], range: std::ops::Ran
 async fn status(mut socket: TcpStream) -> u16 {
     let mut response = String::new();
     let read = socket.read_to_string(&mut response);
-    tokio::time::timeout(PATIENCE, read).await.unwrap().unwrap();
+    // Only ends a hang: the node shows no progress while it encrypts 100 MB.
+    tokio::time::timeout(10 * PATIENCE, read).await.unwrap().unwrap();
     response[9..12].parse().unwrap()
 }
 

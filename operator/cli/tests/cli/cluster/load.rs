@@ -178,6 +178,11 @@ fn manifest_certificate_is_served_and_trusted_locally() {
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{}", place.logs());
     let mut bob = place.start(&["chat", "--as", "bob", "alice"]);
+    // Bob trusts only the certificate that he has read, so his first requests must precede the renewal.
+    let mut early = place.start(&["chat", "--as", "alice", "bob"]);
+    early.type_line("before");
+    bob.await_output("alice: before");
+    assert_eq!(early.finish().code(), Some(0));
 
     // The supervisor watches the manifest.
     let (secret, renewed) = secret_of_a_certificate();
