@@ -48,6 +48,7 @@ impl Model {
             logouts: _,
             wakeable: _,
             deleted: _,
+            reports: _,
         } = earlier;
         match chat {
             Chat::Room(room) => self.rooms[room].clone_from(&rooms[room]),
