@@ -46,6 +46,7 @@ function deleteMessage({ message, room, reporter, account }) {
     ? action("Delete message", "DELETE /rooms/{room}/history/{number}", { ...change, ids: { room, number } })
     : action("Delete message", "DELETE /accounts/{account}/history/{peer}/{number}", {
         ...change,
+        warning: `${change.warning} It had only one recipient, so its author may guess who reported it.`,
         ids: { account: reporter, peer: account, number },
       });
 }
