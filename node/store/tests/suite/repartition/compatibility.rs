@@ -67,7 +67,7 @@ async fn unknown_schema_is_refused_at_every_stage_and_unrelated_tables_are_not(e
     source.sql("CREATE TABLE timetable (slot INT)").await;
     source.sql("CREATE TABLE tim_staff (id INT)").await;
     source
-        .sql("CREATE VIEW tim_report AS SELECT slot FROM tim_message")
+        .sql("CREATE VIEW tim_overview AS SELECT slot FROM tim_message")
         .await;
 
     split.step(&store, Step::PrepareTarget).await;
