@@ -279,7 +279,7 @@ async fn rows_and_attachments_are_restored_into_another_layout() {
     let manifest = source.back_up(&store, &place).await.unwrap();
     assert_eq!(
         (manifest.rows, manifest.attachments, manifest.attachments_missing),
-        (5, 3, 1)
+        (6, 3, 1)
     );
     let written = files(&source.directory.path().join("new dir#1/backup"));
     assert_eq!((manifest.segments, written.len()), (3, 4));
@@ -318,7 +318,7 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
     let manifest = source.back_up(&store, &place).await.unwrap();
     assert_eq!(
         (manifest.rows, manifest.attachments, manifest.attachments_missing),
-        (1, 0, 1)
+        (2, 0, 1)
     );
     assert_eq!(manifest.loss, Some(Loss::default()));
     assert_eq!(check_whole(&place, &manifest), Ok(()));

@@ -25,7 +25,7 @@ use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_wit
 pub(crate) const HALF: Slot = Slot(SLOT_COUNT / 2);
 
 /// The tables whose rows move.
-pub(super) const MOVED_TABLES: [&str; 20] = [
+pub(super) const MOVED_TABLES: [&str; 21] = [
     "account",
     "token",
     "account_conversation",
@@ -46,6 +46,7 @@ pub(super) const MOVED_TABLES: [&str; 20] = [
     "attachment",
     "account_keys",
     "push",
+    "directory",
 ];
 
 /// Two databases, of which d1 is empty, and the plan to move the upper half of d0 there.
