@@ -30,7 +30,7 @@ function scaleFor(peak) {
 function line(values, scale) {
   const steps = values.map((value, index) => {
     if (value === null) return "";
-    const place = `${(100 * (index + 0.5)) / values.length} ${100 - (100 * value) / scale}`;
+    const place = `${(100 * index) / Math.max(values.length - 1, 1)} ${100 - (100 * value) / scale}`;
     return typeof values[index - 1] === "number" ? `L${place}` : `M${place}h0`;
   });
   return steps.join("");
@@ -70,7 +70,7 @@ export function renderGraphs(traffic) {
   update("latency", [
     graph(traffic, " ms", [
       { name: "p99", key: "p99Millis", tone: "busy" },
-      { name: "Median", key: "medianMillis", tone: "good" },
+      { name: "Median (dotted)", key: "medianMillis", tone: "good" },
     ]),
   ]);
 }
