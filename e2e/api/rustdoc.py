@@ -22,7 +22,7 @@ def run(*command: str | Path, **variables: str) -> str:
 
 
 def library_target(package: Json) -> Json:
-    return next(target for target in package["targets"] if {"lib", "rlib", "proto-macro"} & set(target["kind"]))
+    return next(target for target in package["targets"] if {"lib", "rlib", "proc-macro"} & set(target["kind"]))
 
 
 class Build:
