@@ -112,6 +112,8 @@ class Crate:
                 return f"fn{self.signature(pointer['sig'])}"
             case "bound_predicate", predicate:
                 return f"{self.show(predicate['type'])}: {self.show(predicate['bounds'])}"
+            case "lifetime_predicate", predicate:
+                return f"{predicate['lifetime']}: {' + '.join(sorted(predicate['outlives']))}"
         raise ValueError(value)
 
     def signature(self, signature: Json) -> str:
