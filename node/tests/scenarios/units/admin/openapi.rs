@@ -64,7 +64,7 @@ const UNCHECKED: &str = "accounts address after announcement area attachment bir
     cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
     mediaType mentions messages muted name newest nickname number operation password photos picture \
     pinned private provider readNumber removeMembers replyTo seconds show size text token topic \
-    displayName note outcome report state confirm dryRun offset \
+    displayName note outcome report state confirm dryRun offset trimStart \
     untilUnixMillis untilUnixSeconds url webhookUrl";
 
 #[test]
