@@ -14,7 +14,7 @@ use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::raw::DOMAIN;
 use crate::support::{PATIENCE, eventually};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use evidence::{Record, Subject, Tracing, account_key, link};
+use evidence::{Record, Subject, Tracing, account_key, link, tenant_key};
 use std::path::PathBuf;
 use std::time::Duration;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey};
@@ -204,7 +204,9 @@ fn stored(net: &Federation, sites: &[usize]) -> Vec<Record> {
         .iter()
         .flat_map(|site| evidence::records(&net[*site]))
         .collect();
+    let tenant = tenant_key(DOMAIN);
     for record in &mut records {
+        record.blank(&tenant);
         [ALPHA, BETA]
             .into_iter()
             .for_each(|site| record.blank(&net.id(site).0));

@@ -189,13 +189,21 @@ fn decrypt(mut place: Vec<u8>, mut value: Vec<u8>) -> Option<Vec<u8>> {
 
 /// Returns the key that stands for an account in its rows.
 pub(super) fn account_key(id: &str) -> Vec<u8> {
+    keyed("account", &[id.as_bytes()])
+}
+
+/// Returns the key of the list that has all people of a tenant.
+pub(super) fn tenant_key(domain: &str) -> Vec<u8> {
+    keyed("tenant list", &[[1_u8].as_slice(), domain.as_bytes()])
+}
+
+fn keyed(label: &str, parts: &[&[u8]]) -> Vec<u8> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, &derive(b"tim store ids v1"));
-    let input = [
-        b"account".as_slice(),
-        &(id.len() as u64).to_be_bytes(),
-        id.as_bytes(),
-    ]
-    .concat();
+    let mut input = label.as_bytes().to_vec();
+    for part in parts {
+        input.extend((part.len() as u64).to_be_bytes());
+        input.extend_from_slice(part);
+    }
     hmac::sign(&key, &input).as_ref()[..KEY_BYTES].to_vec()
 }
 
