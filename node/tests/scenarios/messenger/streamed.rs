@@ -376,7 +376,7 @@ async fn streamed_message_grows_on_all_devices_and_is_stored_once() {
         .messages
         .unwrap();
     let ids: Vec<_> = history.iter().filter_map(|item| item.message.id).collect();
-    assert_eq!(ids, [8, 7, 6, 5, 2, 3, 1]);
+    assert_eq!(ids, [8, 7, 602, 601, 6, 5, 2, 3, 1]);
 }
 
 #[tim_macros::scenario]
