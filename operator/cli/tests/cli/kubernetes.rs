@@ -18,6 +18,8 @@ const CLIENT: &[&str] = &["ports=5080", "/tim"];
 
 const COMMANDS: &[(&str, &[&str])] = &[
     ("accounts import accounts.jsonl", ADMIN),
+    ("reports list", ADMIN),
+    ("rooms list", ADMIN),
     ("bots create helper", ADMIN),
     ("bulk-import accounts.jsonl", ADMIN),
     ("invitations create", ADMIN),
