@@ -103,7 +103,7 @@ test("it exchanges an encrypted message and a file with the chat page", async ({
 
   const chat = async () => {
     await alice.click("#requests button", "Accept");
-    await alice.click("#conversations a", "End-to-end encrypted");
+    await alice.click("#conversations a", "from the package");
     await receives(alice, "from the package");
     const [download] = await Promise.all([alice.page.waitForEvent("download"), alice.click(".download", "file")]);
     expect(await readFile(await download.path(), "utf8")).toBe("milk");
