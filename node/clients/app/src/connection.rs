@@ -15,7 +15,7 @@ mod upload;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -50,7 +50,7 @@ pub(crate) struct Core {
     /// The password or token of this run. It is used while there is no valid device credential.
     pub(crate) secret: Mutex<Option<Credentials>>,
     pub(crate) link: Mutex<Option<Arc<Link>>>,
-    /// Set while a suspended messenger fetches its messages.
+    /// Set while a suspended messenger fetches its messages, and during a logout.
     pub(crate) is_fetching: AtomicBool,
 }
 
@@ -292,6 +292,7 @@ impl Link {
     /// Repeats what the server expects after each login.
     async fn renew(self: Arc<Self>) -> Result<()> {
         let push = self.shared.with(|state| Ok(state.account.push.clone())).await?;
+        let push = push.filter(|_| !self.shared.is_logging_out.load(Ordering::Relaxed));
         let register = || async {
             if let Some((provider, address)) = &push {
                 self.client().register_push(provider, address).await?;

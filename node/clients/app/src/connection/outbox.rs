@@ -1,5 +1,7 @@
 //! Sends the outbox, one entry per conversation at a time. An entry leaves it in the transaction that stores its echo.
 
+use std::sync::atomic::Ordering;
+
 use tim_catalogue::protocol::ENCRYPTION_REQUIRED;
 use tim_client::encryption::{Content, Encryption, Kind, UploadedFile};
 use tim_client::messenger::Chat;
@@ -21,6 +23,9 @@ impl Link {
     pub(super) async fn send_next(&self, id: &ConversationId) -> Result<()> {
         // The list shows whether the conversation has become encrypted.
         let _ = self.is_listed.subscribe().wait_for(|is_set| *is_set).await;
+        if self.shared.is_logging_out.load(Ordering::Relaxed) {
+            return Err(Error::unavailable("a logout is in progress"));
+        }
         let name = id.clone();
         let first = move |state: &mut State| {
             let local = state.edit(&name)?;

@@ -1,14 +1,16 @@
 //! The account's password and devices, logging out, and deleting the account.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tim_client::Credentials;
 use tim_client::private::PrivateOptions;
+use tokio::sync::OwnedMutexGuard;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::{Messenger, revive, stop};
+use super::{Messenger, revive, start, stop, suspend};
 use crate::connection::login;
 use crate::state::State;
 use crate::{Device, Error, Result, Status, store};
@@ -46,7 +48,8 @@ impl Messenger {
     /// Removes this device with its credential and push registration, if the server can be reached in time. In any case, it
     /// then closes the messenger and deletes the store. It also works on a suspended or closed messenger.
     ///
-    /// It fails if messages are unsent, unless `discard_unsent` is set.
+    /// It fails if messages are unsent, unless `discard_unsent` is set. If it is cancelled before the removal, the
+    /// messenger continues as before.
     #[cfg_attr(
         feature = "uniffi",
         uniffi::method(name = "logout", default(timeout_millis = 5000))
@@ -143,10 +146,33 @@ impl Messenger {
     }
 }
 
+/// Replaces the connection of a cancelled logout, which sends neither presence nor messages.
+struct UndoLogout<'a> {
+    messenger: &'a Messenger,
+    was_suspended: bool,
+    /// Set while the logout runs. Later calls wait for this lock until the logout is undone.
+    task: Option<OwnedMutexGuard<JoinSet<()>>>,
+}
+
+impl Drop for UndoLogout<'_> {
+    fn drop(&mut self) {
+        let Some(mut task) = self.task.take() else { return };
+        let (core, was_suspended) = (Arc::clone(&self.messenger.core), self.was_suspended);
+        self.messenger.runtime.spawn(async move {
+            suspend(&core, &mut task).await;
+            core.is_fetching.store(false, Ordering::Relaxed);
+            core.shared.is_logging_out.store(false, Ordering::Relaxed);
+            if core.shared.state.lock().await.is_some() && !was_suspended {
+                start(&core, &mut task, None);
+            }
+        });
+    }
+}
+
 impl Messenger {
     async fn log_out(&self, discard_unsent: bool, limit: Duration) -> Result<Logout> {
-        let mut task = self.task.lock().await;
-        // Only in memory, so that it works on a full disk.
+        let task = Arc::clone(&self.task).lock_owned().await;
+        // Without a transaction, so that it works on a full disk.
         let prepare = move |state: &mut State| {
             if !discard_unsent
                 && state
@@ -159,21 +185,24 @@ impl Messenger {
                 ));
             }
             state.lock()?;
-            let device = login::device_state(state)?.device_id().to_owned();
-            state
-                .local
-                .values_mut()
-                .for_each(|local| local.timeline.unsent.clear());
-            state.account.push = None;
-            Ok(device)
+            Ok(login::device_state(state)?.device_id().to_owned())
         };
         let device = self.core.shared.with(prepare).await?;
-        let removal = timeout(limit, self.remove_own_device(&mut task, &device, limit));
+        let mut undo = UndoLogout {
+            messenger: self,
+            was_suspended: task.is_empty(),
+            task: None,
+        };
+        let task: &mut JoinSet<()> = undo.task.insert(task);
+        self.core.shared.is_logging_out.store(true, Ordering::Relaxed);
+        let removal = timeout(limit, self.remove_own_device(task, &device, limit));
         let device_removed = removal.await == Ok(true);
         if !device_removed {
             tracing::warn!("the logout has not removed this device from its account");
         }
-        self.erase(&mut task).await.map(|()| Logout { device_removed })
+        let erased = self.erase(task).await;
+        drop(undo.task.take());
+        erased.map(|()| Logout { device_removed })
     }
 
     async fn remove_own_device(&self, task: &mut JoinSet<()>, device: &str, limit: Duration) -> bool {

@@ -1,6 +1,7 @@
 //! Access to the state from tasks, and its transactions.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::{Mutex, Notify, broadcast, watch};
 
@@ -26,6 +27,8 @@ pub(crate) struct Shared {
     pub(crate) list_stale: Notify,
     /// Makes the connection look for messages to send and gaps to fill.
     pub(crate) work: Notify,
+    /// While it is set, the connection sends no queued message and does not renew the push registration.
+    pub(crate) is_logging_out: AtomicBool,
 }
 
 impl Shared {
@@ -39,6 +42,7 @@ impl Shared {
 
             list_stale: Notify::new(),
             work: Notify::new(),
+            is_logging_out: false.into(),
         }
     }
 

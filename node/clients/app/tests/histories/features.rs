@@ -227,8 +227,18 @@ async fn presence(world: &World) {
 
     // If the fetch announced him too, a second announcement would precede the response.
     assert_eq!(bob.messenger.fetch(u32::MAX).await, Ok(true));
+    // A cancelled logout costs neither the announcement nor the outbox.
+    let view = &bob.views[0];
+    view.timeline.send(Outgoing::text("queued")).await.unwrap();
+    bob.network.set(Mode::Stalled);
+    let logout = Box::pin(bob.messenger.logout_complete(true, u32::MAX));
+    tokio::time::timeout(Duration::from_millis(100), logout)
+        .await
+        .unwrap_err();
+    bob.network.set(Mode::Up);
     bob.messenger.resume().await;
     assert_eq!(next_presence(&mut events, &bob.account).await, None);
+    last(view, &ItemState::Sent, "queued").await;
     bob.online().await;
     let request = TimPresence {
         sub_status: Some(1),
