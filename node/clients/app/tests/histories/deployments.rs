@@ -1,10 +1,11 @@
 //! Apps on several clusters.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
 use tim_app::complete::Outgoing;
-use tim_app::{Config, Contact, ConversationId, JoinMode, Messenger, Options, Protection};
+use tim_app::{Config, Contact, ConversationId, Hosting, JoinMode, Messenger, Options, Protection, Standby};
 
 use super::content::stored;
 use super::device::{Device, PASSWORD, becomes, listed};
@@ -38,41 +39,52 @@ pub(crate) async fn failover(port: u16, kill: impl FnOnce()) {
     stored(&timeline, "elsewhere").await;
 }
 
+fn config(directory: &TempDir, name: &str, port: u16) -> Config {
+    let path = format!("{}/{name}{port}", directory.path().display());
+    Config::new(
+        &format!("ws://127.0.0.1:{port}"),
+        &path,
+        tim_app::generate_store_key(),
+    )
+}
+
+async fn register(directory: &TempDir, name: &str, port: u16) -> Arc<Messenger> {
+    let messenger = Messenger::open(config(directory, name, port)).await.unwrap();
+    Box::pin(messenger.register(name.into(), PASSWORD.into(), None))
+        .await
+        .unwrap();
+    messenger
+}
+
 /// The ports belong to two clusters of one network.
 pub(crate) async fn addresses(ports: [u16; 2]) {
     let (directory, mut users) = (TempDir::new().unwrap(), Vec::new());
-    for port in ports {
-        let config = |name: &str| {
-            let path = format!("{}/{name}{port}", directory.path().display());
-            Config::new(
-                &format!("ws://127.0.0.1:{port}"),
-                &path,
-                tim_app::generate_store_key(),
-            )
-        };
-        let (owner, key) = (
-            Messenger::open(config("owner")).await.unwrap(),
-            tim_app::generate_recovery_key(),
-        );
-        Box::pin(owner.register("alice".into(), PASSWORD.into(), None))
-            .await
-            .unwrap();
+    for (port, other_port) in [(ports[0], ports[1]), (ports[1], ports[0])] {
+        let owner = register(&directory, "alice", port).await;
+        let key = tim_app::generate_recovery_key();
         let joined = owner
             .join_network(key.clone(), JoinMode::New, None)
             .await
             .unwrap();
         assert_eq!(owner.network().await.unwrap().address, joined.address);
-        owner.close().await;
+        // An account has one session, which its address needs for a login.
+        owner.suspend().await;
+        let mut standby = Standby::default();
+        standby.server = format!("ws://127.0.0.1:{other_port}");
+        (standby.name, standby.password) = ("spare".into(), PASSWORD.into());
         let mut options = Options::default();
         options.address.clone_from(&joined.display_address);
-        let messenger = Messenger::open_with(config("address"), options).await.unwrap();
+        options.standby = Some(standby);
+        let messenger = Messenger::open_with(config(&directory, "address", port), options)
+            .await
+            .unwrap();
         messenger.login("alice".into(), PASSWORD.into()).await.unwrap();
-        messenger.set_up_encryption(key).await.unwrap();
-        users.push((messenger, joined));
+        messenger.set_up_encryption(key.clone()).await.unwrap();
+        users.push((messenger, joined, owner, key));
     }
     let mut timelines = Vec::new();
     for (index, contact) in [Contact::Incoming, Contact::Friend].into_iter().enumerate() {
-        let ((own, _), (other, joined)) = (&users[index], &users[1 - index]);
+        let ((own, ..), (other, joined, ..)) = (&users[index], &users[1 - index]);
         let find = async || own.find_address(joined.invitation.clone().unwrap()).await;
         let found = becomes(find, Option::is_some).await.unwrap();
         own.add_friend(found.address.unwrap(), String::new())
@@ -87,4 +99,27 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
         stored(&timelines[1], "far").await.protection,
         Protection::Verified
     );
+
+    // The first address moves to its standby, where its messenger resumes.
+    let (messenger, joined, owner, key) = &users[0];
+    messenger.suspend().await;
+    owner.resume().await;
+    let spare = register(&directory, "spare", ports[1]).await;
+    spare
+        .join_network(key.clone(), JoinMode::Add, joined.invitation.clone())
+        .await
+        .unwrap();
+    becomes(
+        async || spare.network().await,
+        |network| network.state == Some(Hosting::Active),
+    )
+    .await;
+    becomes(async || owner.network().await, |network| network.hosts.len() == 2).await;
+    owner.leave_network(key.clone()).await.unwrap();
+    becomes(async || owner.network().await, |network| network.state.is_none()).await;
+    owner.close().await;
+    spare.close().await;
+    messenger.resume().await;
+    timelines[0].send_complete(Outgoing::text("moved")).await.unwrap();
+    stored(&timelines[1], "moved").await;
 }
