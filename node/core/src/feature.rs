@@ -64,6 +64,8 @@ pub enum Feature {
     RewindRecords,
     /// Reports of abuse, and their webhook events.
     Reports,
+    /// Invitation codes that admit to one tenant.
+    TenantCodes,
     /// Every node maintains the index of accounts and rooms.
     Directory,
 }
@@ -98,6 +100,7 @@ impl Feature {
             | Self::WeightedHomes
             | Self::RewindRecords
             | Self::Reports
+            | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
         }
     }

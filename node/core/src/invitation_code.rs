@@ -7,7 +7,7 @@ use crate::id::AccountId;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The most codes that are valid at once. All are stored in one row.
+/// The most valid codes of the cluster, and of each tenant. They share a row.
 pub const CODES_MAX: usize = 1_000;
 /// The most reservations, over all codes.
 const RESERVATIONS_MAX: usize = 256;
@@ -101,7 +101,7 @@ pub enum Refusal {
     Busy,
 }
 
-/// A cluster's codes, oldest first. The methods that change them return whether they did.
+/// A cluster's or a tenant's codes, oldest first. The methods that change them return whether they did.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Codes(Vec<Code>);
 

@@ -14,9 +14,9 @@ mod tenants;
 mod verbs;
 
 pub use admin::{
-    AdminOptions, BotsAction, BotsArguments, InvitationsAction, InvitationsArguments, ListArguments,
-    ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments, RevokeInvitationArguments,
-    RoomsAction, RoomsArguments,
+    AdminOptions, BotsAction, BotsArguments, InvitationOptions, InvitationsAction, InvitationsArguments,
+    ListArguments, ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments,
+    RevokeInvitationArguments, RoomsAction, RoomsArguments,
 };
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,

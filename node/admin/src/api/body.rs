@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::str::FromStr;
 use tim_catalogue::{administration as causes, configuration};
+use tim_core::tenant::Tenant;
 use utoipa::PartialSchema;
 use utoipa::openapi::{RefOr, Schema, schema::Object};
 
@@ -28,6 +29,11 @@ pub(super) struct Path<T>(pub(super) T);
 /// The query parameters.
 #[derive(Debug)]
 pub(super) struct Params<T>(pub(super) T);
+
+/// The parameter `domain`, or else the caller's tenant. It is for routes that were released without a query, and so must keep
+/// ignoring other parameters.
+#[derive(Debug)]
+pub(super) struct Domain(pub(super) Option<Tenant>);
 
 /// A message's ID or number. It may be a decimal string, because webhooks, streams and the SDKs return some as strings.
 #[derive(Debug, Clone, Copy)]
@@ -70,6 +76,20 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
         let (mut given, has_domain) = (pairs::<T>(query)?, has_domain(T::schema()));
         confinement.apply_to_params(&mut given, has_domain).await?;
         from_pairs(given).map(Self)
+    }
+}
+
+impl FromRequestParts<AdminState> for Domain {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
+        let query = parts.uri.query().unwrap_or_default();
+        let mut given: Vec<(String, String)> = serde_urlencoded::from_str(query).unwrap_or_default();
+        given.retain(|(name, _)| name == "domain");
+        if let Some(confinement) = parts.extensions.get::<Confinement>().cloned() {
+            confinement.apply_to_params(&mut given, true).await?;
+        }
+        Ok(Self(given.first().map(|(_, domain)| Tenant::new(domain))))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Invitation codes, with which clients register.
 
 use super::OrProblem;
-use super::body::{Body, Path};
+use super::body::{Body, Domain, Path};
 use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::invitation_code::Code;
+use tim_core::tenant::Tenant;
 use utoipa::ToSchema;
 
 const DEFAULT_SECONDS: u64 = 7 * 86_400;
@@ -22,6 +23,8 @@ pub(super) struct NewInvitationCode {
     seconds: Option<u64>,
     /// A text for administrators, of at most 200 bytes.
     note: Option<String>,
+    /// The only tenant that the code admits to; needs feature level 4. Default: the token's tenant, or all if it has none.
+    domain: Option<String>,
 }
 
 /// An invitation code.
@@ -50,7 +53,10 @@ pub(super) struct InvitationCode {
 /// The valid invitation codes of this data centre.
 #[derive(Serialize, ToSchema)]
 pub(super) struct InvitationCodes {
-    /// `accounts.registration` of the serving node. Codes have an effect only if it is `invitation`.
+    /// The tenant that the codes belong to; absent if they admit to all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    domain: Option<String>,
+    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is `invitation`.
     registration: &'static str,
     /// Oldest first, at most 1000.
     codes: Vec<InvitationCode>,
@@ -71,6 +77,10 @@ impl From<Code> for InvitationCode {
     }
 }
 
+fn concerning(tenant: Option<&Tenant>) -> Concerned {
+    tenant.map_or_else(Concerned::default, |tenant| Concerned::default().tenant(tenant))
+}
+
 /// Creates an invitation code.
 ///
 /// Only its hash is stored, so it cannot be read again.
@@ -84,15 +94,15 @@ pub(super) async fn create(
     let service = Arc::clone(&caller.service);
     let (uses, seconds) = (given.uses.unwrap_or(1), given.seconds.unwrap_or(DEFAULT_SECONDS));
     let note = given.note.unwrap_or_default();
+    let tenant = given.domain.as_deref().map(Tenant::new);
+    let concerned = concerning(tenant.as_ref());
     let work = async move {
         Ok(service
             .accounts
-            .create_invitation_code(uses, seconds, note)
+            .create_invitation_code(tenant.as_ref(), uses, seconds, note)
             .await?)
     };
-    let (text, code) = caller
-        .change("create_invitation_code", Concerned::default(), work)
-        .await?;
+    let (text, code) = caller.change("create_invitation_code", concerned, work).await?;
     let created = InvitationCode {
         code: Some(text),
         ..InvitationCode::from(code)
@@ -101,14 +111,24 @@ pub(super) async fn create(
 }
 
 /// Lists the invitation codes that are not expired, revoked or used up.
+///
+/// It returns either one tenant's codes, or those that admit to all.
 #[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts",
     operation_id = "listInvitationCodes",
+    params(("domain" = Option<String>, Query, description = "The codes' tenant. Default: the token's tenant, if it has one.")),
     responses((status = 200, description = "The codes.", body = InvitationCodes), OrProblem))]
-pub(super) async fn list(caller: Caller<Read>) -> Result<Json<InvitationCodes>, Problem> {
-    let work = async { Ok(caller.service.accounts.invitation_codes().await?) };
+pub(super) async fn list(
+    caller: Caller<Read>,
+    Domain(tenant): Domain,
+) -> Result<Json<InvitationCodes>, Problem> {
+    let work = async { Ok(caller.service.accounts.invitation_codes(tenant.as_ref()).await?) };
     let codes: Vec<Code> = caller.read("list_invitation_codes", work).await?;
+    let config = &caller.service.runtime.config;
+    let domain = tenant.as_ref().map(Tenant::as_str);
+    let own = domain.and_then(|domain| config.tenants.find(domain)?.registration);
     Ok(Json(InvitationCodes {
-        registration: caller.service.runtime.config.accounts.registration.as_str(),
+        domain: domain.map(str::to_owned),
+        registration: own.unwrap_or(config.accounts.registration).as_str(),
         codes: codes.into_iter().map(InvitationCode::from).collect(),
     }))
 }
@@ -117,16 +137,22 @@ pub(super) async fn list(caller: Caller<Read>) -> Result<Json<InvitationCodes>, 
 ///
 /// The accounts that it has created stay.
 #[utoipa::path(delete, path = "/api/v1/invitation-codes/{id}", tag = "accounts",
-    operation_id = "revokeInvitationCode", params(("id" = String, Path, description = "The code's ID, or the code itself.")),
+    operation_id = "revokeInvitationCode", params(("id" = String, Path, description = "The code's ID, or the code itself."),
+        ("domain" = Option<String>, Query, description = "The code's tenant. Default: the token's tenant, if it has one.")),
     responses((status = 200, description = "The revoked code.", body = InvitationCode), OrProblem))]
 pub(super) async fn revoke(
     caller: Caller<Operate>,
     Path(id): Path<String>,
+    Domain(tenant): Domain,
 ) -> Result<Json<InvitationCode>, Problem> {
     let service = Arc::clone(&caller.service);
-    let work = async move { Ok(service.accounts.revoke_invitation_code(&id).await?) };
-    let code: Code = caller
-        .change("revoke_invitation_code", Concerned::default(), work)
-        .await?;
+    let concerned = concerning(tenant.as_ref());
+    let work = async move {
+        Ok(service
+            .accounts
+            .revoke_invitation_code(tenant.as_ref(), &id)
+            .await?)
+    };
+    let code: Code = caller.change("revoke_invitation_code", concerned, work).await?;
     Ok(Json(InvitationCode::from(code)))
 }

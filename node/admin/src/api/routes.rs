@@ -35,9 +35,9 @@ routes! {
     bulk_import::records:               Admin,   NoTenants, NoBots;
     bulk_import::lookup:                Admin,   NoTenants, NoBots;
     bulk_import::file:                  Admin,   NoTenants, NoBots, streaming;
-    invitation_codes::create:           Admin,   NoTenants, NoBots;
-    invitation_codes::list:             Read,    NoTenants, NoBots;
-    invitation_codes::revoke:           Operate, NoTenants, NoBots;
+    invitation_codes::create:           Admin,   OwnTenant, NoBots;
+    invitation_codes::list:             Read,    OwnTenant, NoBots;
+    invitation_codes::revoke:           Operate, OwnTenant, NoBots;
     accounts::bind_name:                Admin,   OwnTenant, NoBots;
     accounts::set_password:             Admin,   OwnTenant, NoBots;
     accounts::profile:                  Read,    OwnTenant, NoBots;

@@ -1,11 +1,16 @@
 //! Creates, lists, revokes and redeems invitation codes. [`tim_core::invitation_code`] has the rules.
+//!
+//! A code with a tenant admits to that domain only, and one without to all.
 
-use super::{Accounts, Requester, parameters};
+use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, parameters};
 use crate::error::Error;
+use crate::tenants::limits::require_listed;
 use tim_catalogue::administration::{NO_SUCH_INVITATION_CODE, TOO_MANY_INVITATION_CODES};
 use tim_catalogue::protocol::{INVITATION_CODE_BUSY, INVITATION_CODE_INVALID};
+use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_core::invitation_code::{CODES_MAX, Code, CodeHash, Codes, Refusal, Reservation, new_code};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::{clock, random};
 use tim_store::{Account, Created};
 use tim_wire::ErrorCode;
@@ -16,6 +21,12 @@ const LIFETIME_SECONDS_MAX: u64 = 366 * 86_400;
 const NOTE_BYTES_MAX: usize = 200;
 /// The most overdue reservations that one registration settles.
 const SETTLED_MAX: usize = 8;
+
+/// A code that has a free use, and the tenant that it belongs to.
+pub(super) struct CheckedCode {
+    hash: CodeHash,
+    tenant: Option<Tenant>,
+}
 
 fn refused(refusal: Refusal) -> Error {
     match refusal {
@@ -38,11 +49,15 @@ impl Accounts {
     #[crate::boxed]
     pub async fn create_invitation_code(
         &self,
+        tenant: Option<&Tenant>,
         uses: u32,
         seconds: u64,
         note: String,
     ) -> Result<(String, Code), Error> {
         self.refuse_registration()?;
+        if let Some(tenant) = tenant {
+            self.admit_tenant_code(tenant)?;
+        }
         if !(1..=USES_MAX).contains(&uses) {
             return Err(parameters(&format!("uses: {uses}; must be 1 to {USES_MAX}")));
         }
@@ -63,7 +78,7 @@ impl Accounts {
             used: 0,
             reservations: Vec::new(),
         };
-        if !self.runtime.databases.add_invitation_code(&code).await? {
+        if !self.runtime.databases.add_invitation_code(tenant, &code).await? {
             let detail = format!("{CODES_MAX} invitation codes are valid already");
             return Err(Error::refused(
                 ErrorCode::OverEntry,
@@ -74,17 +89,36 @@ impl Accounts {
         Ok((text, code))
     }
 
+    fn admit_tenant_code(&self, tenant: &Tenant) -> Result<(), Error> {
+        // An older node would refuse the code, and count a failed login.
+        if !self
+            .runtime
+            .databases
+            .store()
+            .features()
+            .enables(Feature::TenantCodes)
+        {
+            return Err(Error::FeatureLevelTooLow(Feature::TenantCodes.level()));
+        }
+        if tenant.as_str().len() > CREDENTIAL_BYTES_MAX {
+            return Err(parameters(&format!(
+                "domain: longer than {CREDENTIAL_BYTES_MAX} bytes"
+            )));
+        }
+        require_listed(&self.runtime.config, tenant.as_str())
+    }
+
     /// Returns the valid codes, oldest first.
     #[crate::boxed]
-    pub async fn invitation_codes(&self) -> Result<Vec<Code>, Error> {
-        let codes = self.runtime.databases.invitation_codes().await?;
+    pub async fn invitation_codes(&self, tenant: Option<&Tenant>) -> Result<Vec<Code>, Error> {
+        let codes = self.runtime.databases.invitation_codes(tenant).await?;
         Ok(codes.valid(clock::wall_ms()).cloned().collect())
     }
 
     /// Revokes a code, given its ID or the code itself, and returns it. Its accounts stay.
     #[crate::boxed]
-    pub async fn revoke_invitation_code(&self, named: &str) -> Result<Code, Error> {
-        let (hash, codes) = (CodeHash::of(named), self.invitation_codes().await?);
+    pub async fn revoke_invitation_code(&self, tenant: Option<&Tenant>, named: &str) -> Result<Code, Error> {
+        let (hash, codes) = (CodeHash::of(named), self.invitation_codes(tenant).await?);
         let is_named = |code: &Code| code.hash == hash || code.hash.id().eq_ignore_ascii_case(named);
         let code = codes.into_iter().find(is_named).ok_or_else(|| {
             let detail = "no valid invitation code has this ID";
@@ -92,19 +126,39 @@ impl Accounts {
         })?;
         let revoked = code.hash;
         let revoke = move |codes: &mut Codes| codes.revoke(&revoked);
-        self.runtime.databases.change_invitation_codes(&revoke).await?;
+        self.runtime
+            .databases
+            .change_invitation_codes(tenant, &revoke)
+            .await?;
         Ok(code)
     }
 
-    /// Fails unless the code has a free use. A wrong code counts as a failed login.
+    /// Revokes all codes of a tenant, and deletes their notes.
+    #[crate::boxed]
+    pub async fn revoke_invitation_codes_of(&self, tenant: &Tenant) -> Result<(), Error> {
+        let clear = |codes: &mut Codes| std::mem::take(codes) != Codes::default();
+        self.runtime
+            .databases
+            .change_invitation_codes(Some(tenant), &clear)
+            .await?;
+        Ok(())
+    }
+
+    /// Fails unless the code has a free use in this domain. A wrong code counts as a failed login.
     #[crate::boxed]
     pub(super) async fn check_invitation_code(
         &self,
         hash: &CodeHash,
+        domain: &str,
         requester: Requester,
-    ) -> Result<(), Error> {
+    ) -> Result<CheckedCode, Error> {
         self.check_login_limit(requester)?;
-        let mut codes = self.runtime.databases.invitation_codes().await?;
+        let mut tenant = None;
+        let mut codes = self.runtime.databases.invitation_codes(None).await?;
+        if !codes.contains(hash) {
+            tenant = Some(Tenant::new(domain));
+            codes = self.runtime.databases.invitation_codes(tenant.as_ref()).await?;
+        }
         if codes.check(hash, clock::wall_ms()) == Err(Refusal::Invalid) {
             self.count_failed_login(requester);
             return Err(refused(Refusal::Invalid));
@@ -116,21 +170,33 @@ impl Accounts {
             let Ok(is_created) = Box::pin(self.was_created(&reservation.account)).await else {
                 break;
             };
-            codes = self.settle_reservation(reservation.attempt, is_created).await?;
+            codes = self
+                .settle_reservation(tenant.as_ref(), reservation.attempt, is_created)
+                .await?;
         }
-        codes.check(hash, clock::wall_ms()).map_err(refused)
+        codes.check(hash, clock::wall_ms()).map_err(refused)?;
+        Ok(CheckedCode { hash: *hash, tenant })
     }
 
     /// Creates an account, and counts a use of the code if the account is new.
     #[crate::boxed]
-    pub(super) async fn create_invited(&self, account: &Account, hash: &CodeHash) -> Result<Created, Error> {
+    pub(super) async fn create_invited(
+        &self,
+        account: &Account,
+        code: &CheckedCode,
+    ) -> Result<Created, Error> {
+        let (hash, tenant) = (&code.hash, code.tenant.as_ref());
         let reservation = Reservation {
             attempt: random::number(),
             account: account.id.clone(),
             since_ms: clock::wall_ms(),
         };
         let reserve = |codes: &mut Codes| codes.reserve(hash, &reservation);
-        let codes = self.runtime.databases.change_invitation_codes(&reserve).await?;
+        let codes = self
+            .runtime
+            .databases
+            .change_invitation_codes(tenant, &reserve)
+            .await?;
         if !codes.is_reserved(reservation.attempt) {
             let refusal = codes.check(hash, reservation.since_ms).err();
             return Err(refused(refusal.unwrap_or(Refusal::Busy)));
@@ -138,7 +204,10 @@ impl Accounts {
         // After an error here or below, the account may exist. A later registration settles the reservation.
         let created = Box::pin(self.create_account(account)).await?;
         let is_created = created == Created::New;
-        if let Err(error) = self.settle_reservation(reservation.attempt, is_created).await {
+        if let Err(error) = self
+            .settle_reservation(tenant, reservation.attempt, is_created)
+            .await
+        {
             tracing::debug!(%error, "the use of an invitation code is counted later");
         }
         Ok(created)
@@ -149,8 +218,17 @@ impl Accounts {
         Ok(exists || self.runtime.databases.is_deleted(account).await?)
     }
 
-    async fn settle_reservation(&self, attempt: u64, is_created: bool) -> Result<Codes, Error> {
+    async fn settle_reservation(
+        &self,
+        tenant: Option<&Tenant>,
+        attempt: u64,
+        is_created: bool,
+    ) -> Result<Codes, Error> {
         let settle = move |codes: &mut Codes| codes.settle(attempt, is_created);
-        Ok(self.runtime.databases.change_invitation_codes(&settle).await?)
+        Ok(self
+            .runtime
+            .databases
+            .change_invitation_codes(tenant, &settle)
+            .await?)
     }
 }

@@ -1,5 +1,6 @@
 //! Account registration.
 
+use super::invitation_codes::CheckedCode;
 use super::verification::credentials;
 use super::{Accounts, Requester, password_cache};
 use crate::error::Error;
@@ -70,7 +71,8 @@ impl Accounts {
     /// Creates an account for a client. Every other path is the decision of an administrator or an external user system.
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
-        let code = match self.needs_invitation_code(auth.domain.as_deref().unwrap_or_default())? {
+        let domain = auth.domain.as_deref().unwrap_or_default();
+        let hash = match self.needs_invitation_code(domain)? {
             true => Some(presented_code(auth)?),
             false => None,
         };
@@ -80,10 +82,11 @@ impl Accounts {
             .registrations
             .take(from, &self.runtime.metrics)?;
         let requester = Requester::client(from);
-        if let Some(code) = &code {
+        let code = match &hash {
             // First, so that a client without a code learns no names and costs no password hash.
-            self.check_invitation_code(code, requester).await?;
-        }
+            Some(hash) => Some(self.check_invitation_code(hash, domain, requester).await?),
+            None => None,
+        };
         self.create_with(auth, requester, code, Vec::new()).await
     }
 
@@ -114,7 +117,7 @@ impl Accounts {
         &self,
         auth: &TimAuth,
         requester: Requester,
-        code: Option<CodeHash>,
+        code: Option<CheckedCode>,
         profile: Vec<u8>,
     ) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;

@@ -126,7 +126,7 @@ causes! {
     TOO_MANY_INVITATION_CODES = "TIM-A122" {
         name: "too_many_invitation_codes",
         reason: "TooManyInvitationCodes",
-        what: "The cluster has too many invitation codes.",
+        what: "The cluster or tenant has too many invitation codes.",
         why: "At most 1000 codes can be valid at once.",
         meaning: "No code was created.",
         remedy: "revoke some codes, or create one code with several uses",
@@ -137,9 +137,9 @@ causes! {
         name: "no_such_invitation_code",
         reason: "NoSuchInvitationCode",
         what: "The invitation code does not exist.",
-        why: "It is mistyped, expired, revoked or used up, or another data centre has created it.",
+        why: "It is mistyped, expired, revoked or used up, or belongs to another tenant or data centre.",
         meaning: "Nothing was changed.",
-        remedy: "list the valid codes with tim invitations list",
+        remedy: "list the valid codes with tim invitations list; a tenant's codes need its token or --domain",
         severity: Stays,
     }
 

@@ -477,7 +477,7 @@ causes! {
         name: "invitation_code_invalid",
         reason: "InvitationCodeInvalid",
         what: "The invitation code is not valid.",
-        why: "It is mistyped, expired, revoked or used up, or another data centre has created it.",
+        why: "It is mistyped, expired, revoked or used up, or belongs to another tenant or data centre.",
         meaning: "No account was created. The attempt counts as a failed login of the client's address.",
         remedy: "check the code or ask for a new one; if you have already registered with it, log in",
         severity: Stays,

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tim_config::Role;
 use tim_wire::extension::login::INVITATION_CODE;
 use tim_wire::{Command, Encoding, IdScheme, TimAuth};
 
@@ -118,6 +119,52 @@ async fn code_ends_by_expiry_or_revocation_and_guesses_are_rate_limited() {
     assert!(register(port, "alice", Some(&valid)).await.starts_with("5104"));
     it.cluster.advance(Duration::from_secs(30)).await;
     assert_eq!(register(port, "alice", Some(&valid)).await, "ok");
+}
+
+#[tim_macros::scenario]
+async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
+    let own = tim_node_admin::new_token("backend", Role::Admin).of_tenant(Some(raw::DOMAIN));
+    let config = format!(
+        "{}[[tenants.list]]\ndomain = {:?}\nregistration = \"invitation\"\n",
+        own.lines.replace("[[tokens]]", "[[admin.tokens]]"),
+        raw::DOMAIN
+    );
+    let it = Administered::with_lists(TestCluster::prepare(1, &["d0", "d1"]), &config).await;
+    let port = it.cluster.port(0);
+    let (_, created) = it.call(0, &own.token, ("POST", CODES), json!({"uses": 5})).await;
+    let (code, shared) = (created["code"].as_str(), create(&it, json!({})).await);
+    assert_eq!(register(port, "alice", code).await, "ok");
+    for domain in ["bank", ""] {
+        let foreign = create(&it, json!({"domain": domain})).await;
+        assert_eq!(register(port, "bob", Some(&foreign)).await, "4105 TIM-P157");
+    }
+    let (_, listed) = it.call(0, &own.token, ("GET", CODES), Value::Null).await;
+    assert_eq!(listed["registration"], "invitation");
+    assert!(
+        listed["codes"][0]["used"] == 1 && listed["codes"][1].is_null(),
+        "{listed}"
+    );
+    let path = format!("{CODES}/{shared}");
+    assert_eq!(
+        it.call(0, &own.token, ("DELETE", &path), Value::Null).await.0,
+        404
+    );
+
+    it.erase_tenant(raw::DOMAIN).await;
+    assert_eq!(register(port, "bob", code).await, "4105 TIM-P157");
+    for query in ["domain=bank", "domain=", "ignored=1"] {
+        let (_, listed) = it.get(0, &format!("{CODES}?{query}")).await;
+        assert_eq!(listed["codes"].as_array().unwrap().len(), 1, "{query}");
+    }
+    assert_eq!(register(port, "bob", Some(&shared)).await, "ok");
+}
+
+#[tim_macros::scenario]
+async fn only_a_tenant_code_needs_feature_level_4() {
+    let it = Administered::start(1, "[upgrade]\nhold_feature_level = 3\n").await;
+    create(&it, json!({})).await;
+    let (_, problem) = it.api("POST", CODES, json!({"domain": "shop"})).await;
+    assert!(problem.to_string().contains("level 4"), "{problem}");
 }
 
 #[tim_macros::scenario]

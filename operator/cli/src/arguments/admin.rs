@@ -151,7 +151,7 @@ Examples
 Examples
   tim invitations list
   tim invitations list --output json")]
-    List(AdminOptions),
+    List(InvitationOptions),
     /// Revoke a code; the accounts that it has created stay
     #[command(before_help = "\
 Examples
@@ -161,13 +161,24 @@ Examples
 }
 
 impl InvitationsAction {
-    pub fn admin(&self) -> &AdminOptions {
+    pub fn options(&self) -> &InvitationOptions {
         match self {
-            Self::Create(create) => &create.admin,
-            Self::List(admin) => admin,
-            Self::Revoke(revoke) => &revoke.admin,
+            Self::Create(create) => &create.options,
+            Self::List(options) => options,
+            Self::Revoke(revoke) => &revoke.options,
         }
     }
+}
+
+/// The options of every subcommand of `tim invitations`.
+#[derive(Debug, Clone, Args)]
+pub struct InvitationOptions {
+    /// The only tenant that the codes admit to (default: the token's, if it has one)
+    #[arg(long, value_name = "DOMAIN")]
+    pub domain: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub admin: AdminOptions,
 }
 
 /// `tim invitations create`.
@@ -184,7 +195,7 @@ pub struct NewInvitationArguments {
     pub note: Option<String>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
-    pub admin: AdminOptions,
+    pub options: InvitationOptions,
 }
 
 /// `tim invitations revoke`.
@@ -195,5 +206,5 @@ pub struct RevokeInvitationArguments {
     pub id: String,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
-    pub admin: AdminOptions,
+    pub options: InvitationOptions,
 }

@@ -26,7 +26,7 @@ const PATH: &str = "/invitation-codes";
 pub struct InvitationsDocument {
     /// Schema version of this document.
     pub schema_version: u32,
-    /// `accounts.registration` of the node. Codes have an effect only if it is `invitation`.
+    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is `invitation`.
     pub registration: String,
     /// The valid codes, or the one that was created or revoked.
     pub codes: Vec<InvitationCode>,
@@ -56,6 +56,7 @@ pub struct InvitationCode {
 
 #[derive(Deserialize)]
 struct Listed {
+    domain: Option<String>,
     registration: String,
     codes: Vec<InvitationCode>,
 }
@@ -65,17 +66,27 @@ struct Listed {
 /// # Errors
 /// The node is unreachable, or refuses the request.
 pub async fn run(terminal: &Terminal, global: &Global, action: &InvitationsAction) -> Outcome {
-    let endpoint = Endpoint::open(global, action.admin()).await?;
-    let listed: Listed = call(&endpoint, Method::GET, PATH, "").await?;
+    let options = action.options();
+    let endpoint = Endpoint::open(global, &options.admin).await?;
+    let query = options.domain.as_ref().map_or_else(String::new, |domain| {
+        format!("?domain={}", utf8_percent_encode(domain, NON_ALPHANUMERIC))
+    });
+    let listed: Listed = call(&endpoint, Method::GET, &format!("{PATH}{query}"), "").await?;
     let codes: Vec<InvitationCode> = match action {
+        // An older node ignores the domain, and has no codes of tenants.
+        InvitationsAction::List(_) if options.domain.is_some() && listed.domain.is_none() => Vec::new(),
         InvitationsAction::List(_) => listed.codes,
         InvitationsAction::Create(new) => {
-            let body = json!({"uses": new.uses, "seconds": new.seconds, "note": new.note}).to_string();
-            vec![call(&endpoint, Method::POST, PATH, &body).await?]
+            let mut body = json!({"uses": new.uses, "seconds": new.seconds, "note": new.note});
+            // An older node refuses the field, even if it is null.
+            if let Some(domain) = &options.domain {
+                body["domain"] = json!(domain);
+            }
+            vec![call(&endpoint, Method::POST, PATH, &body.to_string()).await?]
         }
         InvitationsAction::Revoke(revoke) => {
             let path = format!(
-                "{PATH}/{}",
+                "{PATH}/{}{query}",
                 utf8_percent_encode(revoke.id.trim(), NON_ALPHANUMERIC)
             );
             vec![call(&endpoint, Method::DELETE, &path, "").await?]
@@ -89,11 +100,21 @@ pub async fn run(terminal: &Terminal, global: &Global, action: &InvitationsActio
     if global.output.is_document() {
         write_document(terminal, global.output, &document)?;
     } else {
-        print(terminal, global.output, action, &document.codes);
+        print(
+            terminal,
+            global.output,
+            action,
+            listed.domain.as_deref(),
+            &document.codes,
+        );
     }
     if document.registration != Registration::Invitation.as_str() {
+        let key = match listed.domain {
+            Some(_) => "tenants.list.registration",
+            None => "accounts.registration",
+        };
         terminal.message(format!(
-            "Codes have no effect: accounts.registration is {}. Set it to invitation.",
+            "Codes have no effect: {key} is {}. Set it to invitation.",
             sanitize(&document.registration)
         ));
     }
@@ -115,14 +136,26 @@ async fn call<T: DeserializeOwned>(
     Box::pin(endpoint.once(&call)).await
 }
 
-fn print(terminal: &Terminal, format: OutputFormat, action: &InvitationsAction, codes: &[InvitationCode]) {
+fn print(
+    terminal: &Terminal,
+    format: OutputFormat,
+    action: &InvitationsAction,
+    domain: Option<&str>,
+    codes: &[InvitationCode],
+) {
     match (action, codes) {
         (InvitationsAction::Create(_), [created]) => {
             let code = created.code.as_deref().unwrap_or_default();
             terminal.result(code);
-            terminal.message(format!(
-                "Register at /chat#code={code}, or pass the code to tim chat --invitation-code."
-            ));
+            terminal.message(match domain {
+                None | Some("") => {
+                    format!("Register at /chat#code={code}, or pass the code to tim chat --invitation-code.")
+                }
+                Some(domain) => format!(
+                    "It admits only clients that register in the domain {}.",
+                    sanitize(domain)
+                ),
+            });
         }
         (InvitationsAction::Revoke(_), [revoked]) => terminal.result(format!("Revoked {}.", revoked.id)),
         _ if format == OutputFormat::Name => codes.iter().for_each(|code| terminal.result(&code.id)),

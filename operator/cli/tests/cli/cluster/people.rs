@@ -249,6 +249,11 @@ fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
 
     administrator_creates_an_account_and_reads_reports(&place);
 
+    let code = output(&["invitations", "create", "--domain", "r&d"]);
+    assert!(errors(&["invitations", "revoke", code.trim()]).contains("TIM-A123"));
+    assert!(output(&["invitations", "list", "--domain", "r&d"]).contains("0 of 1"));
+    assert!(output(&["invitations", "revoke", code.trim(), "--domain", "r&d"]).contains("Revoked"));
+
     // A bot needs no code.
     assert!(output(&["bots", "create", "helper"]).contains("\nBOT_TOKEN=tim-bot-"));
     let bot: serde_json::Value =
