@@ -28,6 +28,8 @@ pub(crate) struct Measurements {
     pub(super) operation: String,
     pub(super) term: Term,
     pub(super) rows_copied: u64,
+    /// The rows of the last chunk. A throttle waits for them after they are copied.
+    pub(super) chunk_rows: u64,
     pub(super) rows_estimated: u64,
     pub(super) rows_verified: u64,
     /// The most recent copy rate; 0 if there is none yet.

@@ -87,10 +87,12 @@ impl Status {
         let is_copying =
             progress.phase == Phase::Copying && is_current && !held.is_paused() && failure.is_none();
         let limit = held.settings.rows_per_second;
-        let expected_rate = [measured.rows_per_second, limit]
-            .into_iter()
-            .filter(|rate| *rate > 0)
-            .min();
+        // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its wait.
+        let (rate, rows_awaited) = match limit {
+            0 => (measured.rows_per_second, 0),
+            _ => (measured.rows_per_second.min(limit), measured.chunk_rows),
+        };
+        let expected_rate = [rate, limit].into_iter().filter(|rate| *rate > 0).min();
         let (phase, phase_number) = phase_name(&progress.phase);
         Self {
             operation_id: plan.operation.0.clone(),
@@ -114,11 +116,11 @@ impl Status {
                 Phase::Verifying => measured.rows_verified,
                 _ => statistics.rows_verified,
             },
-            rows_per_second: if is_copying { measured.rows_per_second } else { 0 },
+            rows_per_second: if is_copying { rate } else { 0 },
             rows_per_second_limit: limit,
             eta_seconds: expected_rate
                 .filter(|_| is_copying && rows_estimated > 0)
-                .map(|rate| (rows_estimated - rows_copied).div_ceil(rate)),
+                .map(|rate| (rows_estimated - rows_copied + rows_awaited).div_ceil(rate)),
             changes_pending: measured.changes_pending,
             mismatches: progress.mismatches,
             write_pause_ms: statistics.write_pause_ms,
@@ -233,6 +235,7 @@ mod tests {
             operation: "move".to_owned(),
             term: Term(3),
             rows_copied: 4_000,
+            chunk_rows: 1_000,
             rows_estimated: 10_000,
             rows_per_second: 2_000,
             ..Measurements::default()
@@ -246,7 +249,11 @@ mod tests {
         let shown = |status: Status| (status.rows_copied, status.rows_per_second, status.eta_seconds);
         assert_eq!(shown(copying(|_, _| {})), (4_000, 2_000, Some(3)));
         let throttled = copying(|held, _| held.settings.rows_per_second = 100);
-        assert_eq!(shown(throttled), (4_000, 2_000, Some(60)));
+        assert_eq!(shown(throttled), (4_000, 100, Some(70)));
+        let last_wait = copying(|held, measured| {
+            (held.settings.rows_per_second, measured.rows_copied) = (40, 10_000);
+        });
+        assert_eq!(shown(last_wait), (10_000, 40, Some(25)));
         let underestimated = copying(|_, measured| measured.rows_estimated = 10);
         assert_eq!(shown(underestimated), (4_000, 2_000, Some(0)));
         for stopped in [

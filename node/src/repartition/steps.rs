@@ -135,6 +135,7 @@ impl Steps {
         let rate = state.rate.sample(Instant::now(), total);
         self.recorder.update(|measured| {
             measured.rows_copied = total;
+            measured.chunk_rows = rows;
             measured.rows_per_second = rate.unwrap_or(measured.rows_per_second);
         });
         Ok(())

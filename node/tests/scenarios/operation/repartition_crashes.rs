@@ -286,10 +286,9 @@ async fn split_and_roll_back(it: &mut Scenario) {
         copying.phase() == Phase::Copying && copying.reversible,
         "{copying:?}"
     );
-    assert_eq!(
-        copying.eta_seconds,
-        Some(copying.n_rows_total - copying.n_rows_copied)
-    );
+    // At one row per second, it is the remaining rows and those of the last chunk.
+    let seconds = copying.n_rows_total - copying.n_rows_copied..=copying.n_rows_total;
+    assert!(seconds.contains(&copying.eta_seconds.unwrap()), "{copying:?}");
 
     assert_eq!(
         it.update(Update {
