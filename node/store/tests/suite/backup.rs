@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_core::id::{DatabaseName, Epoch};
+use tim_core::id::{AccountId, DatabaseName, Epoch};
 use tim_core::mailbox::MailboxId;
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{Done, Step};
@@ -18,11 +18,11 @@ use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
 use tokio::time::{sleep, timeout};
 
 use crate::database::PgBouncer;
-use crate::mailbox;
 use crate::repartition::{HALF, Split, check_filled, fill, pairs};
 use crate::support::{
     CLUSTER, EPOCH, Engine, Fresh, KEY, Raw, database_name, on_every_engine, whole, within_limit,
 };
+use crate::{mailbox, report};
 
 /// Long enough for a snapshot that does not wait.
 const BLOCKED: Duration = Duration::from_millis(300);
@@ -169,6 +169,8 @@ async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
     let (store, pairs) = (split.node().await, pairs(8));
     fill(&store, &pairs).await;
     fill_schema_9(&store).await;
+    let reported = report::about(&AccountId::new("alice").unwrap(), "bob");
+    report::file(&store.database(&database_name("d0")).unwrap(), &reported, 0).await;
     let before = dump(&store).await;
     for table in 90..=92 {
         assert!(before.0.iter().any(|batch| batch.table == table), "{table}");
@@ -194,9 +196,14 @@ async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
         Epoch(2),
     );
     let databases = Databases::new(target, 2).await;
-    let restored = databases.restore_all(&map.unwrap(), &before).await;
+    let map = map.unwrap();
+    let restored = databases.restore_all(&map, &before).await;
     assert_eq!(rows(&dump(&restored).await.0), rows(&before.0));
     check_filled(&restored, &pairs).await;
+    let range = map.range_of_id(b"alice");
+    let database = restored.database(&range.database).unwrap();
+    let open = report::list(&database, (range.epoch, range.from), &report::query(false)).await;
+    assert_eq!(open[0].report, reported);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

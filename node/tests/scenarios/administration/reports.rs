@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::messenger::with_peer;
 use crate::support::person::Person;
 use crate::support::receiver::Receiver;
+use crate::support::{TestCluster, raw, sqlite};
 use serde_json::{Value, json};
 use tim_wire::complete::{TimRequest, op};
 
@@ -35,7 +35,7 @@ async fn report_reaches_the_webhook_and_an_administrator_who_resolves_it() {
          secret_file = {secret:?}\ninclude_content = true\nevents = [\"report.created\"]",
         receiver.port
     );
-    let it = Administered::start_on(cluster, &more).await;
+    let it = Administered::with_lists(cluster, &more).await;
     let (mut alice, mut bob) = (
         it.cluster.person(0, "alice").await,
         it.cluster.person(0, "bob").await,
@@ -96,6 +96,16 @@ async fn report_reaches_the_webhook_and_an_administrator_who_resolves_it() {
             .contains("tim_report_event=\"actioned\"")
     );
     pages_have_each_report_once_oldest_first(&it, &bob.id).await;
+    erasure_deletes_open_and_resolved_reports(&it).await;
+}
+
+async fn erasure_deletes_open_and_resolved_reports(it: &Administered) {
+    let data = it.cluster.directory.path().join("data");
+    let stored = || sqlite::sum(&data, "SELECT COUNT(*) FROM tim_report");
+    it.erase_tenant("bank").await;
+    assert_eq!(stored(), 5);
+    it.erase_tenant(raw::DOMAIN).await;
+    assert_eq!(stored(), 0);
 }
 
 async fn pages_have_each_report_once_oldest_first(it: &Administered, accused: &str) {

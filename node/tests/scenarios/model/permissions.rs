@@ -64,6 +64,8 @@ fn message_rows(chat: Chat) -> Vec<(&'static str, Request)> {
         ("Read history", Request::History(chat)),
         ("Search", Request::Search(Some(chat))),
         ("List the pinned messages", Request::Pins(chat)),
+        ("Report a message", Request::Report(OTHERS)),
+        ("Report the peer or the room", Request::ReportChat(chat)),
         ("Clear its history", Request::Clear(OTHERS)),
         ("Hide the conversation", Request::Hide(chat)),
         (
