@@ -128,8 +128,12 @@ test("a moderator works through reports, and each token gets its own part", asyn
 
   const tab = await openConsole(open, cluster, "console#reports");
   await tab.enter("#token", SHOP_TOKEN);
-  await expect(tab.at("nav a")).toHaveText(["Accounts", "Rooms", "Bots", "Reports"]);
+  await expect(tab.at("nav a")).toHaveText(["Accounts", "Rooms", "Bots", "Invitation codes", "Reports"]);
   await tab.shows("#page", "There are no open reports");
+  await go(tab, "Invitation codes");
+  await act(tab, "Create code", { note: "for the shop" });
+  await takeSecret(tab);
+  await tab.shows("#page", /Valid only in shop.*for the shop/);
   await go(tab, "Accounts");
   await tab.shows("#page", "There are no accounts");
   await act(tab, "Create account", { name: "carol", displayName: "Carol", password: "secret" });
@@ -140,6 +144,12 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await expect(tab.at("#page button, nav a:text('Reports')")).toHaveCount(0);
   await switchToken(tab, cluster.tokens?.operate);
   await expect(tab.at("#page button")).toHaveText(["Rename", "Log out", "Ban account"]);
+  await go(tab, "Invitation codes");
+  await tab.shows("#page", /Valid in every domain.*no valid codes/);
+  await tab.enter("#page [name=domain]", "shop");
+  await tab.shows("#page tr", "for the shop");
+  await act(tab, "Revoke");
+  await tab.shows("#page", /Valid only in shop.*no valid codes/);
 
   // One report a page, as if its reporter had supplied the text.
   await tab.page.route("**/reports?*", async (route) => {

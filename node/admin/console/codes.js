@@ -2,19 +2,19 @@
 
 /** @import { InvitationCode, View } from "./types.d.ts" */
 import { call } from "./api.js";
-import { action } from "./dialogs.js";
-import { actions, card, element, isolated } from "./dom.js";
+import { action, domainFields } from "./dialogs.js";
+import { actions, card, element, hashOf, isolated } from "./dom.js";
 import { integer, time } from "./format.js";
-import { table } from "./lists.js";
+import { search, table } from "./lists.js";
 
-/** @param {InvitationCode} code */
-const codeRow = ({ id, note, uses, used, expiresUnixMillis }) => ({
+/** @type {(code: InvitationCode, domain?: string) => Record<string, Node | string>} */
+const codeRow = ({ id, note, uses, used, expiresUnixMillis }, domain) => ({
   Note: element("div", "", isolated(note || "No note"), element("small", "", id)),
   Used: `${integer(used)} of ${integer(uses)}`,
   Expires: time(expiresUnixMillis),
   Actions: actions(
     action("Revoke", "DELETE /invitation-codes/{id}", {
-      ids: { id },
+      ids: { id, domain },
       title: "Revoke this code?",
       subject: note || id,
       warning: "It admits no more accounts. The accounts that it has created stay.",
@@ -24,10 +24,12 @@ const codeRow = ({ id, note, uses, used, expiresUnixMillis }) => ({
 });
 
 /** @type {View} */
-export async function codesView() {
-  const { codes, registration } = await call("GET /invitation-codes");
+export async function codesView(parameters) {
+  const { codes, registration, domain } = await call("GET /invitation-codes", { domain: parameters.domain });
+  const scope = domain === undefined ? "Valid in every domain" : `Valid only in ${domain || "the default domain"}`;
   const create = action("Create code", "POST /invitation-codes", {
     title: "New invitation code",
+    subject: scope,
     fields: [
       { name: "note", label: "Note (optional)", hint: "Only administrators see it." },
       { name: "uses", label: "Number of accounts", type: "number", value: "1", min: "1", required: true },
@@ -41,11 +43,25 @@ export async function codesView() {
         required: true,
       },
     ],
-    body: ({ note, uses, days }) => ({ note, uses: Number(uses), seconds: Number(days) * 86_400 }),
+    body: ({ note, uses, days }) => ({ domain, note, uses: Number(uses), seconds: Number(days) * 86_400 }),
     secrets: ({ code }) => ({ "Invitation code": code }),
     done: "The code is created.",
   });
-  const unused = `accounts.registration is "${registration}". Codes apply only where registration is "invitation".`;
-  const list = await table("There are no valid codes.", async () => [codes], codeRow);
-  return [card("Invitation codes", [create], registration === "invitation" ? "" : element("p", "muted", unused), list)];
+  const unused = `Registration is "${registration}". Codes apply only where it is "invitation".`;
+  const list = await table(
+    "There are no valid codes.",
+    async () => [codes],
+    (code) => codeRow(code, domain),
+  );
+  const fields = domainFields(domain);
+  const filter = fields.length > 0 ? search("Show", fields, async (values) => hashOf("codes", values)) : "";
+  return [
+    card(
+      "Invitation codes",
+      [element("small", "", scope), create],
+      filter,
+      registration === "invitation" ? "" : element("p", "muted", unused),
+      list,
+    ),
+  ];
 }

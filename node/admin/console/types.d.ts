@@ -211,7 +211,7 @@ export interface Routes {
   "GET /rooms/{room}/banned": Page<"accounts", string>;
   "PUT /rooms/{room}/banned/{account}": unknown;
   "DELETE /rooms/{room}/history/{number}": unknown;
-  "GET /invitation-codes": Page<"codes", InvitationCode> & { registration: string };
+  "GET /invitation-codes": Page<"codes", InvitationCode> & { registration: string; domain?: string };
   "POST /invitation-codes": { code: string };
   "DELETE /invitation-codes/{id}": unknown;
   "GET /reports": Page<"reports", Report>;
