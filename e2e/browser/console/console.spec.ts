@@ -1,4 +1,5 @@
 import type { Cluster as Overview } from "../../../node/admin/console/types.d.ts";
+import { pick, press } from "../chat/steps.ts";
 import { expect, test } from "../support/fixtures.ts";
 import { cells, checkAppearance, fact, openConsole, signIn } from "./steps.ts";
 
@@ -48,7 +49,7 @@ test.describe("one node", () => {
     await expect(tab.at("#cluster")).not.toHaveClass("stale");
   });
 
-  test("markup in the data is shown as text", async ({ open, cluster }) => {
+  test("markup in the data is shown as text, and only an admin acknowledges a rewind", async ({ open, cluster }) => {
     const markup = `<img src=x onerror="alert(1)">`;
     const tab = await openConsole(open, cluster);
     await tab.page.route(API, async (route) => {
@@ -57,13 +58,28 @@ test.describe("one node", () => {
       overview.nodes[0].summary?.problems.push({ code: "TIM-S103", detail: markup, remedy: markup });
       const cause = { code: "TIM-S100", detail: markup, remedy: markup };
       overview.nodes[0].summary?.capacity?.push(cause);
-      overview.rewind = { epoch: 1, closed: false, cause };
+      overview.rewind = { epoch: 7, closed: false, cause };
       await route.fulfill({ json: overview });
     });
     await signIn(tab, cluster);
     for (const place of ["#updated", "#nodes", "#databases", "#problems", "#capacity", "#rewind"])
       await tab.shows(place, markup);
-    await expect(tab.at("img")).toHaveCount(0);
+    await expect(tab.at("img, #rewind button")).toHaveCount(0);
+
+    await press(tab, "Sign out");
+    await tab.enter("#token", cluster.tokens?.admin ?? "");
+    await press(tab, "Acknowledge");
+    tab.expectedProblems.push(/status of 400/);
+    await pick(tab, "Acknowledge");
+    await tab.shows("dialog [role=alert]", "the cluster has had no rewind");
+    const bodies: unknown[] = [];
+    await tab.page.route(`${API}/rewind/acknowledge`, (route) => {
+      bodies.push(route.request().postDataJSON());
+      return route.fulfill({ status: 204 });
+    });
+    await pick(tab, "Acknowledge");
+    await expect(tab.at("dialog")).toHaveCount(0);
+    expect(bodies).toEqual([{ epoch: 7 }]);
     await tab.page.unrouteAll({ behavior: "wait" });
   });
 });

@@ -164,6 +164,8 @@ function rewindCard({ epoch, closed, cause }) {
     body: () => ({ epoch }),
     done: "The rewind is acknowledged.",
   });
+  // Otherwise `update` could keep the button of an earlier rewind.
+  if (acknowledge) acknowledge.dataset.epoch = String(epoch);
   return element("div", "stack", element("p", "", ...explain(cause)), actions(closed ? "" : acknowledge));
 }
 
