@@ -105,6 +105,8 @@ test("a user signs on, gets the provider's name, stays logged in and logs out", 
   expect(new URL(tab.page.url()).search).toBe("");
   expect(tab.requests).toContainEqual(expect.stringContaining("code_challenge_method=S256"));
   const account = await addressOf(tab);
+  // The page stores the name after its login, which a reload would interrupt.
+  await expect(tab.at("#my-name")).toHaveText(DISPLAY_NAME);
 
   await reload(tab);
   expect(provider.state.refreshes).toBe(0);

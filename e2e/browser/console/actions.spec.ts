@@ -19,6 +19,12 @@ allow_non_friend_messages = true`;
 
 test.use({ clusterOptions: { admin: true, config } });
 
+// A page loads only once, and a new cluster serves lists and reports a moment after it is ready.
+test.beforeEach(async ({ cluster, request }) => {
+  const headers = { authorization: `Bearer ${cluster.tokens?.read}` };
+  await expect.poll(async () => (await request.get(`${cluster.adminUrl}api/v1/bots`, { headers })).status()).toBe(200);
+});
+
 const settled = (tab: Tab) => expect(tab.at("#page[aria-busy]")).toHaveCount(0);
 
 /** Presses a button, fills the fields of its dialog by their names, and confirms. */
@@ -39,6 +45,9 @@ async function go(tab: Tab, page: string): Promise<void> {
 async function takeSecret(tab: Tab): Promise<string> {
   const secret = await tab.at("dialog input[readonly]").inputValue();
   await pick(tab, "Done");
+  // The dialog's close event reloads the page, which would remove a dialog that opens before it.
+  await expect(tab.at("dialog")).toHaveCount(0);
+  await settled(tab);
   return secret;
 }
 
