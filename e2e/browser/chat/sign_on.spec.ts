@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test as base, expect } from "../support/fixtures.ts";
-import { DISPLAY_NAME, startProvider } from "../support/provider.ts";
+import { DISPLAY_NAME, RESOURCE, startProvider } from "../support/provider.ts";
 import type { Tab } from "../support/tab.ts";
 import { addressOf, choose, hasReceipt, logIn, pick, press, reload, say } from "./steps.ts";
 
@@ -18,13 +18,13 @@ const TENANTS = ["bank", "slash", "path", "audience", "moved", "unregistered", "
 function configuration(issuer: string, pageUrl: string): string {
   const keys = (tenant: string) => `
     issuer = "${issuer}${{ slash: "/", path: "/realm" }[tenant] ?? ""}"
-    audience = "${tenant === "audience" ? "another" : tenant || "chat"}"
+    audience = "${{ audience: "another", bank: RESOURCE }[tenant] ?? (tenant || "chat")}"
     algorithms = ["${tenant === "algorithm" ? "RS256" : "ES256"}"]
     jwks_url = "${issuer}/jwks"
     sign_on.client_id = "${tenant || "chat"}"
     sign_on.redirect_url = "${tenant === "moved" ? "https://chat.example/chat" : pageUrl}${tenant && `?tenant=${tenant}`}"
     sign_on.label = "${tenant ? "" : "Example ID"}"
-    sign_on.parameters = "prompt=consent"\n`;
+    sign_on.parameters = "prompt=consent${tenant === "bank" ? `&resource=${RESOURCE}` : ""}"\n`;
   const tenants = TENANTS.map((name) => `[[tenants.list]]\ndomain = "${name}"\n[tenants.list.jwt]${keys(name)}`);
   return `[accounts.jwt]${keys("")}[tenants]\nenabled = true\n${tenants.join("")}`;
 }
@@ -128,14 +128,16 @@ test("a user signs on, gets the provider's name, stays logged in and logs out", 
   expect(provider.state.revocations).toBe(1);
   expect(await tab.page.evaluate(() => JSON.stringify([localStorage, sessionStorage]))).not.toMatch(/token/i);
 
-  // In a tenant, the same user has another account.
+  // In a tenant, the same user has another account. Only the access token has this tenant's audience.
   await tab.goto("chat?tenant=bank");
   await tab.hides("#password");
   await signOn(tab);
   expect(await addressOf(tab)).not.toBe(account);
+  await spoilToken(tab);
   await tab.page.goto(`${front.url}chat`, { waitUntil: "commit" });
   await tab.shows("#connection", "Online");
   await expect(tab.page).toHaveURL(/tenant=bank/);
+  expect(provider.state.refreshes).toBe(3);
 
   provider.state.isDisabled = true;
   tab.expectedProblems.push(/status of 400/);

@@ -7,6 +7,8 @@ import type { AddressInfo } from "node:net";
 import Provider, { type Configuration } from "oidc-provider";
 
 export const DISPLAY_NAME = "Dana <b>Ødegård</b>";
+/** A client that requests this resource gets access tokens that are JWTs with it as their audience. */
+export const RESOURCE = "urn:example:chat";
 
 const html = (body: string) => `<!doctype html><link rel="icon" href="data:,">${body}`;
 
@@ -39,6 +41,10 @@ export async function startProvider(redirectUrls: Record<string, string>) {
     },
     features: {
       devInteractions: { enabled: false },
+      resourceIndicators: {
+        useGrantedResource: () => true,
+        getResourceServerInfo: () => ({ scope: "", accessTokenFormat: "jwt", jwt: { sign: { alg: "ES256" } } }),
+      },
       revocation: { enabled: true },
       rpInitiatedLogout: {
         logoutSource(context, form) {
