@@ -198,7 +198,7 @@ impl Database {
             let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
             if made == 1 {
                 transaction
-                    .write_index(self.index_row_of(account, 1).as_slice())
+                    .index_subjects(Vec::from_iter(self.index_row_of(account, 1)))
                     .await?;
                 transaction.owe_account(&account.id, None).await?;
             }

@@ -220,7 +220,7 @@ impl Transaction {
         self.insert_new(&MESSAGE, writes.messages).await?;
         self.write_annotations(writes.annotations).await?;
         self.upsert(&ROOM, writes.rooms).await?;
-        self.index_rooms(writes.indexed).await?;
+        self.index_subjects(writes.indexed).await?;
         self.upsert(&ROOM_MEMBER, writes.members).await?;
         self.insert_new(&MEMBER_STATE, writes.new_readers).await?;
         self.upsert(&MEMBER_STATE, writes.readers).await?;

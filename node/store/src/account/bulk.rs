@@ -1,5 +1,7 @@
 //! Creates many accounts in one transaction, for an import.
 
+use std::collections::BTreeSet;
+
 use tim_core::conversation::SentMessages;
 use tim_core::id::Epoch;
 use tim_core::placement;
@@ -11,7 +13,7 @@ use crate::block::Block;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::ACCOUNT;
-use crate::statement::Cell;
+use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 impl Database {
@@ -111,10 +113,13 @@ impl Database {
             }
             let keys = Vec::from_iter(new.iter().map(|row| row[..ACCOUNT.key_columns].to_vec()));
             if transaction.insert_absent(&ACCOUNT, new).await? < keys.len() as u64 {
-                // Those that exist may have another domain, or be deleted.
-                indexed = self.index_rows_of(&ACCOUNT, &transaction.rows_by_key(&ACCOUNT, &keys).await?)?;
+                // Those that existed keep their index rows.
+                let offered: BTreeSet<&Row> = rows.iter().collect();
+                let mut inserted = transaction.rows_by_key(&ACCOUNT, &keys).await?;
+                inserted.retain(|row| offered.contains(row));
+                indexed = self.index_rows_of(&ACCOUNT, &inserted)?;
             }
-            transaction.write_index(&indexed).await?;
+            transaction.index_subjects(indexed).await?;
             Ok(admitted)
         })
         .await

@@ -283,7 +283,7 @@ impl Transaction {
             1 => self.insert_new(&ACCOUNT, vec![row]).await?,
             _ => self.upsert(&ACCOUNT, vec![row]).await?,
         }
-        self.write_index(&[indexed]).await?;
+        self.index_subjects(vec![indexed]).await?;
         self.owe_account(&deletion.account, informed).await
     }
 

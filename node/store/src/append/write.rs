@@ -290,7 +290,7 @@ impl Transaction {
         }
         if !writes.rooms.is_empty() {
             self.upsert(&ROOM, writes.rooms).await?;
-            self.index_rooms(writes.indexed).await?;
+            self.index_subjects(writes.indexed).await?;
         }
         if !writes.members.is_empty() {
             self.upsert(&ROOM_MEMBER, writes.members).await?;

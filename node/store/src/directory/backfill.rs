@@ -28,7 +28,7 @@ fn progress(rewind_epoch: u64, scanned: Slot) -> i64 {
     rewind_epoch.cast_signed() * (i64::from(SLOT_COUNT) + 1) + i64::from(scanned.0)
 }
 
-/// Returns the row that replaces `stored`, unless that is right. `wanted` is `None` for a deleted account.
+/// Returns the row that replaces `stored`, unless that is right. `wanted` is `None` if the subject is deleted or has no row.
 fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<IndexRow> {
     let Some(stored) = stored else { return wanted };
     let mut row = match wanted {
@@ -168,6 +168,8 @@ impl Transaction {
                 changed.extend(corrected(stored.remove(&key), wanted));
             }
         }
+        // An older node has freed these IDs.
+        changed.extend(stored.into_values().filter_map(|row| corrected(Some(row), None)));
         self.write_index(&changed).await?;
         Ok(range.until)
     }

@@ -83,22 +83,31 @@ impl Database {
 }
 
 impl Transaction {
+    /// Keeps stored rows with the same or a higher version.
     pub(crate) async fn write_index(&mut self, rows: &[IndexRow]) -> Result<(), StoreError> {
         let rows = rows.iter().map(IndexRow::encode).collect();
         self.upsert(&DIRECTORY, rows).await
     }
 
-    /// Writes the results of [`IndexRow::of_room`].
+    /// Writes the rows of accounts and rooms that this transaction has written.
+    ///
+    /// Each replaces the stored row whatever its version, because an older node leaves that behind when it frees an ID.
     #[tim_macros::boxed]
-    pub(crate) async fn index_rooms(&mut self, rooms: Vec<IndexRow>) -> Result<(), StoreError> {
-        let mut rows = rooms;
-        let may_exist = |row: &&IndexRow| row.keeps_tenant() && row.version > VERSION_STEP;
-        let keys = rows.iter().filter(may_exist).map(IndexRow::key).collect();
+    pub(crate) async fn index_subjects(&mut self, subjects: Vec<IndexRow>) -> Result<(), StoreError> {
+        let mut rows = subjects;
+        let keys = rows.iter().map(IndexRow::key).collect();
         let stored = self.lock_in_order(&DIRECTORY, keys).await?;
         for row in &mut rows {
-            if let Some(stored) = stored.get(&row.key()) {
-                row.tenant = IndexRow::decode(stored).tenant;
+            let Some(stored) = stored.get(&row.key()).map(|cells| IndexRow::decode(cells)) else {
+                continue;
+            };
+            let is_new = row.version <= VERSION_STEP;
+            if row.keeps_tenant() && !is_new {
+                row.tenant = stored.tenant;
             }
+            row.version = row
+                .version
+                .max((stored.version / VERSION_STEP + 1).saturating_mul(VERSION_STEP));
         }
         self.write_index(&rows).await
     }
@@ -116,12 +125,16 @@ impl Transaction {
             return Ok(());
         };
         row.is_pending = before.is_some() || after.domain.is_some();
-        self.write_index(&[row]).await
+        self.index_subjects(vec![row]).await
     }
 
-    /// Deletes a row, given the values of its key.
+    /// Deletes a row, given the values of its key. A repeated deletion must not unlist the ID's next owner.
     pub(crate) async fn delete_indexed(&self, key: Vec<sea_orm::Value>) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_directory WHERE slot = ? AND subject = ?";
+        let text = &format!(
+            "DELETE FROM tim_directory WHERE slot = ? AND subject = ? AND kind NOT IN ({}, {})",
+            Kind::People as i16,
+            Kind::Bots as i16
+        );
         self.run(summary("DELETE", DIRECTORY.name), text, key)
             .await
             .map(drop)

@@ -246,7 +246,7 @@ impl Transaction {
         let changed = self.database.room_row(key.0, &key.1, room, version)?;
         self.upsert(&ROOM, vec![changed]).await?;
         let indexed = IndexRow::of_room(key, Some(before), room, version);
-        self.index_rooms(Vec::from_iter(indexed)).await
+        self.index_subjects(Vec::from_iter(indexed)).await
     }
 
     async fn rows_of(

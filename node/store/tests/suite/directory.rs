@@ -5,11 +5,12 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use tim_core::conversation::RoomOperation;
+use tim_core::conversation::{RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
 use tim_store::directory::{Filter, Indexed, Kind};
+use tim_store::erase::{DeletedId, Deletion};
 use tim_store::{Account, AccountPosition, Database};
 
 use crate::room::Room;
@@ -18,6 +19,8 @@ use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, account, on_every_engine
 on_every_engine!(
     page_reads_its_own_index_in_order,
     scan_adds_and_corrects_the_rows_of_older_nodes,
+    freed_account_id_is_listed_only_for_its_next_owner,
+    freed_room_id_is_listed_only_for_its_next_owner,
     #[ignore = "slow"]
     full_page_time_by_number_of_accounts,
 );
@@ -25,19 +28,55 @@ on_every_engine!(
 /// The size of a page, and of the small tenant.
 const PAGE: usize = 50;
 
-async fn fill(database: &Database, numbers: Range<usize>) {
-    let numbered = |number: &usize| Account {
+fn numbered(number: usize, domain: &str) -> Account {
+    Account {
         id: account(&format!("user{number}")),
         password_hash: "hash".to_owned(),
         created_ns: NOW_NS,
         profile: Vec::new(),
         revoked_ms: 0,
         name: None,
-        domain: Some(if *number < PAGE { "small" } else { "large" }.to_owned()),
-    };
-    for chunk in Vec::from_iter(numbers).chunks(5_000) {
-        let accounts = Vec::from_iter(chunk.iter().map(|number| (numbered(number), EPOCH)));
-        database.create_accounts(&accounts).await.unwrap();
+        domain: Some(domain.to_owned()),
+    }
+}
+
+async fn fill(database: &Database, numbers: Range<usize>) {
+    let domain = |number: usize| if number < PAGE { "small" } else { "large" };
+    let accounts = Vec::from_iter(numbers.map(|number| (numbered(number, domain(number)), EPOCH)));
+    database.create_accounts(&accounts).await.unwrap();
+}
+
+/// Counts the rows of the small and of the large tenant.
+async fn counts(database: &Database, kind: Kind) -> [u64; 2] {
+    let mut counts = [0; 2];
+    for (count, tenant) in counts.iter_mut().zip(["small", "large"].map(Tenant::new)) {
+        (*count, _) = database
+            .count_in_range(EPOCH, kind, &tenant, Slot(0))
+            .await
+            .unwrap();
+    }
+    counts
+}
+
+async fn create_room(database: &Database, name: &str) -> Room {
+    let (mut room, founder) = (Room::named(name), account("user0"));
+    let creation = room.submission(&founder, &founder, RoomOperation::Create, room.creation());
+    room.run(database, vec![creation]).await;
+    room
+}
+
+async fn settle(database: &Database, domain: &str) {
+    let pending = page(database, Filter::Pending, 0).await.into_iter();
+    let settled = Vec::from_iter(pending.map(|row| (row, Some(Tenant::new(domain)))));
+    database.settle_indexed(EPOCH, &settled).await.unwrap();
+}
+
+/// Frees all IDs as 0.4.0 does, which leaves their index rows. Those get the version of a subject that has changed often.
+async fn free_as_older_node(fresh: &Fresh, tables: &[&str]) {
+    let mut raw = Raw::open(fresh).await;
+    raw.run("UPDATE tim_directory SET version = version * 10").await;
+    for table in tables {
+        raw.run(&format!("DELETE FROM {table}")).await;
     }
 }
 
@@ -110,9 +149,7 @@ async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
             .0
     };
     fill(&database, 0..1_100).await;
-    let (mut room, founder) = (Room::named("room"), account("user0"));
-    let creation = room.submission(&founder, &founder, RoomOperation::Create, room.creation());
-    room.run(&database, vec![creation]).await;
+    let room = create_room(&database, "room").await;
     fresh
         .sql("DELETE FROM tim_directory WHERE slot > 500000 OR pending = 1")
         .await;
@@ -145,6 +182,65 @@ async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
             Slot(until)
         );
     }
+}
+
+async fn freed_account_id_is_listed_only_for_its_next_owner(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    fill(&database, 0..3).await;
+    free_as_older_node(&fresh, &["tim_account"]).await;
+    let next = numbered(0, "large");
+    database.create_account(EPOCH, &next).await.unwrap();
+    // The first of these exists, and so keeps its tenant.
+    let imported = [(numbered(0, "small"), EPOCH), (numbered(1, "large"), EPOCH)];
+    database.create_accounts(&imported).await.unwrap();
+    assert_eq!(counts(&database, Kind::People).await, [1, 2]);
+    scan(&database).await;
+    assert_eq!(counts(&database, Kind::People).await, [0, 2]);
+
+    // The former owner's last step is repeated, and then the next owner is deleted too.
+    database
+        .finish_deletion(EPOCH, &next.id, DeletedId::Free)
+        .await
+        .unwrap();
+    assert_eq!(counts(&database, Kind::People).await, [0, 2]);
+    let deletion = Deletion {
+        account: next.id,
+        begun_ms: 1,
+        sent: SentMessages::Erased,
+        foreign: false,
+        is_lost: false,
+    };
+    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    assert_eq!(counts(&database, Kind::People).await, [0, 1]);
+    assert_eq!(counts(&database, Kind::Deletions).await, [0, 1]);
+}
+
+async fn freed_room_id_is_listed_only_for_its_next_owner(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    for name in ["reused", "unused"] {
+        create_room(&database, name).await;
+    }
+    settle(&database, "small").await;
+    free_as_older_node(
+        &fresh,
+        &[
+            "tim_room",
+            "tim_room_member",
+            "tim_message",
+            "tim_outbox",
+            "tim_conversation",
+        ],
+    )
+    .await;
+    // This node has not cached the former room.
+    let database = fresh.node().await;
+    create_room(&database, "reused").await;
+    assert_eq!(counts(&database, Kind::Rooms).await, [1, 0]);
+    scan(&database).await;
+    settle(&database, "large").await;
+    assert_eq!(counts(&database, Kind::Rooms).await, [0, 1]);
 }
 
 /// Times all reads of a page of the admin API. `TIM_TEST_ACCOUNTS` replaces the million.
