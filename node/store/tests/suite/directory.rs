@@ -243,38 +243,82 @@ async fn freed_room_id_is_listed_only_for_its_next_owner(engine: Engine) {
     assert_eq!(counts(&database, Kind::Rooms).await, [0, 1]);
 }
 
-/// Times all reads of a page of the admin API. `TIM_TEST_ACCOUNTS` replaces the million.
-async fn full_page_time_by_number_of_accounts(engine: Engine) {
-    let fresh = Fresh::new(engine).await;
-    let (database, [small, large]) = (fresh.node().await, ["small", "large"].map(Tenant::new));
-    let most: usize = std::env::var("TIM_TEST_ACCOUNTS").map_or(1_000_000, |count| count.parse().unwrap());
-    for numbers in [0..1_000, 1_000..most] {
-        fill(&database, numbers.clone()).await;
-        analyze(&fresh).await;
-        for (name, filter, step) in [
-            ("all tenants", Filter::All(Kind::People), 8_000),
-            ("large tenant", Filter::Within(Kind::People, &large), 8_000),
-            ("small tenant", Filter::Within(Kind::People, &small), 0),
+/// Copies the large tenant's rows, spread over all slots. A row's encryption does not depend on its slot, so the copies are readable.
+async fn multiply(fresh: &Fresh, factor: u32) {
+    let (mut raw, width) = (Raw::open(fresh).await, SLOT_COUNT / factor);
+    raw.run(
+        "CREATE TEMPORARY TABLE originals AS SELECT d.*, a.credential, a.profile FROM tim_directory d \
+         JOIN tim_account a ON a.slot = d.slot AND a.account = d.subject \
+         WHERE d.tenant = (SELECT tenant FROM tim_directory GROUP BY tenant ORDER BY COUNT(*) DESC LIMIT 1)",
+    )
+    .await;
+    for copy in 0..factor {
+        let slot = format!("{} + slot % {width}", copy * width);
+        for (table, columns) in [
+            ("tim_account", "credential, profile, 1"),
+            ("tim_directory", "kind, tenant, pending, version"),
         ] {
-            let mut times = Vec::new();
-            for round in 0..101_u32 {
-                let begun = Instant::now();
-                database.indexed_until(EPOCH, 0).await.unwrap();
-                let rows = page(&database, filter, round * step).await;
-                let ids = Vec::from_iter(
-                    rows.iter()
-                        .filter_map(Indexed::account)
-                        .map(|id: &AccountId| (id.clone(), EPOCH)),
-                );
-                assert_eq!(database.find_accounts(&ids).await.unwrap().len(), PAGE);
-                database.block_ends(&ids).await.unwrap();
-                times.push(begun.elapsed());
-            }
-            times.sort_unstable();
-            println!(
-                "{} accounts, {name}: median {:.2?} per page of {PAGE}",
-                numbers.end, times[50]
-            );
+            raw.run(&format!(
+                "INSERT INTO {table} SELECT {slot}, subject, {columns} FROM originals WHERE slot <> {slot}"
+            ))
+            .await;
         }
+    }
+}
+
+/// Times all reads of a page of the admin API.
+async fn page_millis(database: &Database, filter: Filter<'_>, slot: u32) -> f64 {
+    let begun = Instant::now();
+    database.indexed_until(EPOCH, 0).await.unwrap();
+    let rows = page(database, filter, slot).await;
+    let ids = Vec::from_iter(
+        rows.iter()
+            .filter_map(Indexed::account)
+            .map(|id: &AccountId| (id.clone(), EPOCH)),
+    );
+    assert_eq!(database.find_accounts(&ids).await.unwrap().len(), PAGE);
+    database.block_ends(&ids).await.unwrap();
+    begun.elapsed().as_secs_f64() * 1_000.0
+}
+
+fn quartiles(values: impl Iterator<Item = f64>) -> String {
+    let mut values = Vec::from_iter(values);
+    values.sort_by(f64::total_cmp);
+    let [low, median, high] = [1, 2, 3].map(|quarter| values[values.len() * quarter / 4]);
+    format!("{median:.2} ({low:.2} to {high:.2})")
+}
+
+/// Reads from a small and a large database in turn, so that the machine's load slows both. `TIM_TEST_ACCOUNTS` replaces the million.
+async fn full_page_time_by_number_of_accounts(engine: Engine) {
+    const FEW: usize = 1_000;
+    const PAIRS: u32 = 301;
+    let most: usize = std::env::var("TIM_TEST_ACCOUNTS").map_or(1_000_000, |count| count.parse().unwrap());
+    let mut sides = Vec::new();
+    for accounts in [FEW, most] {
+        let fresh = Fresh::new(engine).await;
+        let database = fresh.node().await;
+        fill(&database, 0..FEW).await;
+        multiply(&fresh, (accounts - PAGE).div_ceil(FEW - PAGE) as u32).await;
+        analyze(&fresh).await;
+        println!("{} accounts", fresh.sum("1", "tim_account").await);
+        sides.push((database, fresh));
+    }
+    let [small, large] = ["small", "large"].map(Tenant::new);
+    for (name, filter, step) in [
+        ("all tenants", Filter::All(Kind::People), 2_900),
+        ("large tenant", Filter::Within(Kind::People, &large), 3_000),
+        ("small tenant", Filter::Within(Kind::People, &small), 0),
+    ] {
+        let mut pairs = Vec::new();
+        for round in 0..PAIRS {
+            let (mut pair, first) = ([0.0; 2], round as usize % 2);
+            for side in [first, 1 - first] {
+                pair[side] = page_millis(&sides[side].0, filter, round * step).await;
+            }
+            pairs.push(pair);
+        }
+        let [few, many] = [0, 1].map(|side| quartiles(pairs.iter().map(|pair| pair[side])));
+        let ratio = quartiles(pairs.iter().map(|pair| pair[1] / pair[0]));
+        println!("{name}: {few} ms and {many} ms per page of {PAGE}, ratio {ratio}");
     }
 }
