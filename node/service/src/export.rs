@@ -7,20 +7,20 @@ mod cursor;
 mod output;
 mod records;
 
+pub use cursor::Cursor;
 pub use output::ExportPage;
 
 use crate::Service;
 use crate::directory::Selection;
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
-use cursor::Cursor;
+use cursor::STAGES;
 use futures::TryStreamExt as _;
 use output::Output;
 use tim_core::id::{ConversationId, Mid};
 use tim_core::tenant::Tenant;
 use tim_store::directory::Kind;
 
-const STAGES: [Kind; 3] = [Kind::People, Kind::Bots, Kind::Rooms];
 /// The most accounts or rooms in a page.
 const SUBJECTS_MAX: usize = 50;
 const FILE_PIECE_BYTES: u64 = 4 << 20;
@@ -31,7 +31,6 @@ impl Service {
     pub async fn export_page(&self, tenant: &Tenant, after: Option<&str>) -> Result<ExportPage, Error> {
         self.accounts.users.refuse_changes()?;
         let cursor = after.map_or(Some(Cursor::default()), Cursor::decode);
-        let cursor = cursor.filter(|cursor| cursor.stage < STAGES.len());
         let cursor = cursor.ok_or_else(|| {
             Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
         })?;

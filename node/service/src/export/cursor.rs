@@ -5,17 +5,21 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{ConversationId, Mid, Slot};
 use tim_store::AccountPosition;
+use tim_store::directory::Kind;
+
+pub(super) const STAGES: [Kind; 3] = [Kind::People, Kind::Bots, Kind::Rooms];
 
 /// A place within an account's or room's conversations.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Resume {
     pub(super) conversation: ConversationId,
     /// The last message that has been read.
     pub(super) after: Mid,
 }
 
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Cursor {
+/// A page's `next`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
     pub(super) stage: usize,
     /// The last account or room that has been begun.
     position: (u32, [u8; 16]),
@@ -24,17 +28,20 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn decode(text: &str) -> Option<Self> {
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
+    /// Returns `None` if the text is malformed, or names no stage.
+    pub fn decode(text: &str) -> Option<Self> {
+        let cursor: Self = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+        (cursor.stage < STAGES.len()).then_some(cursor)
     }
 
-    pub(super) fn encode(self) -> String {
+    /// Returns a text that is safe in a URL.
+    pub fn encode(self) -> String {
         // Numbers always serialise.
         URL_SAFE_NO_PAD.encode(serde_json::to_vec(&self).unwrap_or_default())
     }
 
     /// Returns the position that the first incomplete account or room follows.
-    pub(super) fn after(self) -> AccountPosition {
+    pub fn after(self) -> AccountPosition {
         let key = u128::from_be_bytes(self.position.1).saturating_sub(self.resume.is_some().into());
         AccountPosition {
             slot: Slot(self.position.0),
@@ -56,7 +63,7 @@ impl Cursor {
     }
 
     /// Continues after a position or, without one, with the next stage.
-    pub(super) fn behind(self, position: Option<AccountPosition>) -> Self {
+    pub fn behind(self, position: Option<AccountPosition>) -> Self {
         Self {
             stage: self.stage + usize::from(position.is_none()),
             position: position

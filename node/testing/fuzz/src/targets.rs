@@ -10,6 +10,7 @@ mod control_group;
 mod credential;
 mod encryption;
 mod envelope;
+mod export_cursor;
 mod extension;
 mod federation;
 mod forwarded;
@@ -28,6 +29,7 @@ mod mutation;
 mod peer_messages;
 mod relayed;
 mod replicated_event;
+mod rewind_records;
 mod room_bodies;
 mod search_token;
 mod server_api;
@@ -52,6 +54,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("credential", credential::check),
     ("encryption", encryption::check),
     ("envelope", envelope::check),
+    ("export_cursor", export_cursor::check),
     ("extension", extension::check),
     ("federation", federation::check),
     ("forwarded", forwarded::check),
@@ -69,6 +72,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("peer_messages", peer_messages::check),
     ("relayed", relayed::check),
     ("replicated_event", replicated_event::check),
+    ("rewind_records", rewind_records::check),
     ("room_bodies", room_bodies::check),
     ("search_token", search_token::check),
     ("server_api", server_api::check),
