@@ -7,14 +7,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::storage::PROTECTION_UNRECORDED;
 use tim_core::id::NodeName;
 use tim_store::store::Protections;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Longest delay of a start. [`run`] finishes the work.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A short rollout ends before the first warning.
+const WARNING_DELAY: Duration = Duration::from_mins(1);
+const WARNING_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Restricts `rule`, so that it adds nothing to a record until `agreed` is set.
 pub(crate) fn deferred(rule: Protections, agreed: Arc<AtomicBool>) -> Protections {
@@ -34,20 +39,33 @@ pub(crate) async fn record_at_start(node: &Layers) {
 
 /// Retries until the settings are recorded, and then idles. Databases that open later record them by themselves.
 pub(crate) async fn run(node: Arc<Layers>) {
-    while !(node.takes_logins.load(Ordering::Relaxed) && Box::pin(record(&node)).await) {
+    let mut warn_at = Instant::now() + WARNING_DELAY;
+    loop {
+        if node.takes_logins.load(Ordering::Relaxed) {
+            match Box::pin(record(&node)).await {
+                Ok(true) => break,
+                Err(report) if Instant::now() >= warn_at => {
+                    tracing::warn!(code = PROTECTION_UNRECORDED.code, "{report}");
+                    warn_at = Instant::now() + WARNING_INTERVAL;
+                }
+                Ok(false) | Err(_) => {}
+            }
+        }
         sleep(RETRY_INTERVAL).await;
     }
     std::future::pending::<()>().await;
 }
 
-/// Returns whether all databases have recorded this node's settings.
-async fn record(node: &Layers) -> bool {
+/// Returns whether all databases have recorded this node's settings. Fails while other nodes prevent that.
+async fn record(node: &Layers) -> Result<bool, Report> {
     let own = overview::protections(&node.config);
     if own.is_empty() {
-        return true;
+        return Ok(true);
     }
-    if !all_peers_have(node, &own).await {
-        return false;
+    let obstacles = obstacles(node, &own).await.join("; ");
+    if !obstacles.is_empty() {
+        let observed = format!("new protecting settings are not recorded: {obstacles}");
+        return Err(Report::new(&PROTECTION_UNRECORDED, observed));
     }
     node.settings_agreed.store(true, Ordering::Relaxed);
     let mut is_complete = true;
@@ -59,29 +77,33 @@ async fn record(node: &Layers) -> bool {
             None => false,
         };
     }
-    is_complete
+    Ok(is_complete)
 }
 
-/// An unreachable member of the control group may return without the settings, so it counts as lacking them.
-async fn all_peers_have(node: &Layers, settings: &[u32]) -> bool {
+/// Describes the peers that lack the settings. An unreachable member of the control group counts, because it may return without them.
+async fn obstacles(node: &Layers, settings: &[u32]) -> Vec<String> {
     let members = node.members.borrow().clone();
     let control = node.control.status().borrow().clone();
     let mut peers: BTreeSet<&NodeName> = members.nodes().keys().collect();
     peers.extend(control.voters.iter().chain(&control.learners));
     peers.remove(&node.name);
-    if peers.iter().any(|peer| members.get(peer).is_none()) {
-        return false;
+    if let Some(peer) = peers.iter().find(|peer| members.get(peer).is_none()) {
+        return vec![format!("node {peer} is unreachable")];
     }
     let queries: Vec<_> = peers
         .into_iter()
-        .map(|peer| peer_has(node, peer, settings))
+        .map(|peer| obstacle(node, peer, settings))
         .collect();
-    !join_all(queries).await.contains(&false)
+    join_all(queries).await.into_iter().flatten().collect()
 }
 
-async fn peer_has(node: &Layers, peer: &NodeName, settings: &[u32]) -> bool {
+async fn obstacle(node: &Layers, peer: &NodeName, settings: &[u32]) -> Option<String> {
     match timeout(PEER_TIMEOUT, Box::pin(overview::query(node, peer))).await {
-        Ok(Ok(reply)) => settings.iter().all(|number| reply.protections.contains(number)),
-        _ => false,
+        Ok(Ok(reply)) if settings.iter().all(|number| reply.protections.contains(number)) => None,
+        Ok(Ok(reply)) => Some(format!(
+            "node {peer} (version {}) does not report all of them",
+            reply.version
+        )),
+        _ => Some(format!("node {peer} is unreachable")),
     }
 }

@@ -348,6 +348,24 @@ async fn boundary_opens_only_explicitly_through_reloads_restarts_and_restores() 
 }
 
 #[tim_macros::scenario]
+async fn stalled_rollout_of_a_setting_is_logged_once_with_its_cause() {
+    let mut cluster = TestCluster::start(2, &["d0"]).await;
+    cluster.advance(Duration::from_secs(5)).await;
+    TENANTS.clone_into(&mut cluster.extra);
+    cluster.restart(1).await;
+    cluster.see_each_other(2).await;
+    assert!(!cluster.log(1).contains("TIM-S191"));
+    cluster.advance(Duration::from_secs(70)).await;
+    let log = cluster.log(1);
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains("TIM-S191")));
+    assert_eq!(warnings.len(), 1, "{log}");
+    assert!(
+        warnings[0].contains("does not report all of them. try: finish"),
+        "{log}"
+    );
+}
+
+#[tim_macros::scenario]
 async fn setting_is_recorded_only_once_every_node_has_it() {
     let mut cluster = TestCluster::start(2, &["d0"]).await;
     let pause = Duration::from_secs(5);
