@@ -5,6 +5,9 @@ mod delivery;
 mod frames;
 mod messages;
 mod presence;
+mod room_members;
+mod room_messages;
+mod room_requests;
 mod rooms;
 mod roster;
 pub mod stage;
@@ -43,6 +46,8 @@ pub fn all() -> impl Iterator<Item = Statement> {
         delivery::STATEMENTS,
         messages::STATEMENTS,
         roster::STATEMENTS,
+        room_messages::STATEMENTS,
+        room_members::STATEMENTS,
         rooms::STATEMENTS,
         presence::STATEMENTS,
         streams::STATEMENTS,
