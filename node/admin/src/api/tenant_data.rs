@@ -73,6 +73,8 @@ pub(super) struct TenantSummary {
     rooms: u64,
     /// Accounts whose deletion is in progress.
     deletions: u64,
+    /// Its own valid invitation codes.
+    invitation_codes: usize,
     /// Whether a rewind is unconfirmed, so that data may be missing and return later.
     rewind_unconfirmed: bool,
 }
@@ -118,6 +120,12 @@ pub(super) async fn summary(
             bots: directory.count(Kind::Bots, &tenant).await?,
             rooms: directory.count(Kind::Rooms, &tenant).await?,
             deletions: directory.count(Kind::Deletions, &tenant).await?,
+            invitation_codes: caller
+                .service
+                .accounts
+                .invitation_codes(Some(&tenant))
+                .await?
+                .len(),
             rewind_unconfirmed: !caller.service.runtime.databases.trusts_absence(),
         })
     };
@@ -184,7 +192,7 @@ pub(super) async fn file(
     caller.change("export_file", concerned, work).await
 }
 
-/// Permanently deletes up to 100 of a tenant's accounts, with their messages.
+/// Permanently deletes up to 100 of a tenant's accounts with their messages, and revokes its invitation codes.
 ///
 /// Repeat it until `begun` is 0. The tenant is erased once its summary has no deletions.
 #[utoipa::path(post, path = "/api/v1/tenants/erasure", tag = "tenants", operation_id = "eraseTenant", request_body = TenantErasure,
@@ -207,6 +215,8 @@ pub(super) async fn erase(
     let concerned = Concerned::from(accounts.as_deref().unwrap_or_default()).tenant(&tenant);
     let work = async move {
         let accounts = accounts?;
+        service.directory.admit_erasure()?;
+        service.accounts.revoke_invitation_codes_of(&tenant).await?;
         service.directory.erase(&accounts).await?;
         Ok(TenantErasureStep {
             begun: accounts.len(),

@@ -12,6 +12,7 @@ pub(super) struct Summary {
     pub(super) bots: u64,
     pub(super) rooms: u64,
     pub(super) deletions: u64,
+    invitation_codes: u64,
     pub(super) rewind_unconfirmed: bool,
 }
 
@@ -22,7 +23,7 @@ impl Summary {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.accounts + self.bots + self.deletions == 0
+        self.accounts + self.bots + self.deletions + self.invitation_codes == 0
     }
 }
 
@@ -33,11 +34,12 @@ impl std::fmt::Display for Summary {
             bots,
             rooms,
             deletions,
+            invitation_codes,
             ..
         } = self;
         write!(
             formatter,
-            "accounts: {accounts}, bots: {bots}, rooms: {rooms}, deletions in progress: {deletions}"
+            "accounts: {accounts}, bots: {bots}, rooms: {rooms}, deletions in progress: {deletions}, invitation codes: {invitation_codes}"
         )
     }
 }
