@@ -25,7 +25,7 @@ from benchmarks.databases import Postgres, Sqlite
 from benchmarks.support import free_port, percentile
 
 ROOT = Path(__file__).resolve().parent.parent
-GUIDE = ROOT / "docs/how-to/slow-chat.md"
+GUIDE = ROOT / "docs/how-to/monitoring.md"
 DASHBOARD = ROOT / "charts/tim-operator/files/monitoring/dashboard.json"
 # The example lacks these features and errors. `monitoring::live` produces them.
 MAY_BE_EMPTY = re.compile(r"tim_(attachment|webhook|push|border|federation|directory|limit_refused|message_re)")
