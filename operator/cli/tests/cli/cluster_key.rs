@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::common::{Place, await_that, ensure_node_program, kill};
+use crate::common::{Place, await_moment, await_that, ensure_node_program, kill};
 
 const REFUSED: i32 = 5;
 
@@ -89,7 +89,8 @@ fn local_cluster_rotates_its_key_and_follows_its_directory() {
     // The supervisor replaces the frozen node after a while.
     kill("-STOP", after["nodes"][0]["pid"].as_u64().unwrap());
     let first = &after["federation"]["bootstrapAddress"];
-    place.await_status("directory on node 1", |status| {
+    await_moment("directory on node 1", || {
+        let status = place.status();
         let address = &status["federation"]["bootstrapAddress"];
         address.is_string() && address != first
     });

@@ -252,7 +252,7 @@ impl State {
 
 /// Checks every verdict from the start until the cluster is healthy.
 fn a_fresh_start_is_progress(place: &Place) -> Value {
-    let mut wait = Wait::new();
+    let mut wait = Wait::eager();
     loop {
         assert!(
             wait.is_progressing(String::new),

@@ -3,7 +3,7 @@
 
 use super::{fails, manifest, succeeds};
 use crate::common::probe::Probe;
-use crate::common::{Place, await_that, ensure_node_program};
+use crate::common::{Place, await_moment, await_that, ensure_node_program};
 use std::process::Command;
 use tim_client::messenger::Chat;
 use tim_client::wire::Encoding;
@@ -103,7 +103,7 @@ impl Site {
         };
         proxies.iter().for_each(|proxy| proxy.block(Some(request)));
         let mut tim = self.place.start(&line.split_whitespace().collect::<Vec<_>>());
-        await_that(request, || {
+        await_moment(request, || {
             assert!(!tim.errors().contains("try:"), "{request}: {}", tim.errors());
             proxies.iter().any(Proxy::has_blocked)
         });
@@ -115,7 +115,7 @@ impl Site {
             .trim()
             .parse()
             .unwrap();
-        await_that("the moment of the kill", || {
+        await_moment("the moment of the kill", || {
             assert!(
                 send_signal(worker, "STOP").unwrap(),
                 "{request}: {}",

@@ -318,7 +318,15 @@ pub(crate) fn upgrades(url: &str, path: &str) -> bool {
 
 /// Waits until `wanted` holds.
 pub(crate) fn await_that(what: &str, wanted: impl Fn() -> bool) {
-    let mut wait = Wait::new();
+    poll(Wait::new(), what, wanted);
+}
+
+/// [`await_that`] for a state that passes quickly.
+pub(crate) fn await_moment(what: &str, wanted: impl Fn() -> bool) {
+    poll(Wait::eager(), what, wanted);
+}
+
+fn poll(mut wait: Wait, what: &str, wanted: impl Fn() -> bool) {
     while !wanted() {
         assert!(wait.is_progressing(String::new), "never {what}");
     }

@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A costly poll, such as one that runs `tim`, is followed by a pause this many times as long.
+const PAUSE_PER_POLL: u32 = 4;
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 thread_local! {
@@ -28,6 +31,9 @@ pub(crate) struct Wait {
     /// Bytes read of each log.
     offsets: HashMap<PathBuf, usize>,
     checked: Instant,
+    /// When the last poll began.
+    polled: Instant,
+    pause_max: Duration,
     /// Checks since the last progress. They are counted, because time in which the test did not run is not a stall.
     idle_checks: u32,
 }
@@ -38,13 +44,24 @@ impl Wait {
             seen: HashSet::new(),
             offsets: HashMap::new(),
             checked: Instant::now(),
+            polled: Instant::now(),
+            pause_max: PAUSE_MAX,
             idle_checks: 0,
+        }
+    }
+
+    /// Polls as often as possible, for a state that passes quickly.
+    pub(crate) fn eager() -> Self {
+        Self {
+            pause_max: POLL_INTERVAL,
+            ..Self::new()
         }
     }
 
     /// Sleeps until the next poll. Returns false once there has been no progress for [`PATIENCE`].
     pub(crate) fn is_progressing(&mut self, state: impl FnOnce() -> String) -> bool {
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep((self.polled.elapsed() * PAUSE_PER_POLL).clamp(POLL_INTERVAL, self.pause_max));
+        self.polled = Instant::now();
         if self.checked.elapsed() < CHECK_INTERVAL {
             return true;
         }
@@ -69,6 +86,7 @@ impl Wait {
         } else {
             self.idle_checks + 1
         };
+        self.polled = Instant::now();
         CHECK_INTERVAL * self.idle_checks < PATIENCE
     }
 }
