@@ -56,6 +56,8 @@ const EVERY_PHASE: &[&str] = &[
 struct Scenario {
     cluster: TestCluster,
     pairs: Vec<Pair>,
+    /// The number with which each pair began.
+    numbers: Vec<usize>,
     fail_points: PathBuf,
     kills: usize,
 }
@@ -80,17 +82,23 @@ impl Scenario {
         let mut it = Self {
             cluster,
             pairs: Vec::new(),
+            numbers: Vec::new(),
             fail_points,
             kills: 0,
         };
         (0..NODES).for_each(|index| it.spawn(index));
         it.await_nodes().await;
-        let mut quarters = BTreeSet::new();
+        let (mut quarters, mut number) = (BTreeSet::new(), 0);
         while quarters.len() < 4 {
-            let pair = Pair::begin(&it.cluster, it.pairs.len(), Duration::from_millis(100)).await;
+            let pair = Pair::begin(&it.cluster, number, Duration::from_millis(100)).await;
             let [one, other] = [&pair.accounts.0, &pair.accounts.1].map(|id| AccountId::new(id).unwrap());
-            quarters.insert(placement::slot(&placement::direct_conversation(&one, &other).0).0 / QUARTER);
-            it.pairs.push(pair);
+            if quarters.insert(placement::slot(&placement::direct_conversation(&one, &other).0).0 / QUARTER) {
+                it.pairs.push(pair);
+                it.numbers.push(number);
+            } else {
+                pair.check().await;
+            }
+            number += 1;
         }
         it
     }
@@ -163,7 +171,7 @@ impl Scenario {
                         !other.as_ref().is_some_and(has_failed) && wait.progresses(|| now),
                         "node {index}: {other:?}"
                     );
-                    tokio::time::sleep(Duration::from_millis(50)).await;
+                    tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
         }
@@ -236,7 +244,7 @@ impl Scenario {
             .collect();
         assert!(missed.is_empty(), "no coordinator was killed in {missed:?}");
         assert_eq!(self.kills, phases.len());
-        for (number, pair) in self.pairs.into_iter().enumerate() {
+        for (number, pair) in self.numbers.into_iter().zip(self.pairs) {
             pair.check_stored(&self.cluster, number).await;
         }
     }
