@@ -176,9 +176,13 @@ async fn tag_of_an_open_session_does_not_expire() {
     let anna = kept_elsewhere.unwrap();
     let _session = cluster.login(0, &anna).await;
     // Tags without a session expire, including one that is newer than Anna's.
+    if registered > 1 {
+        cluster.advance(Duration::from_secs(15)).await;
+    }
     kept_by_owners(&cluster, &[0, 1, 2], 2).await;
     cluster.register(0, "gone").await;
     kept_by_owners(&cluster, &[0, 1, 2], 4).await;
+    cluster.advance(Duration::from_secs(15)).await;
     kept_by_owners(&cluster, &[0, 1, 2], 2).await;
     for owner in [1, 2] {
         let (known, _) = known_by_owners(&cluster, owner, &anna).await;

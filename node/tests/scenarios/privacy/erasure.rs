@@ -261,7 +261,13 @@ async fn deleted_non_members_leave_no_trace_in_a_room_in_any_data_center() {
         };
         client.call(deletion).await;
     }
-    sites[EAST].advance(Duration::from_secs(60)).await;
+    for site in [EAST, WEST] {
+        let are_erased = async || sites[site].log(0).matches("an account has been deleted").count() >= 2;
+        eventually("both accounts are erased", are_erased).await;
+    }
+    // Time for replication to bring a trace back.
+    sites[EAST].advance(Duration::from_secs(10)).await;
+    sites.in_sync().await;
 
     for (site, name) in [(EAST, "east"), (WEST, "west")] {
         assert_eq!(sites[site].login(0, name).await.offline().await, [], "{name}");
