@@ -10,7 +10,14 @@ use std::time::Duration;
 use tim_client::{Address, Client, Credentials, Event, Events, Limits, Options, Server};
 use tim_wire::TimMessage;
 use tim_wire::structs::operation;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+/// The pause between messages while a test only waits for a timer. Faults and handovers need a shorter one.
+pub const TRICKLE: Duration = Duration::from_millis(200);
+
+/// The pause between a sender's messages. A change also ends the current pause.
+pub(super) type Pause = watch::Sender<Duration>;
 
 /// A sender and a receiver.
 pub struct Pair {
@@ -20,6 +27,7 @@ pub struct Pair {
     received: JoinHandle<Vec<(String, i64)>>,
     progress: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
+    pause: Pause,
 }
 
 /// Returns the addresses of all nodes, starting with `first`.
@@ -81,10 +89,11 @@ impl Pair {
         receiver.request_offline().await.unwrap();
         let (progress, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
         tokio::spawn(async move { while sender_events.next().await.is_some() {} });
-        let (shown, stopped) = (Arc::clone(&progress), Arc::clone(&stop));
+        let pause = Pause::new(pause);
+        let (shown, stopped, pace) = (Arc::clone(&progress), Arc::clone(&stop), pause.clone());
         let sent = tokio::spawn(async move {
             let draft = TimMessage::direct(to, operation::NORMAL);
-            send_until_stopped(&sender, (&draft, ""), &stopped, &shown, pause).await
+            send_until_stopped(&sender, (&draft, ""), &stopped, &shown, &pace).await
         });
         let received =
             tokio::spawn(async move { receive_until(&receiver, &mut events, |text| text == LAST).await });
@@ -94,7 +103,13 @@ impl Pair {
             received,
             progress,
             stop,
+            pause,
         }
+    }
+
+    /// Changes the pause between messages, and sends the next one at once.
+    pub fn pace(&self, pause: Duration) {
+        self.pause.send_replace(pause);
     }
 
     /// Waits until `count` more messages have an outcome.
@@ -161,6 +176,13 @@ impl Pair {
     }
 }
 
+/// [`Pair::pace`] for all pairs.
+pub fn pace_each(pairs: &[Pair], pause: Duration) {
+    for pair in pairs {
+        pair.pace(pause);
+    }
+}
+
 /// [`Pair::more`] for all pairs at once.
 pub async fn more_of_each(pairs: &[Pair], count: usize) {
     futures::future::join_all(pairs.iter().map(|pair| pair.more(count))).await;
@@ -222,9 +244,10 @@ pub(super) async fn send_until_stopped(
     (draft, words): (&TimMessage, &str),
     stop: &AtomicBool,
     progress: &AtomicUsize,
-    pause: Duration,
+    pause: &Pause,
 ) -> Vec<(String, i64)> {
     const IN_FLIGHT: usize = 8;
+    let mut pause = pause.subscribe();
     let mut waiting = VecDeque::new();
     let mut done = Vec::new();
     for number in 0_usize.. {
@@ -248,7 +271,8 @@ pub(super) async fn send_until_stopped(
         if stopped {
             break;
         }
-        tokio::time::sleep(pause).await;
+        let duration = *pause.borrow_and_update();
+        let _ = tokio::time::timeout(duration, pause.changed()).await;
     }
     done
 }

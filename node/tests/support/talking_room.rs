@@ -1,7 +1,7 @@
 //! Background load: a room whose members all write continuously, and the check that each receives every message once
 //! and in the same order.
 
-use super::load::{LAST, client, in_order, receive_until, send_until_stopped};
+use super::load::{LAST, Pause, client, in_order, receive_until, send_until_stopped};
 use super::{PATIENCE, TestCluster};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub struct TalkingRoom {
     room: String,
     members: Vec<Member>,
     stop: Arc<AtomicBool>,
+    pause: Pause,
 }
 
 struct Member {
@@ -35,12 +36,30 @@ impl TalkingRoom {
             .map(|place| format!("talker{number}-{place}"))
             .collect();
         let room = room_of(cluster, &names).await;
-        let stop = Arc::new(AtomicBool::new(false));
+        let (stop, pause) = (Arc::new(AtomicBool::new(false)), Pause::new(pause));
         let mut members = Vec::new();
         for (place, name) in names.iter().enumerate() {
-            members.push(Member::begin(cluster, (place, name.as_str()), &names, &room, &stop, pause).await);
+            let member = Member::begin(
+                cluster,
+                (place, name.as_str()),
+                &names,
+                &room,
+                &stop,
+                pause.clone(),
+            );
+            members.push(member.await);
         }
-        Self { room, members, stop }
+        Self {
+            room,
+            members,
+            stop,
+            pause,
+        }
+    }
+
+    /// Changes the pause between each member's messages, and sends the next ones at once.
+    pub fn pace(&self, pause: Duration) {
+        self.pause.send_replace(pause);
     }
 
     /// Waits until `count` more messages of each member have an outcome.
@@ -93,7 +112,7 @@ impl Member {
         names: &[String],
         room: &str,
         stop: &Arc<AtomicBool>,
-        pause: Duration,
+        pause: Pause,
     ) -> Self {
         let (client, mut events) = client(cluster, name, place).await;
         client.request_offline().await.unwrap();
@@ -102,7 +121,7 @@ impl Member {
         let draft = TimMessage::to_room(room, operation::NORMAL);
         let words = words_of(name);
         let sent = tokio::spawn(async move {
-            send_until_stopped(&sender, (&draft, &words), &stopped, &shown, pause).await
+            send_until_stopped(&sender, (&draft, &words), &stopped, &shown, &pause).await
         });
         let receiver = client.clone();
         let others = names.iter().filter(|other| *other != name);

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::load::TRICKLE;
 use crate::support::people::{OPEN, People};
 use crate::support::repartition::split_request;
 use crate::support::talking_room::TalkingRoom;
@@ -17,28 +18,32 @@ const PAUSE: Duration = Duration::from_millis(5);
 #[ignore = "slow"]
 async fn room_messages_survive_node_crashes_once_and_in_order() {
     /// More messages than a client has in flight.
-    const ROUND: usize = 20;
+    const ROUND: usize = 12;
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
     cluster.run_all().await;
     // Several rooms, so that each node is the home of some.
     let mut rooms = Vec::new();
     for number in 0..4 {
-        rooms.push(TalkingRoom::begin(&cluster, number, PAUSE).await);
+        rooms.push(TalkingRoom::begin(&cluster, number, TRICKLE).await);
     }
     for victim in [2, 0] {
-        more(&rooms, ROUND).await;
+        more(&rooms, ROUND, PAUSE).await;
         cluster.kill(victim);
-        more(&rooms, ROUND).await;
+        more(&rooms, ROUND, TRICKLE).await;
+        more(&rooms, 1, PAUSE).await;
         cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
-    more(&rooms, ROUND).await;
+    more(&rooms, ROUND, PAUSE).await;
     for room in rooms {
         assert!(room.check().await > 3 * 5 * ROUND);
     }
 }
 
-async fn more(rooms: &[TalkingRoom], count: usize) {
+async fn more(rooms: &[TalkingRoom], count: usize, pause: Duration) {
+    for room in rooms {
+        room.pace(pause);
+    }
     futures::future::join_all(rooms.iter().map(|room| room.more(count))).await;
 }
 

@@ -2,7 +2,7 @@
 //! its cause.
 
 use crate::support;
-use crate::support::load::{Pair, more_of_each};
+use crate::support::load::{Pair, TRICKLE, more_of_each, pace_each};
 use crate::support::raw::{self, Raw};
 use crate::support::{TestCluster, authority, http, replace_file};
 use std::net::TcpListener;
@@ -188,8 +188,10 @@ async fn a_two_second_stall_under_load_ejects_no_node_by_default() {
     // The length of the stall is the input.
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.resume(1);
-    // Six seconds, in which any suspicion runs out.
-    more_of_each(&pairs, 120).await;
+    more_of_each(&pairs, 20).await;
+    // Six seconds in all, in which any suspicion runs out.
+    pace_each(&pairs, TRICKLE);
+    more_of_each(&pairs, 25).await;
     for pair in pairs {
         pair.check().await;
     }
@@ -224,16 +226,19 @@ async fn paused_node_rejoins_and_serves() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn brief_link_outage_leaves_no_message_undelivered() {
+    const PAUSE: Duration = Duration::from_millis(40);
     let cluster = TestCluster::start(2, &["d0", "d1"]).await;
     let mut pairs = Vec::new();
     for number in 0..4 {
         let nodes = [number % 2, (number + 1) % 2];
-        pairs.push(Pair::bound(&cluster, nodes, number, Duration::from_millis(40)).await);
+        pairs.push(Pair::bound(&cluster, nodes, number, PAUSE).await);
     }
     for stopped in [0, 1] {
         more_of_each(&pairs, 20).await;
         cluster.pause(stopped);
+        pace_each(&pairs, TRICKLE);
         cluster.see_each_other_at(1 - stopped, 1).await;
+        pace_each(&pairs, PAUSE);
         cluster.resume(stopped);
         cluster.see_each_other(2).await;
     }

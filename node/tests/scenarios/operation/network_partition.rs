@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::TestCluster;
-use crate::support::load::{Pair, more_of_each};
+use crate::support::load::{Pair, TRICKLE, more_of_each, pace_each};
 use crate::support::split_network::SplitNetwork;
 use crate::support::talking_room::TalkingRoom;
 use serde_json::Value;
@@ -11,7 +11,13 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(40);
 
+fn pace(pairs: &[Pair], room: &TalkingRoom, pause: Duration) {
+    pace_each(pairs, pause);
+    room.pace(pause);
+}
+
 async fn all_continue(pairs: &[Pair], room: &TalkingRoom) {
+    pace(pairs, room, PAUSE);
     tokio::join!(more_of_each(pairs, 20), room.more(20));
 }
 
@@ -49,12 +55,13 @@ async fn both_sides_of_a_network_partition_serve_and_lose_nothing() {
     // Pairs within each side and across the cut, and a room that gets a home on both sides.
     let mut pairs = Vec::new();
     for (number, nodes) in [[0, 0], [1, 2], [0, 1], [2, 0]].into_iter().enumerate() {
-        pairs.push(Pair::bound(&cluster, nodes, number, PAUSE).await);
+        pairs.push(Pair::bound(&cluster, nodes, number, TRICKLE).await);
     }
-    let room = TalkingRoom::begin(&cluster, 0, PAUSE).await;
+    let room = TalkingRoom::begin(&cluster, 0, TRICKLE).await;
     all_continue(&pairs, &room).await;
 
     network.cut();
+    pace(&pairs, &room, TRICKLE);
     for (node, view_size) in [(0, 1), (1, 2), (2, 2)] {
         cluster.see_each_other_at(node, view_size).await;
     }
@@ -69,11 +76,14 @@ async fn both_sides_of_a_network_partition_serve_and_lose_nothing() {
         })
         .await;
     all_continue(&pairs, &room).await;
+    pace(&pairs, &room, TRICKLE);
     assert_delivery(&cluster, [0, 0], &bob, "within the minority").await;
     assert_delivery(&cluster, [1, 2], &bob, "within the majority").await;
 
+    pace(&pairs, &room, PAUSE);
     network.heal();
     cluster.see_each_other(3).await;
+    pace(&pairs, &room, TRICKLE);
     for node in 0..3 {
         cluster
             .until_status(node, "healthy", |status| {

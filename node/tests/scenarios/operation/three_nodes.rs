@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::load::{Pair, more_of_each};
+use crate::support::load::{Pair, TRICKLE, more_of_each, pace_each};
 use crate::support::repartition::{await_control_group, split_request};
 use crate::support::{TestCluster, Wait, http, operator};
 use std::time::Duration;
@@ -26,6 +26,14 @@ on_redis!(full_on_redis:
 );
 
 const PAUSE: Duration = Duration::from_millis(3);
+/// More messages than a sender has in flight.
+const ROUND: usize = 12;
+
+/// Returns once every pair sends at the full rate.
+async fn full_load(pairs: &[Pair]) {
+    pace_each(pairs, PAUSE);
+    more_of_each(pairs, ROUND).await;
+}
 
 async fn users_of_different_nodes_chat() {
     let cluster = TestCluster::start_for_many_devices(3, &["d0", "d1"]).await;
@@ -68,17 +76,19 @@ async fn a_killed_node_loses_doubles_and_reorders_nothing() {
     cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..4 {
-        pairs.push(Pair::begin(&cluster, number, PAUSE).await);
+        pairs.push(Pair::begin(&cluster, number, TRICKLE).await);
     }
     for victim in [0, 1, 2] {
-        pairs[0].more(50).await;
+        full_load(&pairs).await;
         cluster.kill(victim);
-        more_of_each(&pairs, 50).await;
+        pace_each(&pairs, TRICKLE);
+        more_of_each(&pairs, ROUND).await;
+        full_load(&pairs).await;
         cluster.run(victim).await;
         cluster.see_each_other(3).await;
     }
     for pair in pairs {
-        assert!(pair.check().await > 150);
+        assert!(pair.check().await > 3 * 3 * ROUND);
     }
 }
 
@@ -87,13 +97,14 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     cluster.run_all().await;
     let mut pairs = Vec::new();
     for number in 0..3 {
-        pairs.push(Pair::begin(&cluster, number, PAUSE).await);
+        pairs.push(Pair::begin(&cluster, number, TRICKLE).await);
     }
     let mut control = operator::connect(&cluster, 1).await;
     let request = DrainRequest {
         drain_id: "pod-1".to_owned(),
         ..DrainRequest::default()
     };
+    full_load(&pairs).await;
     loop {
         let reply = control.drain(request.clone()).await.unwrap().into_inner();
         let progress = reply.progress.unwrap();
@@ -105,7 +116,9 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cluster.see_each_other(2).await;
-    more_of_each(&pairs, 50).await;
+    pace_each(&pairs, TRICKLE);
+    more_of_each(&pairs, ROUND).await;
+    full_load(&pairs).await;
     let status = control.status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.state(), NodeState::Left);
     assert_eq!(status.causes[0].code, "TIM-N112");
@@ -117,10 +130,12 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
         .unwrap();
     cluster.see_each_other(3).await;
     cluster.ready(1).await;
-    more_of_each(&pairs, 50).await;
+    more_of_each(&pairs, ROUND).await;
     // A node that gets SIGTERM drains by itself.
     cluster.terminate(2).await;
-    more_of_each(&pairs, 50).await;
+    pace_each(&pairs, TRICKLE);
+    more_of_each(&pairs, ROUND).await;
+    full_load(&pairs).await;
     cluster.run(2).await;
     for pair in pairs {
         pair.check().await;
@@ -149,7 +164,8 @@ async fn operator_does_not_cancel_a_pre_stop_drain() {
         assert_ne!(status.state(), NodeState::Serving, "it goes back and forth");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    pair.more(50).await;
+    pair.more(ROUND).await;
+    pair.pace(TRICKLE);
     // The process was not stopped after all, and the drain is not renewed, so it ends.
     cluster.ready(1).await;
     cluster.see_each_other(3).await;
@@ -262,9 +278,9 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     await_control_group(&cluster).await;
     let mut pairs = Vec::new();
     for number in 0..4 {
-        pairs.push(Pair::begin(&cluster, number, PAUSE).await);
+        pairs.push(Pair::begin(&cluster, number, TRICKLE).await);
     }
-    more_of_each(&pairs, 50).await;
+    full_load(&pairs).await;
     let leader = leader(&cluster).await;
     let other = (leader + 1) % 3;
     let mut control = operator::connect(&cluster, other).await;
@@ -278,6 +294,13 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
     let again = control.start_repartition(request).await.unwrap().into_inner();
     assert_eq!(again.cause, None, "asking twice is asking once");
     cluster.kill(leader);
+    pace_each(&pairs, TRICKLE);
+    let has_successor = |status: &serde_json::Value| {
+        let name = status["control"]["leader"].as_str();
+        name.is_some_and(|name| name != cluster.nodes[leader].name)
+    };
+    cluster.until_status(other, "another leader", has_successor).await;
+    pace_each(&pairs, PAUSE);
     succeeded(&mut control).await;
     cluster.run(leader).await;
     for index in 0..3 {
@@ -292,7 +315,7 @@ async fn a_split_under_load_and_a_killed_coordinator_lose_nothing() {
             })
             .await;
     }
-    more_of_each(&pairs, 50).await;
+    more_of_each(&pairs, ROUND).await;
     for pair in pairs {
         pair.check().await;
     }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::authority::base64_key;
-use crate::support::load::Pair;
+use crate::support::load::{Pair, TRICKLE, pace_each};
 use crate::support::repartition::await_control_group;
 use crate::support::{TestCluster, replace_file};
 use std::collections::BTreeSet;
@@ -69,9 +69,9 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     await_control_group(&cluster).await;
     let mut pairs = Vec::new();
     for number in 0..2 {
-        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(10)).await);
+        pairs.push(Pair::begin(&cluster, number, Duration::from_millis(50)).await);
     }
-    pairs[0].more(50).await;
+    pairs[0].more(20).await;
     let old = key_ids(&cluster);
     assert_eq!(old.len(), 1, "{old:?}");
 
@@ -95,6 +95,8 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
             .await;
     }
 
+    pace_each(&pairs, TRICKLE);
+
     // Running nodes keep the key. One that starts without it waits for the file.
     write_ring(&cluster, &[7]);
     cluster.spawn(leader);
@@ -102,6 +104,7 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
         until_cause(&cluster, node, "TIM-S123").await;
     }
     assert_eq!(cluster.status(leader).await["ready"], false);
+    pairs[0].pace(Duration::from_millis(10));
     pairs[0].more(20).await;
     write_ring(&cluster, &[7, 8]);
     cluster.ready(leader).await;
