@@ -11,10 +11,7 @@ mod over_earlier_moves;
 mod recovery;
 mod rewind;
 mod rollback;
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+mod writers;
 
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::{self};
@@ -27,6 +24,7 @@ use crate::support::{EPOCH, Engine, database_name, until, within_limit};
 
 use fixture::*;
 pub(crate) use fixture::{HALF, Split, check_filled, fill, pairs};
+use writers::{Load, Writers};
 
 macro_rules! between {
     ($($(#[$attribute:meta])* $name:ident: $source:ident -> $target:ident),+ $(,)?) => {$(
@@ -110,40 +108,41 @@ async fn await_cached_commit(node: &Store, engine: Engine) {
     until("a commit from the cache", is_committed).await;
 }
 
+/// All writers run while a fence changes or changes are drained, and one per half during the scans of the tables.
 async fn a_range_moves_while_people_write(split: Split) {
     let store = split.node().await;
     let pairs = pairs(8);
-    for pair in &pairs {
-        pair.befriend(&store.database(&database_name("d0")).unwrap())
-            .await;
-    }
     let moving = pairs
         .iter()
         .position(|pair| placement::slot(&pair.id.0) >= HALF)
         .unwrap();
-    let done = Arc::new(AtomicBool::new(false));
-    let (mut nodes, mut writers) = (Vec::new(), Vec::new());
-    for pair in &pairs {
+    let (mut nodes, mut writers) = (Vec::new(), Writers::paused());
+    for pair in pairs {
         let node = split.node().await;
         nodes.push(node.clone());
-        writers.push(tokio::spawn(write_until_done(node, pair.clone(), done.clone())));
+        writers.add(node, pair).await;
     }
+    writers.set(Load::OnePerHalf);
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);
+    writers.await_all().await;
     assert_eq!(split.step(&store, Step::MarkSource).await, Done::Ok);
     await_cached_commit(&nodes[moving], split.source.engine).await;
+    writers.set(Load::OnePerHalf);
     split.copy_all(&store).await;
+    writers.await_all().await;
     for _ in 0..5 {
         split.step(&store, Step::DrainChanges).await;
     }
+    writers.set(Load::OnePerHalf);
     assert!(split.is_equal(&store).await);
-    split.finish(&store).await;
+    writers.await_all().await;
+    split.decide(&store).await;
+    assert_eq!(split.step(&store, Step::OpenTarget).await, Done::Ok);
+    writers.set(Load::OnePerHalf);
+    split.clean_source(&store).await;
     // Writes continue after the cutover, in the target.
     await_cached_commit(&nodes[moving], split.target.engine).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    done.store(true, Ordering::SeqCst);
-    for (pair, writer) in pairs.iter().zip(writers) {
-        check_written(&store, pair, &writer.await.unwrap()).await;
-    }
+    writers.check(&store, &split_map()).await;
 }
 
 async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engine) {

@@ -1,15 +1,13 @@
 //! Runs the pure coordinator against real databases, and replaces it after every step.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use tim_core::control::{Command, ControlState, Response, Start, StartOptions};
 use tim_core::id::{Epoch, Term};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{
-    Config, Coordinator, Direction, Effect, Event, Kind, OperationId, Phase, Plan, Progress, Settings,
+    Config, Coordinator, Direction, Effect, Event, Kind, OperationId, Phase, Plan, Progress, Settings, Step,
     StepError,
 };
 use tim_core::time::Moment;
@@ -18,6 +16,7 @@ use tim_store::{Store, step_result};
 use crate::support::{Engine, Pair, database_name, whole};
 
 use super::fixture::*;
+use super::writers::{Load, Writers};
 use crate::support::on_every_engine;
 
 on_every_engine!(move_completes_despite_repeated_coordinator_changes);
@@ -112,6 +111,11 @@ impl Coordination {
     /// Runs a coordinator for this many steps, and then drops it. Returns whether the repartition has ended or waits in
     /// its rollback window.
     pub(super) async fn lead(&mut self, steps: usize) -> bool {
+        self.lead_with(steps, &mut |_| ()).await
+    }
+
+    /// As [`Self::lead`]. Calls `before` with each step.
+    async fn lead_with(&mut self, steps: usize, before: &mut (dyn FnMut(&Step) + Send)) -> bool {
         self.term += 1;
         let term = Term(self.term);
         let mut coordinator = Coordinator::new(Config {
@@ -157,6 +161,7 @@ impl Coordination {
                     }
                     Effect::Stop => return true,
                     Effect::Run { term, plan, step } => {
+                        before(&step);
                         let result = step_result(self.store.run_step(&plan, term, &step).await);
                         assert!(
                             !matches!(result, Err(StepError::Never(_))),
@@ -180,31 +185,25 @@ async fn move_completes_despite_repeated_coordinator_changes(engine: Engine) {
     let store = split.node().await;
     let filled = pairs(12);
     fill(&store, &filled).await;
-    let done = Arc::new(AtomicBool::new(false));
-    let writing: Vec<Pair> = (0..4)
-        .map(|number| Pair::new(&format!("w{number}"), &format!("v{number}")))
-        .collect();
-    let mut writers = Vec::new();
-    for pair in &writing {
-        pair.befriend(&store.database(&database_name("d0")).unwrap())
-            .await;
-        writers.push(tokio::spawn(write_until_done(
-            split.node().await,
-            pair.clone(),
-            done.clone(),
-        )));
+    let mut writers = Writers::paused();
+    for number in 0..4 {
+        let pair = Pair::new(&format!("w{number}"), &format!("v{number}"));
+        writers.add(split.node().await, pair).await;
     }
+    // Each coordinator verifies from the start. The writers pause for the part that its predecessors verified under load.
+    let mut verified = BTreeSet::new();
+    let mut set_load = |step: &Step| {
+        let is_repeated = matches!(step, Step::Verify { after } if !verified.insert(after.clone()));
+        writers.set(if is_repeated { Load::Paused } else { Load::All });
+    };
     let mut coordination = Coordination::new(&store);
     coordination.start(Kind::Split, "d1", 0);
     // Each coordinator runs one step more than the last, so every step is the final one of some coordinator.
     let mut steps = 1;
-    while !coordination.lead(steps).await {
+    while !coordination.lead_with(steps, &mut set_load).await {
         steps += 1;
     }
     assert_eq!(coordination.progress().phase, Phase::Completed);
-    done.store(true, Ordering::SeqCst);
-    for (pair, writer) in writing.iter().zip(writers) {
-        check_written(&store, pair, &writer.await.unwrap()).await;
-    }
+    writers.check(&store, &split_map()).await;
     check_filled(&store, &filled).await;
 }

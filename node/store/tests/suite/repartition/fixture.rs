@@ -1,12 +1,8 @@
-//! Two databases, concurrent writers, and the checks after a move.
+//! Two databases, their rows, and the checks after a move.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tim_core::conversation::{
-    ConversationOutcome, Entry, FenceRefusal, RoomOperation, Standing, Submission, Verdict,
-};
+use tim_core::conversation::{ConversationOutcome, FenceRefusal, RoomOperation, Standing};
 use tim_core::id::{Epoch, Seq, Slot, Term};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
@@ -153,6 +149,10 @@ impl Split {
     pub(crate) async fn finish(&self, store: &Store) {
         self.decide(store).await;
         assert_eq!(self.step(store, Step::OpenTarget).await, Done::Ok);
+        self.clean_source(store).await;
+    }
+
+    pub(super) async fn clean_source(&self, store: &Store) {
         while self.step(store, Step::CleanSource).await != (Done::Cleaned { finished: true }) {}
     }
 }
@@ -220,7 +220,7 @@ pub(super) async fn map_of_fences(store: &Store) -> PartitionMap {
     }
 }
 
-fn split_map() -> PartitionMap {
+pub(super) fn split_map() -> PartitionMap {
     let homes = HomePlacement::PerConversation;
     whole("d0")
         .split(HALF, database_name("d1"), homes, Epoch(2))
@@ -228,7 +228,7 @@ fn split_map() -> PartitionMap {
 }
 
 /// Returns the database and epoch of an ID.
-fn place(store: &Store, map: &PartitionMap, id: &[u8]) -> (Database, Epoch) {
+pub(super) fn place(store: &Store, map: &PartitionMap, id: &[u8]) -> (Database, Epoch) {
     let range = map.range_of_id(id);
     (store.database(&range.database).unwrap(), range.epoch)
 }
@@ -360,84 +360,6 @@ pub(super) async fn check_filled_in(store: &Store, map: &PartitionMap, pairs: &[
         assert_eq!(found.as_deref(), Some(pair.one.as_bytes()));
         assert!(database.take_token(epoch, token.as_bytes(), 0).await.unwrap());
     }
-}
-
-/// Sends a pair's messages until `done`, following the fences like a node. Returns the acknowledged numbers.
-pub(super) async fn write_until_done(store: Store, pair: Pair, done: Arc<AtomicBool>) -> Vec<u32> {
-    let mut acknowledged = Vec::new();
-    let mut map = whole("d0");
-    let mut waiting: Option<Submission> = None;
-    let mut number = 0_u32;
-    while !done.load(Ordering::SeqCst) || waiting.is_some() {
-        let (database, epoch) = place(&store, &map, &pair.id.0);
-        let submission = waiting
-            .take()
-            .unwrap_or_else(|| pair.message(&number.to_be_bytes()));
-        let states = database.open_conversations(&[(pair.id, epoch)]).await.unwrap();
-        let outcome = match &states[0] {
-            Err(refusal) => ConversationOutcome::Fenced(refusal.clone()),
-            Ok(state) => {
-                let mut batch = pair.batch(state.version.0, vec![submission.clone()]);
-                batch.epoch = epoch;
-                database.append(&[batch], NOW_NS).await.unwrap().remove(0)
-            }
-        };
-        match outcome {
-            ConversationOutcome::Done { verdicts, .. } => {
-                assert!(matches!(verdicts[0], Verdict::Store { .. }), "{verdicts:?}");
-                acknowledged.push(number);
-                number += 1;
-            }
-            ConversationOutcome::Fenced(refusal) => {
-                if let FenceRefusal::Moved { to, epoch: newer } = &refusal {
-                    assert!(to != database.name() && *newer > epoch, "{refusal:?}");
-                }
-                if refusal != FenceRefusal::Closing {
-                    map = map_of_fences(&store).await;
-                }
-                tokio::task::yield_now().await;
-                waiting = Some(submission);
-            }
-            ConversationOutcome::Conflict { .. } => panic!("the conversation has only one writer"),
-        }
-    }
-    acknowledged
-}
-
-/// Checks that each acknowledged message is stored once, in order, in the database that holds it after the move.
-pub(super) async fn check_written(store: &Store, pair: &Pair, acknowledged: &[u32]) {
-    check_written_in(store, &split_map(), pair, acknowledged).await;
-}
-
-pub(super) async fn check_written_in(store: &Store, map: &PartitionMap, pair: &Pair, acknowledged: &[u32]) {
-    let (database, epoch) = place(store, map, &pair.id.0);
-    let mut entries: Vec<Entry> = Vec::new();
-    loop {
-        let after = entries.last().map_or(Seq(0), |entry| entry.seq);
-        let query = EntriesAfter {
-            conversation: pair.id,
-            epoch,
-            after,
-            limit: 500,
-            max_bytes: usize::MAX,
-        };
-        let more = database.entries_after(query).await.unwrap();
-        if more.is_empty() {
-            break;
-        }
-        entries.extend(more);
-    }
-    assert!(
-        entries
-            .iter()
-            .enumerate()
-            .all(|(place, entry)| entry.seq.0 == place as u64 + 1)
-    );
-    let bodies: Vec<u32> = entries[2..]
-        .iter()
-        .map(|entry| u32::from_be_bytes(entry.body.as_ref().try_into().unwrap()))
-        .collect();
-    assert_eq!(bodies, acknowledged);
 }
 
 pub(super) async fn waiters(fresh: &Fresh, query: &str, expected: &str) -> bool {

@@ -1,8 +1,5 @@
 //! Moves of whole ranges and merges, alone and in sequence.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::{self, SLOT_COUNT};
@@ -11,6 +8,7 @@ use tim_store::{Store, StoreError};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
+use super::writers::{Load, Writers};
 use crate::support::{EPOCH, Engine, Fresh, Pair, Raw, database_name, on_every_engine, until, within_limit};
 
 on_every_engine!(
@@ -55,17 +53,11 @@ async fn run_sequence(engines: [Engine; 3]) {
     };
     let (store, filled) = (node().await, pairs(4));
     fill(&store, &filled).await;
-    let (writing, done) = (lower_and_upper("writer"), Arc::new(AtomicBool::new(false)));
-    let mut writers = Vec::new();
-    for pair in &writing {
-        pair.befriend(&store.database(&database_name("d0")).unwrap())
-            .await;
-        writers.push(tokio::spawn(write_until_done(
-            node().await,
-            pair.clone(),
-            done.clone(),
-        )));
+    let mut writers = Writers::paused();
+    for pair in lower_and_upper("writer") {
+        writers.add(node().await, pair).await;
     }
+    writers.set(Load::All);
 
     let mut coordination = Coordination::new(&store);
     let databases = [("d0", &split.source), ("d1", &split.target), ("d2", &third)];
@@ -100,10 +92,7 @@ async fn run_sequence(engines: [Engine; 3]) {
         assert_eq!(holders, expected, "{kind:?}");
     }
 
-    done.store(true, Ordering::SeqCst);
-    for (pair, writer) in writing.iter().zip(writers) {
-        check_written_in(&store, coordination.map(), pair, &writer.await.unwrap()).await;
-    }
+    writers.check(&store, coordination.map()).await;
     check_filled_in(&store, coordination.map(), &filled).await;
     assert_eq!(
         (upper_rows(&split.target).await, upper_rows(&third).await),
