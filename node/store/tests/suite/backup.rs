@@ -11,7 +11,7 @@ use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{Done, Step};
 use tim_core::rewind::{Cause, Rewind};
 use tim_federation::{Address, ClusterId, Payer};
-use tim_store::backup::{Batch, Cell, Checksums, Restore, Settings, Writer};
+use tim_store::backup::{Batch, Cell, Checksums, Restore, Settings, Snapshot, Writer};
 use tim_store::replication::RemoteRecord;
 use tim_store::rotation::{KeyState, RotationStep};
 use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
@@ -96,13 +96,17 @@ fn config(cluster: &str) -> StoreConfig {
 }
 
 async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
-    let (mut snapshot, settings) = store.backup_snapshot().await.unwrap();
+    let (snapshot, settings) = store.backup_snapshot().await.unwrap();
+    (read_all(snapshot).await, settings)
+}
+
+async fn read_all(mut snapshot: Snapshot) -> Vec<Batch> {
     let mut batches = Vec::new();
     while let Some(batch) = snapshot.read().await.unwrap() {
         batches.push(batch);
     }
     snapshot.close().await;
-    (batches, settings)
+    batches
 }
 
 fn rows(batches: &[Batch]) -> Vec<(i16, &Vec<Cell>)> {
@@ -282,33 +286,48 @@ async fn snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
 /// Returns the store after the writes have ended.
 async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
     let (store, map) = (databases.found().await, databases.even());
-    let done = AtomicBool::new(false);
-    let writing = async {
-        for number in (0..).take_while(|_| !done.load(Ordering::Relaxed)) {
-            let token = format!("token-{number}");
-            let database = store
-                .database(&map.range_of_id(token.as_bytes()).database)
-                .unwrap();
-            database
-                .put_token(EPOCH, token.as_bytes(), b"owner", number)
-                .await
-                .unwrap();
-        }
+    let mut next = 0_i64;
+    let mut write_next = async || {
+        let token = format!("token-{next}");
+        let database = store
+            .database(&map.range_of_id(token.as_bytes()).database)
+            .unwrap();
+        database
+            .put_token(EPOCH, token.as_bytes(), b"owner", next)
+            .await
+            .unwrap();
+        next += 1;
+        usize::try_from(next).unwrap()
     };
-    let checking = async {
-        for _ in 0..20 {
-            let (batches, _) = dump(&store).await;
-            let mut numbers: Vec<&Cell> = rows(&batches).into_iter().map(|(_, row)| &row[2]).collect();
-            numbers.sort();
-            assert!(
-                (0..)
-                    .zip(numbers)
-                    .all(|(expected, found)| *found == Cell::Number(expected))
-            );
-        }
-        done.store(true, Ordering::Relaxed);
-    };
-    tokio::join!(writing, checking);
+    for _ in 0..20 {
+        let (before, is_taken) = (write_next().await, AtomicBool::new(false));
+        let mut after = before;
+        let writing = async {
+            while !is_taken.load(Ordering::Relaxed) {
+                after = write_next().await;
+            }
+        };
+        let taking = async {
+            let (snapshot, _) = store.backup_snapshot().await.unwrap();
+            is_taken.store(true, Ordering::Relaxed);
+            snapshot
+        };
+        let ((), snapshot) = tokio::join!(writing, taking);
+        // The snapshot must not hold this one.
+        write_next().await;
+        let batches = read_all(snapshot).await;
+        let mut numbers: Vec<&Cell> = rows(&batches).into_iter().map(|(_, row)| &row[2]).collect();
+        numbers.sort();
+        assert!(
+            (before..=after).contains(&numbers.len()),
+            "{before}..={after}: {numbers:?}"
+        );
+        assert!(
+            (0..)
+                .zip(numbers)
+                .all(|(expected, found)| *found == Cell::Number(expected))
+        );
+    }
     store
 }
 
