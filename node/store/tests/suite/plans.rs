@@ -16,7 +16,7 @@ mod rewind;
 mod rooms;
 
 use tim_core::conversation::{ConversationBatch, Operation};
-use tim_core::id::{DeviceClass, Mid, Seq};
+use tim_core::id::{AccountId, DeviceClass, Mid, Seq};
 use tim_store::explain::Explained;
 use tim_store::{
     Account, CursorAdvance, Database, EntriesAfter, HistoryQuery, ListEntry, Listed, ListedConversation,
@@ -26,6 +26,8 @@ use tim_store::{
 use crate::support::{self, EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
 
 const PAIRS: usize = 300;
+/// Pairs per transaction of a fill.
+const CHUNK: usize = 30;
 const ROUNDS: usize = 4;
 /// The index of the room that gets messages.
 const ROOM: usize = 7;
@@ -229,42 +231,69 @@ async fn fill(database: &Database) -> Vec<Pair> {
             let owner = id.as_bytes();
             database.put_token(EPOCH, &token, owner, LATER_MS).await.unwrap();
         }
-        list(database, pair).await;
-        pair.befriend(database).await;
+    }
+    for some in pairs.chunks(CHUNK) {
+        list(database, some).await;
+        befriend(database, some).await;
     }
     for round in 0..ROUNDS {
         say(database, &pairs, (MESSAGES_PER_ROUND, round)).await;
     }
-    for pair in &pairs {
-        confirm(database, pair, [0, 2]).await;
+    for some in pairs.chunks(CHUNK) {
+        confirm(database, some, [0, 2]).await;
     }
     pairs
 }
 
-/// Advances the cursors of both accounts.
-async fn confirm(database: &Database, pair: &Pair, [from, to]: [u64; 2]) {
-    let advances = [&pair.one, &pair.other].map(|account| CursorAdvance {
-        conversation: pair.id,
-        epoch: EPOCH,
-        account: account.clone(),
-        class: DeviceClass(1),
-        from: Seq(from),
-        to: Seq(to),
-    });
-    database.advance_cursors(&advances).await.unwrap();
+fn sides(pair: &Pair) -> [(&AccountId, &AccountId); 2] {
+    [(&pair.one, &pair.other), (&pair.other, &pair.one)]
 }
 
-async fn list(database: &Database, pair: &Pair) {
-    let entry = |account: &tim_core::id::AccountId, peer: &tim_core::id::AccountId| ListEntry {
-        account: account.clone(),
-        epoch: EPOCH,
-        listed: ListedConversation {
-            conversation: pair.id,
-            what: Listed::Direct(peer.clone()),
-        },
+async fn befriend(database: &Database, pairs: &[Pair]) {
+    let batch = |pair: &Pair| {
+        let requests =
+            sides(pair).map(|(sender, peer)| submission(pair, sender, peer, Operation::AddFriend, b"hello"));
+        pair.batch(0, requests.into())
     };
-    let entries = [entry(&pair.one, &pair.other), entry(&pair.other, &pair.one)];
-    database.list_conversations(&entries).await.unwrap();
+    let batches: Vec<_> = pairs.iter().map(batch).collect();
+    for outcome in database.append(&batches, NOW_NS).await.unwrap() {
+        assert_eq!(support::stored(&outcome).len(), 2);
+    }
+}
+
+/// Advances the cursors of all accounts.
+async fn confirm(database: &Database, pairs: &[Pair], [from, to]: [u64; 2]) {
+    let advances = pairs.iter().flat_map(|pair| {
+        [&pair.one, &pair.other].map(|account| CursorAdvance {
+            conversation: pair.id,
+            epoch: EPOCH,
+            account: account.clone(),
+            class: DeviceClass(1),
+            from: Seq(from),
+            to: Seq(to),
+        })
+    });
+    database
+        .advance_cursors(&advances.collect::<Vec<_>>())
+        .await
+        .unwrap();
+}
+
+async fn list(database: &Database, pairs: &[Pair]) {
+    let entries = pairs.iter().flat_map(|pair| {
+        sides(pair).map(|(account, peer)| ListEntry {
+            account: account.clone(),
+            epoch: EPOCH,
+            listed: ListedConversation {
+                conversation: pair.id,
+                what: Listed::Direct(peer.clone()),
+            },
+        })
+    });
+    database
+        .list_conversations(&entries.collect::<Vec<_>>())
+        .await
+        .unwrap();
 }
 
 /// Returns the time at which a round of messages is stored.
@@ -320,7 +349,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
         .unwrap();
     database.conversations_of(&both).await.unwrap();
     assert_eq!(database.list_lengths(&both).await.unwrap(), [Ok(1), Ok(1)]);
-    list(database, &Pair::new("one-0", "other-1")).await;
+    list(database, &[Pair::new("one-0", "other-1")]).await;
     say(database, &pairs[..8], (3, ROUNDS)).await;
     take_back(database, pair).await;
     deliver(database, pair).await;
@@ -390,5 +419,5 @@ async fn deliver(database: &Database, pair: &Pair) {
         max_bytes: 1 << 20,
     };
     assert_eq!(database.entries_after(wanted).await.unwrap().len(), 10);
-    confirm(database, pair, [2, 5]).await;
+    confirm(database, std::slice::from_ref(pair), [2, 5]).await;
 }

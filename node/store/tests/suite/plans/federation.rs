@@ -1,10 +1,12 @@
 //! Conversations between addresses.
 
-use tim_core::conversation::Operation;
+use tim_core::conversation::{ConversationOutcome, Operation};
+use tim_core::id::Version;
 use tim_federation::Address;
 use tim_store::Removal;
 
 use crate::federation::cluster::{Cluster, Request, user};
+use crate::replication::site::now_ns;
 use crate::support::{EPOCH, Engine, Fresh};
 
 const EVENTS: usize = 8;
@@ -18,10 +20,17 @@ pub(crate) fn address(number: usize) -> Address {
 /// Returns a cluster whose user has sent several friend requests to each of many addresses.
 pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
     let (own, alice) = (Cluster::open(fresh, 1).await, user(11, 1, &[1]));
-    for number in 0..super::PAIRS {
+    let batch = |number| {
         let request = Request::direct(&alice, address(number));
         let submissions = (0..EVENTS).map(|_| request.submission(Operation::AddFriend, b"", 1));
-        own.site.submit(submissions.collect()).await;
+        own.site.batch_at(Version(0), submissions.collect())
+    };
+    let batches: Vec<_> = (0..super::PAIRS).map(batch).collect();
+    // Few at once: they are signed within the server's limit for idle transactions.
+    for some in batches.chunks(5) {
+        for outcome in own.site.database.append(some, now_ns()).await.unwrap() {
+            assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
+        }
     }
     own
 }

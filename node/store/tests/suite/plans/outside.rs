@@ -8,10 +8,13 @@ const RECIPIENTS: [Recipient; 2] = [Recipient::Webhook, Recipient::LoginStates];
 
 /// Reports every account as online, and blocks one of each pair.
 pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
-    for pair in pairs {
-        let accounts = [&pair.one, &pair.other].map(|account| (account.clone(), EPOCH));
+    for some in pairs.chunks(super::CHUNK) {
+        let accounts = some.iter().flat_map(|pair| [&pair.one, &pair.other]);
+        let accounts: Vec<_> = accounts.map(|account| (account.clone(), EPOCH)).collect();
         let put = database.put_presence_events(&accounts, true, &RECIPIENTS, NOW_NS);
         put.await.unwrap();
+    }
+    for pair in pairs {
         let block = Block {
             account: pair.other.clone(),
             until_ms: i64::MAX,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tim_core::border::shipping::{LogEvent, LogRange, Page, Settled};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Entry, Refusal, Submission, Verdict};
-use tim_core::id::{ConversationId, DataCenterNumber, Epoch, Mid, Seq};
+use tim_core::id::{ConversationId, DataCenterNumber, Epoch, Mid, Seq, Version};
 use tim_store::replication::{
     CursorId, ForeignCursor, Owed, OwedKind, OwedOrder, OwedQuery, Subject, Topology,
 };
@@ -74,9 +74,17 @@ impl Site {
             .database
             .open_conversations(&[(conversation, self.epoch)])
             .await;
+        self.batch_at(states.unwrap().remove(0).unwrap().version, submissions)
+    }
+
+    pub(crate) fn batch_at(
+        &self,
+        expected_version: Version,
+        submissions: Vec<Submission>,
+    ) -> ConversationBatch {
         ConversationBatch {
-            conversation,
-            expected_version: states.unwrap().remove(0).unwrap().version,
+            conversation: submissions[0].conversation,
+            expected_version,
             epoch: self.epoch,
             room_members_max: 1_000,
             encrypted_members_max: 1_000,
