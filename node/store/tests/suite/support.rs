@@ -1,7 +1,7 @@
 //! Empty databases on every engine, and helpers for accounts and conversations.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use tempfile::TempDir;
@@ -51,9 +51,13 @@ pub(crate) use on_every_server;
 pub(crate) const CLUSTER: &str = "cluster-1";
 pub(crate) const KEY: [u8; 32] = [0x5a; 32];
 
-static POSTGRES: LazyLock<Mutex<Server>> =
-    LazyLock::new(|| Mutex::new(Server::start(Kind::Postgres).unwrap()));
-static MARIADB: LazyLock<Mutex<Server>> = LazyLock::new(|| Mutex::new(Server::start(Kind::MariaDb).unwrap()));
+static POSTGRES: LazyLock<Server> = LazyLock::new(|| {
+    let mut server = Server::start(Kind::Postgres).unwrap();
+    // It would analyse the catalogue of every finished test's database, and visit each once a minute.
+    server.restart_with(&["--autovacuum=off"]).unwrap();
+    server
+});
+static MARIADB: LazyLock<Server> = LazyLock::new(|| Server::start(Kind::MariaDb).unwrap());
 
 /// An empty database of one engine. Several stores may be opened on it, to act as several nodes.
 pub(crate) struct Fresh {
@@ -68,19 +72,27 @@ impl Fresh {
     }
 
     pub(crate) async fn in_directory(engine: Engine, directory: TempDir) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
         let file = directory.path().join("d0.db");
         let dsn = tokio::task::spawn_blocking(move || match engine {
             Engine::Sqlite => format!("sqlite:{}", file.display()),
-            Engine::Postgres => on_server(&POSTGRES),
-            Engine::MariaDb => on_server(&MARIADB),
+            Engine::Postgres => POSTGRES.dsn("postgres"),
+            Engine::MariaDb => MARIADB.dsn("mysql"),
         })
         .await
         .unwrap();
-        Self {
+        let mut fresh = Self {
             engine,
             dsn,
             directory,
+        };
+        if engine != Engine::Sqlite {
+            // Cheaper than `Server::create_database`, which starts a client process.
+            let name = format!("test_{}", NEXT.fetch_add(1, Ordering::Relaxed));
+            Box::pin(fresh.sql(&format!("CREATE DATABASE {name}"))).await;
+            fresh.dsn = format!("{}/{name}", fresh.dsn.rsplit_once('/').unwrap().0);
         }
+        fresh
     }
 
     /// Runs SQL directly, bypassing the store. Returns the first column of the first row as text.
@@ -148,11 +160,6 @@ impl Fresh {
         database.create_fences(&whole("d0")).await.unwrap();
         database
     }
-}
-
-fn on_server(server: &LazyLock<Mutex<Server>>) -> String {
-    let server = server.lock().unwrap();
-    server.dsn(&server.create_database().unwrap())
 }
 
 pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> (Store, Database) {
