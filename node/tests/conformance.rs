@@ -33,9 +33,11 @@ use libtest_mimic::{Arguments, Trial};
 use statements::stage::{Deployment, ENCODINGS, Stage};
 use std::process::ExitCode;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
-/// Tests wait most of the time: for nodes, and once for a client that does not confirm.
+/// Statements that wait for a timer run in addition to these.
 const TESTS_AT_ONCE: usize = 6;
+static PERMITS: Semaphore = Semaphore::const_new(TESTS_AT_ONCE);
 
 /// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix `full_`.
 /// Plain `cargo test` runs only the first.
@@ -48,7 +50,11 @@ const DEFAULT_MATRIX: [(&str, &str); 4] = [
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
-    arguments.test_threads.get_or_insert(TESTS_AT_ONCE);
+    let waiting = statements::all()
+        .iter()
+        .filter(|statement| statement.waits)
+        .count();
+    arguments.test_threads.get_or_insert(TESTS_AT_ONCE + waiting);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -71,6 +77,11 @@ fn main() -> ExitCode {
                 let trial = Trial::test(name, move || {
                     runtime.block_on(async {
                         let stage = Stage::new(deployment.running().await, encoding);
+                        let _permit = if statement.waits {
+                            None
+                        } else {
+                            Some(PERMITS.acquire().await.unwrap())
+                        };
                         (statement.check)(&stage).await;
                     });
                     Ok(())

@@ -12,7 +12,7 @@ statements!(
     "8.7" "a pipelined query sees the preceding change" => pipelined_requests,
     "9" "messages need a confirmation, but the sender's echo does not" => confirmed_messages,
     "9" "notices, revocations, burns and application messages need a confirmation" => confirmed_notices,
-    "9" "an unconfirmed message is sent again after 10 s, with a new sync ID and the same ID" => redelivery,
+    "9" "an unconfirmed message is sent again after 10 s, with a new sync ID and the same ID" => redelivery [waits],
     "9" "messages of one sender arrive in the order sent" => the_order_sent,
     "9" "each device of an account gets every message" => every_device,
     "11.1" "without offline messages the end marker comes at once" => nothing_waits,

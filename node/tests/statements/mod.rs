@@ -22,25 +22,28 @@ pub struct Statement {
     pub section: &'static str,
     /// The statement, which is part of the test's name.
     pub says: &'static str,
+    /// The check spends seconds waiting for a timer of the node.
+    pub waits: bool,
     /// Panics if the statement does not hold.
     pub check: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
 }
 
-/// Defines `STATEMENTS` from rows of section, statement and check function.
+/// Defines `STATEMENTS` from rows of section, statement and check function, optionally followed by `[waits]`.
 macro_rules! statements {
-    ($($section:literal $says:literal => $check:ident),+ $(,)?) => {
+    ($($section:literal $says:literal => $check:ident $([$flag:ident])?),+ $(,)?) => {
         pub(super) const STATEMENTS: &[super::Statement] = &[$(super::Statement {
             section: $section,
             says: $says,
+            waits: matches!(stringify!($($flag)?).as_bytes(), b"waits"),
             check: |stage| Box::pin($check(stage)),
         }),+];
     };
 }
 use statements;
 
-/// Returns all statements.
-pub fn all() -> impl Iterator<Item = Statement> {
-    [
+/// Returns all statements. Those that wait come first, so that the others run in the meantime.
+pub fn all() -> Vec<Statement> {
+    let mut all = [
         frames::STATEMENTS,
         accounts::STATEMENTS,
         delivery::STATEMENTS,
@@ -52,7 +55,7 @@ pub fn all() -> impl Iterator<Item = Statement> {
         presence::STATEMENTS,
         streams::STATEMENTS,
     ]
-    .into_iter()
-    .flatten()
-    .copied()
+    .concat();
+    all.sort_by_key(|statement| !statement.waits);
+    all
 }

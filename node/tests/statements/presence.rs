@@ -10,7 +10,7 @@ statements!(
     "14" "a presence without a known recipient gets 4106" => nobody_named,
     "14" "an offline account misses a presence" => missed,
     "14" "a broadcast presence reaches only friends" => all_friends,
-    "14" "friends are notified when the last session ends" => the_last_session,
+    "14" "friends are notified when the last session ends" => the_last_session [waits],
 );
 
 fn at_the_sea() -> TimPresence {
