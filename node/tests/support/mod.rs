@@ -550,7 +550,7 @@ log_filter = "info,tim_node=debug"
     /// Lets time pass, with all timers firing in order. Needs paused time.
     pub async fn advance(&self, duration: Duration) {
         assert!(self.network.is_some(), "advancing needs paused time");
-        tokio::time::sleep(duration).await;
+        virtual_time::sleep(duration).await;
         // The test's runtime may have taken the last step before those of the nodes.
         virtual_time::settle();
     }

@@ -19,6 +19,9 @@ use tokio::sync::watch;
 
 /// The resolution of timers.
 const STEP: Duration = Duration::from_millis(10);
+/// A wait of at least this length takes [`LONG_WAIT_STEPS`] steps at once, except in its last second.
+const LONG_WAIT: Duration = Duration::from_secs(10);
+const LONG_WAIT_STEPS: u32 = 5;
 /// Real time between two looks at the threads, which limits virtual time to 20 times real time.
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// While threads stay busy, the interval grows to this, because looking takes CPU time from them.
@@ -38,6 +41,8 @@ struct Shared {
     wall: Mutex<SystemTime>,
     /// How far each runtime has advanced.
     followers: Mutex<Vec<Weak<Mutex<Duration>>>>,
+    /// The virtual time until which the clock takes [`LONG_WAIT_STEPS`] at once.
+    coarse_until: Mutex<Duration>,
     /// The callers of [`block_until_idle`].
     waiting: Mutex<Vec<mpsc::Sender<()>>>,
 }
@@ -49,6 +54,7 @@ static CLOCK: LazyLock<Shared> = LazyLock::new(|| {
         started: SystemTime::now(),
         wall: Mutex::new(UNIX_EPOCH),
         followers: Mutex::default(),
+        coarse_until: Mutex::default(),
         waiting: Mutex::default(),
     }
 });
@@ -136,6 +142,15 @@ pub fn block_in_place<T>(call: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Sleeps. Timers have a lower resolution during a [`LONG_WAIT`], because steps cost more than idle nodes do.
+pub(super) async fn sleep(duration: Duration) {
+    if duration >= LONG_WAIT {
+        let end = *CLOCK.elapsed.borrow() + duration;
+        *CLOCK.coarse_until.lock() = end - Duration::from_secs(1);
+    }
+    tokio::time::sleep(duration).await;
+}
+
 /// Blocks until all other threads have finished what they can do without time passing.
 pub fn block_until_idle() {
     let (sender, idle) = mpsc::channel();
@@ -196,7 +211,11 @@ fn drive() {
             }
         } else if may_step && (is_idle || cpu - cpu_at_step >= CPU_MICROS_PER_STEP) {
             cpu_at_step = cpu;
-            CLOCK.elapsed.send_replace(now + STEP);
+            let is_coarse = is_idle && now < *CLOCK.coarse_until.lock();
+            let steps = if is_coarse { LONG_WAIT_STEPS } else { 1 };
+            CLOCK.elapsed.send_replace(now + steps * STEP);
+            // Keeps the ratio to real time, which SQLite's lock waits and TCP follow.
+            std::thread::sleep((steps - 1) * POLL_INTERVAL);
         }
     }
 }
