@@ -1,6 +1,7 @@
 import { register } from "../../../node/clients/typescript/src/index.ts";
 import { webSocketUrl } from "../sdk/steps.ts";
 import { expect, test } from "../support/fixtures.ts";
+import { holdFrames } from "../support/hold.ts";
 import type { Tab } from "../support/tab.ts";
 import { actOn, createRoom, friends, LOGIN, openStream, press, receives, say } from "./steps.ts";
 
@@ -91,11 +92,15 @@ test("everything works by keyboard, and errors are sentences", async ({ open }) 
   await tab.shows("#peer", "Notes to self");
   for (const text of ["first", "second"]) await tab.enter(null, text);
   await expect(tab.at(".messages > [data-state=sent]")).toHaveCount(2);
+  // The keys work the same before the server has confirmed the edit.
+  const confirm = await holdFrames(tab);
   await keys("ArrowUp");
   await tab.enter(null, " note");
   await expect(tab.at(".text")).toHaveText(["first", "second note"]);
   await keys("Shift+Tab", "Shift+Tab", "ArrowUp", "Enter", "Enter");
   await expect(tab.at(".messages > :first-child .reactions")).toHaveText("👍 1");
+  await confirm();
+  await tab.shows(".meta", "edited");
   await expect(tab.at(".more").first()).toBeFocused();
 
   // Tab reaches each control, and each shows that it has the focus.

@@ -189,7 +189,7 @@ export class ThreadView {
     }
     const [{ items, timeline }, { hasOlder }] = [this.#thread, this.#thread.snapshot];
     if (this.#atEnd && items.filter(({ mid }) => mid > 0).length > LOADED_MAX) timeline.showNewest(LOADED_MAX);
-    const last = items.findLast(({ state }) => state === "sent" || state === "failed");
+    const last = items.findLast(({ state }) => state === "sent" || state === "failed") ?? items.at(-1);
     /** @type {Item | undefined} */
     let previous;
     let isRun = false;
@@ -208,7 +208,7 @@ export class ThreadView {
         startsDay,
         startsUnread,
         startsRun: startsDay || startsUnread || !follows,
-        isLast: item === last,
+        isLast: item.key === last?.key,
       };
     });
     this.#keepPosition(() => {
