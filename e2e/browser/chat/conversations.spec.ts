@@ -79,7 +79,6 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
   await say(bob, "gladly");
   await actOn(alice, "lunch", "Edit");
   await say(alice, "lunch at two?");
-  // The composer stays in edit mode until the edit is queued.
   await alice.shows(".mine .text", "lunch at two?");
   await alice.click(".reactions button", "👍");
   const long = "x".repeat(70_000);

@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import type { Client } from "../../../node/clients/typescript/src/index.ts";
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
+import { holdFrames } from "../support/hold.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
@@ -186,8 +187,13 @@ test("audio plays, and is forwarded; a chat is hidden, found again and cleared",
   await press(alice, "Accept bob");
   await choose(alice, "bob");
   await bob.send(to, { attachment: await bob.upload(to, wave(), { name: "hum.wav", mediaType: "audio/wav" }) });
+  await alice.shows(".download", "hum.wav");
+  const release = await holdFrames(alice);
   await press(alice, "Play hum.wav");
+  await alice.at("textarea").fill("typed meanwhile");
+  await release();
   await expect(alice.at("audio")).toHaveJSProperty("duration", 1);
+  await expect(alice.at("textarea")).toBeFocused();
   await actOn(alice, "hum.wav", "Pin");
   await alice.shows("#pins", "hum.wav");
   await actOn(alice, "hum.wav", "Forward", "Notes to self");
@@ -220,7 +226,12 @@ test("a hidden chat is blocked and unblocked", async ({ open, logIn }) => {
   await choose(alice, "bob");
   await confirmInDetails(alice, "Block");
   await alice.shows("#actions button", "Unblock");
+  const release = await holdFrames(alice);
   await press(alice, "Hide chat");
+  await choose(alice, "Notes to self");
+  await release();
+  await alice.shows("#toast", "The chat is hidden");
+  await alice.shows("#peer", "Notes to self");
   await expect(alice.at("#conversations .name")).toHaveText(["Notes to self"]);
   await reload(alice);
   await startNew(alice, "Hidden chats");

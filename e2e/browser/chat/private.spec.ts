@@ -1,4 +1,5 @@
 import { expect, test } from "../support/fixtures.ts";
+import { holdFrames } from "../support/hold.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
@@ -85,14 +86,22 @@ test("private contacts invite, chat, edit, revoke and block, and their logins ne
   await receives(alice, "<img src=x> helo");
   await alice.shows("#conversations li:has(.tag) .name", name);
   await actOn(bob, "helo", "Edit");
+  const release = await holdFrames(bob);
   await say(bob, "hello");
+  await bob.page.keyboard.insertText("typed meanwhile");
+  await release();
   await receives(alice, "hello");
   await actOn(alice, "hello", "Reply");
   await say(alice, "a secret");
   await receives(bob, "a secret");
+  await expect(bob.at("textarea")).toHaveValue("typed meanwhile");
   await expect(message(bob, "a secret").locator(".quote")).toContainText("hello");
+  await actOn(bob, "a secret", "Reply");
+  await bob.at("#filter").focus();
   await actOn(alice, "a secret", "Delete", "Delete");
   await receives(bob, "This message was deleted.");
+  await bob.hides(".composer .context");
+  await expect(bob.at("#filter")).toBeFocused();
 
   const contact = decodeURIComponent(new URL(alice.page.url()).hash).split("|")[1];
   await confirmInDetails(alice, "Block");

@@ -1,6 +1,6 @@
 // The login form, and storing what resumes a login.
 
-import { button, byId, find, input, onSubmit, setText, template, toast } from "../shared/dom.js";
+import { button, byId, find, input, onSubmit, setText, template, toast, watchIdle } from "../shared/dom.js";
 import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
@@ -126,6 +126,7 @@ export function loginView(problem, done, resume) {
     setText(error, "");
     const account = { name: name.value.trim(), password: password.value };
     const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
+    const isIdle = watchIdle();
     try {
       if (isNew) await register(socketUrl, account, code.value.trim());
       if (parameter("code") && !invited) clearHash();
@@ -138,7 +139,7 @@ export function loginView(problem, done, resume) {
       if (stays && lastingLogin.get()?.name !== account.name) toast(t`This login lasts only until you close the tab.`);
     } catch (cause) {
       setText(error, describe(cause, "login"));
-      (cause instanceof TimError && /^TIM-P15[67]$/.test(cause.timCode ?? "") ? code : password).focus();
+      if (isIdle()) (cause instanceof TimError && /^TIM-P15[67]$/.test(cause.timCode ?? "") ? code : password).focus();
     }
     form.ariaBusy = null;
   });

@@ -8,7 +8,7 @@ import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { confirmLink } from "./join_link.js";
 import { accountOf } from "./names.js";
-import { invitation, select } from "../shared/navigation.js";
+import { invitation } from "../shared/navigation.js";
 import { loaded } from "../on_demand.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
 import { avatarUrl } from "../media/photos.js";
@@ -100,7 +100,7 @@ export function forms(chat, hasNetwork) {
     /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
     addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
-      showForm({ title: t`Add a friend`, label: t`Send request`, fields, context: "friend" }, async (value) => {
+      showForm({ title: t`Add a friend`, label: t`Send request`, fields, context: "friend" }, async (value, show) => {
         const remote = hasNetwork && isMeantAsAddress(value("account")) ? readAddress(value("account")) : undefined;
         // The address's session takes over.
         if (remote && !chat.isAddress) return location.assign(`#add=${encodeURIComponent(value("account"))}`);
@@ -112,7 +112,7 @@ export function forms(chat, hasNetwork) {
           // They are friends already, and their chat may be hidden.
           if (error.code !== Code.Repeated) throw error;
         });
-        select({ account });
+        show({ account });
       });
     },
     /** @param {string} account */
@@ -133,7 +133,7 @@ export function forms(chat, hasNetwork) {
       /** Kept if a later step fails, so that a retry creates no second room. @type {string | undefined} */
       let room;
       withPicker(undefined, (picker) =>
-        showForm({ title: t`Create a room`, label: t`Create`, fields, below: [picker.node] }, async (value) => {
+        showForm({ title: t`Create a room`, label: t`Create`, fields, below: [picker.node] }, async (value, show) => {
           const [open, encrypted] = [value("open") !== "", value("encrypted") !== "" || chat.isAddress];
           if (open && encrypted) throw new Error(t`An encrypted room is private: only you can add members.`);
           if (encrypted && !(await prepareDevice(chat)))
@@ -141,16 +141,16 @@ export function forms(chat, hasNetwork) {
           room ??= await chat.apply(client.createRoom(value("topic"), { open }));
           if (encrypted && !chat.summary({ room }).encrypted) await chat.encrypt({ room });
           await picker.addTo(room);
-          select({ room });
+          show({ room });
         }),
       );
     },
     joinRoom(id = "") {
       const fields = [{ name: "room", label: t`Room ID`, value: id }, textField];
-      showForm({ title: t`Join a room`, label: t`Join`, fields, context: "join" }, async (value) => {
+      showForm({ title: t`Join a room`, label: t`Join`, fields, context: "join" }, async (value, show) => {
         const room = value("room");
         await chat.apply(client.joinRoom(room, value("text")));
-        if (chat.summary({ room }).key) select({ room });
+        if (chat.summary({ room }).key) show({ room });
         else toast(t`Request sent. The room appears once a manager accepts it.`);
       });
     },

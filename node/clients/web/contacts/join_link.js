@@ -4,7 +4,6 @@ import { showForm, showSheet } from "../shared/dialogs.js";
 import { drawAvatar, element, setText } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { select } from "../shared/navigation.js";
 
 /** @import { Chat } from "../chat.js" */
 
@@ -37,8 +36,8 @@ export async function confirmLink(chat, token) {
     ),
     element("p", {}, t`This link invites you to a room. Its members will see your name.`),
   ];
-  await showForm({ title, label: t`Join`, content, fields: [], context: "link" }, async () =>
-    select({ room: await chat.apply(client.joinByLink(token)) }),
+  await showForm({ title, label: t`Join`, content, fields: [], context: "link" }, async (_, show) =>
+    show({ room: await chat.apply(client.joinByLink(token)) }),
   );
   watchers.delete(draw);
 }

@@ -18,7 +18,7 @@ import { compareFingerprints, encryptChat } from "../encryption/encryption_forms
 import { attempt } from "../shared/errors.js";
 import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
-import { invitation, select } from "../shared/navigation.js";
+import { deselect, invitation } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
 import { isPrivate } from "./summaries.js";
 
@@ -202,7 +202,7 @@ export class DetailsView {
   /** @param {ConversationSummary} summary @returns {Action[]} */
   #listActions({ key, conversation, preview }) {
     const { client } = this.#chat;
-    const hide = this.#action(t`Hide chat`, () => client.hide(conversation).then(() => select()), {
+    const hide = this.#action(t`Hide chat`, () => client.hide(conversation).then(() => deselect(conversation)), {
       done: t`The chat is hidden until its next message.`,
     });
     const question = t`Clear this chat's history on all your devices? Others keep it. This cannot be undone.`;

@@ -6,7 +6,7 @@ import { prepareDevice, showFingerprints } from "./encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
-import { invitation, select } from "../shared/navigation.js";
+import { deselect, invitation, select } from "../shared/navigation.js";
 import { NAME_CHARACTERS_MAX } from "../contacts/people.js";
 import { displayAddress } from "@timcluster/client";
 import { contactOf, privateAccount } from "../conversations/summaries.js";
@@ -55,14 +55,14 @@ export async function acceptPrivately(chat, text = "") {
   if (!(await prepareDevice(chat))) return;
   const field = { name: "invitation", label: t`Private invitation`, value: text, maxLength: INVITATION_CHARACTERS_MAX };
   const form = { title: t`Accept a private invitation`, label: t`Accept`, content: [hint(HINT)] };
-  await showForm({ ...form, fields: [field, NAME_FIELD] }, async (value) => {
+  await showForm({ ...form, fields: [field, NAME_FIELD] }, async (value, show) => {
     const [{ contacts }, pasted] = [await chat.loadPrivate(), invitationIn(value("invitation"))];
     const { host } = new URL((await contacts.inspect(pasted)).url);
     const question = t`This contact uses ${host}. Your browser will connect to that server, which sees your IP address.`;
     if (host !== new URL(chat.client.url).host && !(await confirmed(question, t`Connect`))) {
       throw new Error(t`Nothing has changed.`);
     }
-    select({ account: privateAccount(await contacts.accept(pasted, value("name"))) });
+    show({ account: privateAccount(await contacts.accept(pasted, value("name"))) });
   });
 }
 
@@ -90,7 +90,8 @@ export function privateActions(chat, conversation) {
         t`Block`,
         t`Block ${name}? This deletes the contact and your messages on all your devices, and cannot be undone.`,
       ];
-  const block = async () => (await confirmed(question, label)) && attempt(contacts.block(id).then(() => select()));
+  const block = async () =>
+    (await confirmed(question, label)) && attempt(contacts.block(id).then(() => deselect(conversation)));
   return [
     ...(contact.fingerprint ? [{ label: t`Compare fingerprints`, run: compare }] : []),
     { label: t`Rename`, run: rename },

@@ -2,7 +2,7 @@
 
 import "../shared/styles.js";
 import { showPicture } from "../shared/dialogs.js";
-import { button, element, icon, isShowable, saveFile, toast } from "../shared/dom.js";
+import { button, element, icon, isShowable, saveFile, toast, watchIdle } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
@@ -104,6 +104,7 @@ export function attachmentView(client, conversation, mid, { name: fullName, medi
 /** Nothing is downloaded before the user presses Play. @param {string} name @param {() => Promise<string>} source */
 function audioPlayer(name, source) {
   async function start() {
+    const isIdle = watchIdle();
     const player = element("audio", { src: await source(), controls: true, autoplay: true, ariaLabel: name });
     players.register(player, player.src);
     // The URL may have expired. Play requests a new one.
@@ -112,7 +113,7 @@ function audioPlayer(name, source) {
       toast(t`This file could not be played. Try again, or download it.`);
     });
     play.replaceWith(player);
-    player.focus();
+    if (isIdle()) player.focus();
   }
   const play = button(icon("play"), () => attempt(start()), { className: "icon", ariaLabel: t`Play ${name}` });
   return play;

@@ -3,6 +3,7 @@
 import { arrowKeys, button, byId, element, icon, onSubmit, setText } from "./dom.js";
 import { describe } from "./errors.js";
 import { t } from "./i18n.js";
+import { select } from "./navigation.js";
 
 /** @typedef {{label: string, run: () => unknown, danger?: boolean, pressed?: boolean}} Action */
 /**
@@ -57,7 +58,8 @@ export function confirmed(question, label) {
 /**
  * Shows a form. If `submit` fails, the form stays open with its input and shows the error.
  * @param {{title: string, label: string, fields: Field[], content?: Node[], below?: Node[], context?: string, danger?: boolean}} form
- * @param {(value: (name: string) => string) => Promise<unknown>} submit
+ * @param {(value: (name: string) => string, show: typeof select) => Promise<unknown>} submit `show` opens a
+ *   conversation, unless the user has closed the form meanwhile.
  * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
 export function showForm({ title, label, fields, content = [], below = [], context, danger }, submit) {
@@ -84,11 +86,13 @@ export function showForm({ title, label, fields, content = [], below = [], conte
     const values = new FormData(form);
     form.ariaBusy = "true";
     setText(error, "");
+    /** @param {string} name */
+    const read = (name) => {
+      const value = String(values.get(name) ?? "");
+      return fields.some((field) => field.name === name && field.password) ? value : value.trim();
+    };
     try {
-      await submit((name) => {
-        const value = String(values.get(name) ?? "");
-        return fields.some((field) => field.name === name && field.password) ? value : value.trim();
-      });
+      await submit(read, (conversation) => dialog.open && select(conversation));
       dialog.close("submitted");
     } catch (cause) {
       setText(error, describe(cause, context));

@@ -189,6 +189,16 @@ export function keepFocus(change) {
   if (nearest instanceof HTMLElement) nearest.focus({ preventScroll: true });
 }
 
+let actions = 0;
+const countAction = () => actions++;
+
+/** Returns a function that reports whether the user has been idle since. Otherwise a late result must not move the focus. */
+export function watchIdle() {
+  for (const type of ["keydown", "pointerdown", "input"]) addEventListener(type, countAction, true);
+  const before = actions;
+  return () => actions === before;
+}
+
 /**
  * Lets the up and down arrows move the focus between the matches of `selector`.
  * @param {HTMLElement} root

@@ -24,6 +24,11 @@ export function select(conversation, mid) {
   location.hash = conversation ? hashOf(conversation) + (mid ? `&mid=${mid}` : "") : "";
 }
 
+/** Returns to the list, unless the user has opened another conversation. @param {Conversation} conversation */
+export function deselect(conversation) {
+  if (location.hash === hashOf(conversation)) select();
+}
+
 /** Removes the location without a history entry or an event. */
 export const clearHash = () => history.replaceState(null, "", location.pathname + location.search);
 

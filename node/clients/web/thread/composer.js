@@ -91,7 +91,8 @@ export function composer(root, chat, conversation, sent) {
   /** @param {"reply" | "edit"} mode @param {Item} item */
   const compose = (mode, { mid, text = "" }) =>
     setTargets(mode === "reply" ? { replyTo: mid, edit: undefined } : mid === edited ? {} : { edit: { mid, text } });
-  const cancel = () => setTargets(edited ? { edit: undefined } : { replyTo: undefined });
+  const withoutTarget = () => (edited ? { edit: undefined } : { replyTo: undefined });
+  const cancel = () => setTargets(withoutTarget());
 
   /** @returns {void} */
   function draw() {
@@ -102,7 +103,10 @@ export function composer(root, chat, conversation, sent) {
     }
     const mid = edited ?? draftReplyTo;
     const target = mid ? timeline.lookUp(mid) : undefined;
-    if (target?.state === "erased") return cancel();
+    if (target?.state === "erased") {
+      save(withoutTarget());
+      return draw();
+    }
     context.hidden = !mid;
     const { from = chat.me } = target ?? {};
     const reply = from === chat.me ? t`Reply` : t`Reply to ${chat.author(from)}`;
@@ -127,7 +131,19 @@ export function composer(root, chat, conversation, sent) {
     if (replyTo) setTargets({ replyTo: undefined });
     sent();
     // The outbox is full.
-    if (!(await queued) && text && !field.value) insert(text);
+    if (!(await queued) && text && !field.value) {
+      save({ text });
+      fill(text);
+    }
+  }
+
+  /** After a failure the edit returns to the field, unless the user has written there since. @param {number} mid @param {string} text */
+  async function edit(mid, text) {
+    const { draft } = thread.snapshot;
+    if ((await attempt(timeline.edit(mid, text))) || thread.snapshot.draftEdit || thread.snapshot.draft !== draft)
+      return;
+    save({ edit: { mid, text } });
+    chat.changed();
   }
 
   async function record() {
@@ -159,9 +175,8 @@ export function composer(root, chat, conversation, sent) {
     if (mid) {
       const item = timeline.lookUp(mid);
       if (!text && !item?.attachment) return;
-      // After a failure the text stays in the field.
-      const isDone = text === item?.text || (await attempt(timeline.edit(mid, text)));
-      if (isDone && edited === mid) cancel();
+      cancel();
+      if (text !== item?.text) edit(mid, text);
     } else if (text) {
       // Meanwhile the text stays in the field, where the user can change it or submit it again.
       const parser = awaitedForMentions(text, conversation);

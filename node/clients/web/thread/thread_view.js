@@ -3,7 +3,7 @@
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
 import { TimError } from "@timcluster/client";
 import { composer } from "./composer.js";
-import { arrowKeys, button, find, keyedList, render, setText, template, toast } from "../shared/dom.js";
+import { arrowKeys, button, find, keyedList, render, setText, template, toast, watchIdle } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
@@ -409,7 +409,10 @@ export class ThreadView {
         : thread.items.find(({ mid, from }) => mid > summary.readMid && from !== chat.me)?.mid;
       this.#firstUnread = first;
     };
-    return this.#move(load, () => this.#scrollTo(this.#row(first), DIVIDER_MARGIN_PX));
+    return this.#move(load, () => {
+      // Messages can appear before the list, so the user may have scrolled up already.
+      if (first || this.#atEnd || this.#hasNewer) this.#scrollTo(this.#row(first), DIVIDER_MARGIN_PX);
+    });
   }
 
   #returnToPosition() {
@@ -453,14 +456,14 @@ export class ThreadView {
 
   /** @param {number} mid */
   jumpTo(mid) {
-    const load = () => this.#load(mid);
+    const [load, isIdle] = [() => this.#load(mid), watchIdle()];
     return this.#move(load, () => {
       const bubble = this.#row(mid)?.querySelector(".bubble");
       if (!(bubble instanceof HTMLElement))
         return void (this.#loadFailed || toast(t`This message is no longer available.`));
       bubble.scrollIntoView({ block: "center" });
       bubble.tabIndex = -1;
-      bubble.focus({ preventScroll: true });
+      if (isIdle()) bubble.focus({ preventScroll: true });
       this.#atEnd = false;
       this.#measure();
     });
