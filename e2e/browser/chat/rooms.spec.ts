@@ -1,4 +1,5 @@
 import { expect, test } from "../support/fixtures.ts";
+import { holdFrames } from "../support/hold.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
@@ -65,8 +66,13 @@ test("an owner hides history, deletes messages, mutes, closes, renames and bans"
   await toggle(alice, "Hide history");
   await say(alice, "before bob");
   await hasReceipt(alice, "before bob", "Sent");
+  // The room's details add a button, and leave the focus on this one.
+  const release = await holdFrames(alice);
   await openDetails(alice);
-  await press(alice, "Add a member");
+  await alice.page.getByRole("button", { name: "Add a member" }).focus();
+  await release();
+  await alice.shows("#actions button", "Delete room");
+  await alice.page.keyboard.press("Enter");
   await submit(alice, "bob");
   await choose(bob, "the team");
   await press(alice, "Close details");

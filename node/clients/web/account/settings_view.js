@@ -122,8 +122,8 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
       ...devices,
       ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
     ];
-    list.replaceChildren(
-      ...all.map((device) =>
+    render(list, [all, withKeys], () =>
+      all.map((device) =>
         deviceRow(
           device,
           withKeys.some(({ id }) => id === device.id),

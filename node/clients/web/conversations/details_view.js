@@ -4,6 +4,7 @@ import { confirmed, showMenu } from "../shared/dialogs.js";
 import {
   botMark,
   button,
+  buttonList,
   byId,
   copyLink,
   drawAvatar,
@@ -53,7 +54,12 @@ export class DetailsView {
   #invitations = [];
   #requests = 0;
   #botMark = botMark();
-  #drawSwitches = keyedList(byId("switches"), (/** @type {Switch} */ { label }) => label, switchRow);
+  #drawSwitches = keyedList(
+    byId("switches"),
+    (/** @type {Switch} */ { label }) => label,
+    (first) => switchRow(this.#chat, first),
+  );
+  #drawActions = buttonList(byId("actions"));
   #drawPeople;
 
   /**
@@ -111,7 +117,7 @@ export class DetailsView {
       const { identity = "", actions = [] } = this.#chat.private?.details(this.#conversation) ?? {};
       setText(byId("details-id"), identity);
       this.#drawSwitches([]);
-      return drawActions(subject, actions);
+      return this.#drawActions(actions.map(toButton));
     }
     setText(byId("details-id"), displayAddress(subject.id));
     this.#drawSwitches(this.#switches(summary));
@@ -122,7 +128,7 @@ export class DetailsView {
         : this.#roomActions(room, summary);
     actions.splice(actions.findLastIndex(({ danger }) => !danger) + 1, 0, ...this.#listActions(summary));
     if (account !== this.#chat.me) actions.push(this.#reportAction(this.#conversation));
-    drawActions(subject, actions);
+    this.#drawActions(actions.map(toButton));
   }
 
   async #fetchRoom() {
@@ -352,28 +358,24 @@ export class DetailsView {
   }
 }
 
-/** @param {object} subject @param {Action[]} actions */
-function drawActions(subject, actions) {
-  render(byId("actions"), [subject, actions], () =>
-    actions.map(({ label, run, danger }) => button(label, run, { className: danger ? "danger" : "" })),
-  );
-}
+/** @param {Action} action */
+const toButton = ({ label, run, danger }) => ({ key: label, label, run, className: danger ? "danger" : "" });
 
-/** @param {Switch} first */
-function switchRow(first) {
+/** @param {Chat} chat @param {Switch} first */
+function switchRow(chat, first) {
   let current = first;
-  let isPending = false;
+  let pending = 0;
   const box = element("input", { type: "checkbox", role: "switch" });
   box.addEventListener("change", async () => {
-    isPending = true;
+    pending++;
     await attempt(current.set(box.checked));
-    isPending = false;
-    box.checked = current.checked;
+    pending--;
+    chat.changed();
   });
   /** @param {Switch} next */
   function update(next) {
     current = next;
-    if (!isPending) box.checked = next.checked;
+    if (pending === 0) box.checked = next.checked;
   }
   return { node: element("label", { className: "switch" }, first.label, box), update };
 }

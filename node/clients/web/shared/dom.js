@@ -173,6 +173,26 @@ export function keyedList(list, keyOf, create) {
 }
 
 /**
+ * Like `keyedList`, for buttons. Replacing a button would lose its focus, and a click that has begun.
+ * @param {Element} list
+ * @returns {(buttons: ({key: string, label: string, run: () => unknown} & Partial<HTMLButtonElement>)[]) => void}
+ */
+export const buttonList = (list) =>
+  keyedList(
+    list,
+    ({ key }) => key,
+    () => {
+      const node = element("button", { type: "button" });
+      return {
+        node,
+        update({ key: _, label, run, ...properties }) {
+          setText(Object.assign(node, properties, { onclick: () => void run() }), label);
+        },
+      };
+    },
+  );
+
+/**
  * Runs `change`. If that removes or hides the focused element, the nearest control gets the focus.
  * @param {() => void} change
  */

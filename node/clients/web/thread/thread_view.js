@@ -3,7 +3,7 @@
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
 import { TimError } from "@timcluster/client";
 import { composer } from "./composer.js";
-import { arrowKeys, button, find, keyedList, render, setText, template, toast, watchIdle } from "../shared/dom.js";
+import { arrowKeys, buttonList, find, keyedList, setText, template, toast, watchIdle } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
@@ -78,6 +78,7 @@ export class ThreadView {
   #scroller = find(this.node, ".scroller", HTMLElement);
   #list = find(this.node, ".messages", HTMLElement);
   #newer = find(this.node, ".newer", HTMLElement);
+  #drawRemedies = buttonList(find(this.node, ".restriction .buttons", HTMLElement));
   #chat;
   #conversation;
   #thread;
@@ -233,9 +234,7 @@ export class ThreadView {
     this.#composer.field.placeholder = this.#chat.keys.isEncrypted(summary) ? t`Encrypted message` : t`Message`;
     this.#composer.draw();
     setText(find(panel, "p", HTMLElement), text);
-    render(find(panel, ".buttons", HTMLElement), [text, actions], () =>
-      actions.map(({ label, run }) => button(label, run)),
-    );
+    this.#drawRemedies(actions.map(({ label, run }) => ({ key: label, label, run })));
     clearTimeout(this.#muteTimer);
     const mutedMs = (summary.mutedUntil ?? 0) - Date.now();
     if (mutedMs > 0) this.#muteTimer = setTimeout(() => this.#chat.changed(), Math.min(mutedMs, TIMER_MS_MAX));
