@@ -330,7 +330,8 @@ function recordAlerts() {
     start.call(this);
   };
   // Each sound ends the pause that follows it.
-  performance.now = () => alerts.sounds * 60_000;
+  const now = performance.now.bind(performance);
+  performance.now = () => now() + alerts.sounds * 2000;
   return alerts;
 }
 
