@@ -70,7 +70,7 @@ export function usersByForm(open: Open, names = ["alice", "bob"]): Promise<Tab[]
 
 /** Fills the open form's text fields in order, and submits it. */
 export async function submit(tab: Tab, ...values: string[]): Promise<void> {
-  const fields = tab.at("dialog[open] input:not([type])");
+  const fields = tab.at("dialog[open]:not(#settings) form:not([aria-busy]) input:not([type])");
   for (const [index, value] of values.entries()) await fields.nth(index).fill(value);
   await fields.first().press("Enter");
 }
@@ -109,7 +109,8 @@ export async function choose(tab: Tab, name: string): Promise<void> {
   await tab.shows("#peer", name);
 }
 
-export const say = (tab: Tab, text: string) => tab.enter("#conversation textarea", text);
+/** Waits until no dialog covers the field, which `fill` does not. */
+export const say = (tab: Tab, text: string) => tab.enter("body:not(:has(:modal)) #conversation textarea", text);
 
 /** Chooses files, and sends them from the preview. */
 export async function sendFiles(tab: Tab, files: { name: string; mimeType: string; buffer: Buffer }[]): Promise<void> {
