@@ -3,11 +3,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "@playwright/test";
 import { Builder, By, type WebDriver, type WebElement } from "selenium-webdriver";
+import { freePort } from "./port.ts";
 
 export const BROWSERS = {
   Firefox: {
@@ -27,14 +27,6 @@ export const BROWSERS = {
 
 const HEIGHT = 800;
 const RETRIES = { timeout: 150_000, intervals: [200] };
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return port;
-}
 
 export async function withBrowser(
   name: keyof typeof BROWSERS,
