@@ -80,7 +80,10 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
   await actOn(alice, "lunch", "Edit");
   await say(alice, "lunch at two?");
   await alice.shows(".mine .text", "lunch at two?");
-  await alice.click(".reactions button", "👍");
+  const chip = await alice.at(".reactions button").elementHandle();
+  await chip?.click();
+  // It stays the same element, so that it keeps the focus.
+  await expect.poll(() => chip?.textContent()).toBe("👍 2");
   const long = "x".repeat(70_000);
   await say(alice, long);
   // If it arrived behind the details panel, its end would never be in view, and it would stay unread.

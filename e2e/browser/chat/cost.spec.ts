@@ -43,6 +43,12 @@ class FakeNode extends EventTarget {
     }
   }
 
+  /** The order does not affect the cost. */
+  insertBefore(child: FakeNode): FakeNode {
+    if (child.parent !== this) this.append(child);
+    return child;
+  }
+
   remove(): void {
     this.parent?.children.splice(this.parent.children.indexOf(this), 1);
   }

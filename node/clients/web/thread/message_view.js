@@ -3,7 +3,7 @@
 import { chooseEmoji } from "./composer.js";
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
 import { confirmed, showMenu } from "../shared/dialogs.js";
-import { botMark, button, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
+import { botMark, button, buttonList, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
 import { attempt, watchRewinds, whyFailed, whyUnreadable } from "../shared/errors.js";
 import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
@@ -74,6 +74,7 @@ export function messageView(host, first) {
   const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
   const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
   const node = element("li", {}, day, divider, line, reactions, note);
+  const drawReactions = reactionsView(host, reactions);
 
   /** @param {Row} row */
   function update({ item: current, summary, startsDay, startsRun, startsUnread, isLast }) {
@@ -114,7 +115,7 @@ export function messageView(host, first) {
     );
     render(controls, isGrowing, () => (isGrowing && !isMine ? [stopButton(host, item)] : []));
     drawMeta(host, item, summary, meta, item.bot || chat.people.profile(item.from)?.bot);
-    drawReactions(host, item, reactions);
+    drawReactions(item);
     setText(note, item.state === "failed" ? t`Not sent. ${whyFailed(item, conversation)}` : "");
     more.hidden =
       item.state === "erased" ||
@@ -212,28 +213,33 @@ function drawMeta(
   ]);
 }
 
-/** @type {(host: Host, item: Item, target: HTMLElement) => void} */
-function drawReactions({ chat, conversation }, item, target) {
-  /** @type {Map<string, string[]>} */
-  const groups = new Map();
-  for (const { account, text } of item.reactions) {
-    if (groups.has(text)) groups.get(text)?.push(account);
-    else if (text) groups.set(text, [account]);
-  }
-  const own = ownReaction(chat, item);
-  const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
-  const chips = shown.map(([text, accounts]) => {
-    return { text, count: accounts.length, title: names(chat, accounts), isMine: text === own };
-  });
-  const others = groups.size - chips.length;
-  render(target, [chips, others], () => [
-    ...chips.map(({ text, count, title, isMine }) => {
-      const toggle = () => attempt(chat.thread(conversation).timeline.react(item.mid, isMine ? "" : text));
-      const label = `${clip(text, LABEL_LENGTH_MAX)} ${count}`;
-      return button(label, toggle, { title, ariaLabel: `${label}: ${title}`, ariaPressed: String(isMine) });
-    }),
-    ...(others > 0 ? [element("span", { className: "hint" }, `+${others}`)] : []),
-  ]);
+/** @type {(host: Host, target: HTMLElement) => (item: Item) => void} */
+function reactionsView({ chat, conversation }, target) {
+  const drawChips = buttonList(target);
+  /** @type {HTMLElement | undefined} */
+  let others;
+  return (item) => {
+    /** @type {Map<string, string[]>} */
+    const groups = new Map();
+    for (const { account, text } of item.reactions) {
+      if (groups.has(text)) groups.get(text)?.push(account);
+      else if (text) groups.set(text, [account]);
+    }
+    const own = ownReaction(chat, item);
+    const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
+    drawChips(
+      shown.map(([text, accounts]) => {
+        const run = () => attempt(chat.thread(conversation).timeline.react(item.mid, text === own ? "" : text));
+        const [label, title] = [`${clip(text, LABEL_LENGTH_MAX)} ${accounts.length}`, names(chat, accounts)];
+        return { key: text, label, run, title, ariaLabel: `${label}: ${title}`, ariaPressed: String(text === own) };
+      }),
+    );
+    if (groups.size === shown.length) others = void others?.remove();
+    else {
+      others ??= target.insertBefore(element("span", { className: "hint" }), null);
+      setText(others, `+${groups.size - shown.length}`);
+    }
+  };
 }
 
 /** @param {Chat} chat @param {Item} item */
