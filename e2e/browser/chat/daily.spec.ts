@@ -162,7 +162,7 @@ test("a file is previewed first, a photo loses its location, and text is pasted 
   await choose(alice, "the team");
   for (const target of ["#peer", "#lists", ".scroller"]) {
     expect(await drop(alice, target)).toBe(false);
-    await expect(alice.at(".previews")).toContainText("list.txt");
+    await expect(alice.at("dialog[open] .previews")).toContainText("list.txt");
     await pick(alice, "Cancel");
   }
   expect(await paste(alice, "1\t2")).toBe(true);

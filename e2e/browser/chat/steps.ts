@@ -8,11 +8,17 @@ import type { Tab } from "../support/tab.ts";
 
 export const LOGIN = "chat#login";
 
+/** The address appears with the last part that loads by itself. Killing the node before that would fail its request. */
+async function hasStarted(tab: Tab): Promise<void> {
+  await expect(tab.at("body:has(#my-address:not(:empty)) #conversations")).toContainText("Notes to self");
+}
+
 async function authenticate(tab: Tab, name: string, button: string): Promise<void> {
   await tab.at("#name").fill(name);
   await tab.at("#password").fill("secret");
   await tab.click("#login button", button);
   await tab.shows("#conversations", "Notes to self");
+  await hasStarted(tab);
 }
 
 export const logIn = (tab: Tab, name: string) => authenticate(tab, name, "Log in");
@@ -47,7 +53,7 @@ async function prepareUser(open: Open, name: string) {
   async function start(hash = ""): Promise<Tab> {
     client.close();
     const tab = await open(`chat${hash}`, { initScript });
-    await expect(tab.at("#conversations")).toContainText("Notes to self");
+    await hasStarted(tab);
     return tab;
   }
   return { client, start };

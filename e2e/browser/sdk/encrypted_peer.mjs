@@ -9,6 +9,7 @@ const [url, wsPackage, account] = process.argv.slice(2);
 const WebSocket = createRequire(import.meta.url)(wsPackage);
 
 const until = ({ subscribe, getSnapshot }, find) =>
+  find(getSnapshot()) ||
   new Promise((resolve) => subscribe(() => find(getSnapshot()) && resolve(find(getSnapshot()))));
 
 const keys = new Map();
@@ -29,7 +30,7 @@ const received = until(timeline, ({ items }) => items.find(({ from, attachment }
 await timeline.send({ text: "from the package", file: new Blob(["milk"]) });
 const { mid } = await received;
 const reply = timeline.getSnapshot().items.find(({ from }) => from === account);
-const { preview } = messenger.conversations.getSnapshot()[0];
+const listed = await until(messenger.conversations, ([{ preview }]) => preview?.mid === mid && preview.encrypted && preview);
 const file = Buffer.from(await client.download({ account }, mid));
-console.log(`${reply.encrypted ? "encrypted" : "plain"}: ${reply.text}; ${preview.attachment.name}: ${file}`);
+console.log(`${reply.encrypted ? "encrypted" : "plain"}: ${reply.text}; ${listed.attachment.name}: ${file}`);
 await messenger.close();
