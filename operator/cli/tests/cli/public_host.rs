@@ -161,16 +161,17 @@ impl Host {
     fn await_peers(&self, peers: u64) -> String {
         let script = format!("{} --output json", documented("Operate")[0].trim_end());
         let status = || serde_json::from_str::<Value>(&self.try_run(&script).ok()?).ok();
-        let is_ready = |status: Value| {
+        let is_ready = |status: &Value| {
             let federation = &status["federation"];
             status["verdict"] == "HEALTHY"
                 && federation["peers"] == peers
                 && federation["bootstrapAddress"].is_string()
         };
+        let ready = std::cell::OnceCell::<Value>::new();
         await_that(&format!("{} has {peers} peers", self.domain), || {
-            status().is_some_and(is_ready)
+            status().is_some_and(|status| is_ready(&status) && ready.set(status).is_ok())
         });
-        status().unwrap()["federation"]["bootstrapAddress"]
+        ready.get().unwrap()["federation"]["bootstrapAddress"]
             .as_str()
             .unwrap()
             .to_owned()
