@@ -9,6 +9,7 @@ use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::Raw;
 use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
+use std::time::Duration;
 use tim_wire::Command;
 use tim_wire::structs::{message_kind, operation};
 
@@ -100,6 +101,7 @@ async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     assert_eq!(code, 200, "{told}");
     let said = tim_environment::clock::unix_time().as_secs_f64();
     // Waits for a scan that began after the messages expired, and for one more.
+    tokio::time::sleep(Duration::from_secs(6)).await;
     eventually(key, async || last_scan_ended(&it).await >= said + 6.0).await;
     let found = [
         page(&it, &format!("/accounts/{alice}/history/{bob}")).await,
