@@ -2,10 +2,14 @@
 
 use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope};
 use crate::problem::Problem;
+use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::Method;
+use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum::{Extension, Router};
+use futures::future::BoxFuture;
+use std::sync::Arc;
 use tim_config::Role;
 use utoipa::openapi::{HttpMethod, PathItem, Paths, SecurityRequirement};
 
@@ -53,7 +57,10 @@ impl Route {
             role: N::ROLE,
             scope,
             is_streaming: false,
-            handler: on(filter, handler),
+            handler: serve(
+                filter,
+                Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))),
+            ),
         }
     }
 
@@ -100,6 +107,16 @@ impl Route {
             operation.security = Some(requirements.collect());
         }
     }
+}
+
+type AnyHandler = Arc<dyn Fn(Request, AdminState) -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// Not generic, so that axum's services are compiled once. Each copy would prove again that its handler is `Send`.
+fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
+    on(
+        filter,
+        move |State(state): State<AdminState>, request: Request| handler(request, state),
+    )
 }
 
 fn only_method(methods: &[HttpMethod]) -> (Method, MethodFilter) {
