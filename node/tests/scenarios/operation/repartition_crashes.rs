@@ -6,7 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
-use crate::support::load::{Pair, more_of_each};
+use crate::support::load::{Pair, more_of_each, pace_each};
 use crate::support::repartition::{await_control_group, find, start};
 use crate::support::{TestCluster, Wait, operator, replace_file};
 use std::collections::BTreeSet;
@@ -24,6 +24,7 @@ const NODES: usize = 3;
 const DATABASES: [&str; 4] = ["d0", "d1", "d2", "d3"];
 const QUARTER: u32 = SLOT_COUNT / 4;
 const HALF: u32 = 2 * QUARTER;
+const PAUSE: Duration = Duration::from_millis(100);
 const WINDOW_SECONDS: u32 = 3_600;
 /// Kills and a busy machine abort some cutovers, but not this many.
 const CUTOVERS_MAX: u32 = 20;
@@ -90,9 +91,8 @@ impl Scenario {
         it.await_nodes().await;
         let (mut quarters, mut number) = (BTreeSet::new(), 0);
         while quarters.len() < 4 {
-            let pair = Pair::begin(&it.cluster, number, Duration::from_millis(100)).await;
-            let [one, other] = [&pair.accounts.0, &pair.accounts.1].map(|id| AccountId::new(id).unwrap());
-            if quarters.insert(placement::slot(&placement::direct_conversation(&one, &other).0).0 / QUARTER) {
+            let pair = Pair::begin(&it.cluster, number, PAUSE).await;
+            if quarters.insert(slot(&pair) / QUARTER) {
                 it.pairs.push(pair);
                 it.numbers.push(number);
             } else {
@@ -147,7 +147,7 @@ impl Scenario {
     /// Waits until every node reports what is wanted, killing coordinators on the way. Returns the last node's report.
     async fn until(&mut self, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
         let mut wait = Wait::start();
-        let mut index = 0;
+        let (mut index, mut paced_for) = (0, None);
         let mut control = operator::connect(&self.cluster, index).await;
         loop {
             if self.kill_held_coordinator().await {
@@ -171,9 +171,25 @@ impl Scenario {
                         !other.as_ref().is_some_and(has_failed) && wait.progresses(|| now),
                         "node {index}: {other:?}"
                     );
+                    if let Some(found) = other.filter(|found| paced_for != Some(found.phase)) {
+                        paced_for = Some(found.phase);
+                        self.pace_for(&found);
+                    }
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
+        }
+    }
+
+    /// Every pair keeps writing, but only those in the moving range do so at the full rate, from the end of the copy.
+    fn pace_for(&self, repartition: &Repartition) {
+        for pair in &self.pairs {
+            let moves = (repartition.from..repartition.until).contains(&slot(pair));
+            pair.pace(match (moves, repartition.phase()) {
+                (false, _) => 10 * PAUSE,
+                (true, Phase::Copying) => 3 * PAUSE,
+                (true, _) => PAUSE,
+            });
         }
     }
 
@@ -193,6 +209,7 @@ impl Scenario {
     }
 
     async fn chat(&self) {
+        pace_each(&self.pairs, PAUSE);
         more_of_each(&self.pairs, 3).await;
     }
 
@@ -248,6 +265,11 @@ impl Scenario {
             pair.check_stored(&self.cluster, number).await;
         }
     }
+}
+
+fn slot(pair: &Pair) -> u32 {
+    let [one, other] = [&pair.accounts.0, &pair.accounts.1].map(|id| AccountId::new(id).unwrap());
+    placement::slot(&placement::direct_conversation(&one, &other).0).0
 }
 
 fn request(id: &str, operation: Operation, from: u32, target: &str) -> Start {
