@@ -7,11 +7,14 @@ import { open, tick } from "./fake_app.mjs";
 
 test("a tab waits for a busy one, which then hands over its last change", async (context) => {
   const storage = memoryStorage();
-  const first = await open(context, storage, { tabs: "alice" });
   // No wait for a response runs out, however busy the machine is.
   const keepAlive = setInterval(() => {}, 1000);
   context.after(() => clearInterval(keepAlive));
   context.mock.timers.enable({ apis: ["setTimeout"] });
+  const opening = open(context, storage, { tabs: "alice" });
+  // The first tab gets no response.
+  context.mock.timers.tick(250);
+  const first = await opening;
   const observer = new BroadcastChannel("timcluster.tabs.alice");
   const waiting = new AbortController();
   first.messenger.setBusy(true);
