@@ -65,7 +65,36 @@ const foldUnicode = (text: string) =>
     .replace(/[\u2010-\u2015\u2212]/g, "-")
     .replace(/[ßæœςıøłđ]/g, (letter) => LETTERS[letter] ?? letter);
 
-const fold = (text: string) => (/[\x80-\uffff]/.test(text) ? foldUnicode(text) : text.toLowerCase());
+const CACHED_FOLDS_MAX = 20_000;
+/** By code point. Null if folding does not change it. */
+const folds = new Map<number, string | null>();
+
+function cacheFold(code: number): string | null {
+  const character = String.fromCodePoint(code);
+  const folded = foldUnicode(character);
+  const change = folded === character ? null : folded;
+  if (folds.size < CACHED_FOLDS_MAX) folds.set(code, change);
+  return change;
+}
+
+/** A faster `foldUnicode`. No character's result depends on its neighbours. */
+function fold(text: string): string {
+  if (!/[\x80-\uffff]/.test(text)) return text.toLowerCase();
+  let folded = "";
+  let copied = 0;
+  for (let index = 0, next = 0; index < text.length; index = next) {
+    const code = text.codePointAt(index) ?? 0;
+    next += code > 0xffff ? 2 : 1;
+    // ASCII, except A to Z.
+    if (code < 0x41 || (code > 0x5a && code < 0x80)) continue;
+    let change = folds.get(code);
+    if (change === undefined) change = cacheFold(code);
+    if (change === null) continue;
+    folded += text.slice(copied, index) + change;
+    copied = next;
+  }
+  return folded + text.slice(copied);
+}
 
 type Searched = { text?: string; attachment?: { name: string } };
 

@@ -348,6 +348,7 @@ async function checkReleased(context, storage, facts) {
     return new Response("", { status: method === "PUT" ? 201 : 404 });
   };
   const { messenger, socket, frame, respond, sent } = await open(context, storage, { fetch });
+  assert.deepEqual(texts({ items: await messenger.search("t") }), ["question", "regretted", "typo"]);
   const [{ conversation, preview }] = messenger.conversations.getSnapshot();
   assert.deepEqual([conversation, preview.text], [{ account: facts.uwe }, "with a file"]);
   const { items, draft } = await until(messenger.timeline(conversation), ({ items }) => items[0]?.mid);

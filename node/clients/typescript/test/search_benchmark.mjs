@@ -38,7 +38,9 @@ async function time(text, expected) {
   return Math.round(performance.now() - start);
 }
 
-console.log(`${COUNT} messages. First search, which reads the store: ${await time("order7.", 1)} ms`);
+const first = await time("order7.", 1);
+console.log(`${COUNT} messages. First search, which reads the store: ${first} ms; target ${TARGET_MS}`);
+if (first > TARGET_MS) process.exitCode = 1;
 for (const [text, expected] of Object.entries({ "order7.": 1, absent: 0, "CAFE 你好": 50, e: 50 })) {
   const times = [];
   for (let run = 0; run < RUNS; run++) times.push(await time(text, expected));
