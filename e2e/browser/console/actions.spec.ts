@@ -104,6 +104,7 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await act(tab, "Create code", { note: MARKUP, uses: "3" });
   expect(await takeSecret(tab)).toMatch(/^(\w{5}-){3}\w{5}$/);
   await tab.shows("#page tr", /<img.*0 of 3/);
+  await checkAppearance(tab, "codes");
   await act(tab, "Revoke");
   await tab.shows("#page", "There are no valid codes");
 
