@@ -52,6 +52,9 @@ function bundle(additions = new Map()) {
   function setup(plugin) {
     // The glue must match the WebAssembly module, which has a fixed URL.
     plugin.onResolve({ filter: /\/wasm\/e2ee\.js$/ }, ({ path }) => ({ path, external: true }));
+    plugin.onResolve({ filter: /^\.\/export\.ts$/ }, ({ importer }) =>
+      importer === resolve(SDK, "client.ts") ? { path: resolve("account/lazy_export.ts") } : undefined,
+    );
     plugin.onLoad({ filter: /\.[jt]s$/ }, ({ path }) => {
       const added = additions.get(relative(".", path));
       return added ? { contents: `${readFileSync(path, "utf8")}\n${added}`, loader: "default" } : undefined;
