@@ -134,8 +134,10 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
             return Box::pin(verbs::up::run(terminal, global, up)).await;
         }
         tokio::select! {
-            outcome = Box::pin(act(terminal, global, plugin, verb)) => outcome,
+            // The first poll installs the signal handler, which must precede any output.
+            biased;
             _ = tokio::signal::ctrl_c() => Ok(Exit::Interrupted),
+            outcome = Box::pin(act(terminal, global, plugin, verb)) => outcome,
         }
     });
     // Do not wait for blocking terminal reads, which may never return.

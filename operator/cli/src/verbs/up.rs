@@ -379,24 +379,27 @@ fn supervisor_failure(error: SupervisorError) -> Failure {
     }
 }
 
-/// Requests a graceful stop on the first signal, and an immediate one on the second.
-async fn stop_on_signals(stop: watch::Sender<Stop>) {
+/// Requests a graceful stop on the first signal, and an immediate one on the second. It listens from the call on.
+fn stop_on_signals(stop: watch::Sender<Stop>) -> impl Future<Output = ()> {
     let kinds = [
         SignalKind::interrupt(),
         SignalKind::terminate(),
         SignalKind::hangup(),
     ];
-    let [Ok(mut interrupt), Ok(mut terminate), Ok(mut hangup)] = kinds.map(signal) else {
-        return;
-    };
-    for how in [Stop::Cleanly, Stop::AtOnce] {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup.recv() => {}
-        }
-        if stop.send(how).is_err() {
+    let signals = kinds.map(signal);
+    async move {
+        let [Ok(mut interrupt), Ok(mut terminate), Ok(mut hangup)] = signals else {
             return;
+        };
+        for how in [Stop::Cleanly, Stop::AtOnce] {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+                _ = hangup.recv() => {}
+            }
+            if stop.send(how).is_err() {
+                return;
+            }
         }
     }
 }

@@ -17,6 +17,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use tim_catalogue::command_line::{CONTEXT_NOT_LOCAL, OTHER_INSTALLATION};
 use tim_kube::Connection;
+use tokio::signal::unix::{SignalKind, signal};
 
 const CHART: &str = "charts/tim-operator";
 const EXAMPLE: &str = "examples/chat.yaml";
@@ -232,12 +233,12 @@ async fn forward(terminal: &Terminal, site: &Site, cluster: &str, port: Option<u
     let default_port = || TcpListener::bind((Ipv4Addr::LOCALHOST, CLIENT_PORT)).map_or(0, |_| CLIENT_PORT);
     let local = SocketAddr::from((Ipv4Addr::LOCALHOST, port.unwrap_or_else(default_port)));
     let forward = Forward::start(client, &site.namespace, cluster, CLIENT_PORT, local).await?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| Failure::unexpected(&error))?;
     let address = forward.address();
     terminal.message(format!(
         "\nChat at http://{address}/chat, or connect to ws://{address}/tim"
     ));
     terminal.message("Ctrl-C ends the forwarding. The cluster keeps running.");
-    let interrupted = tokio::signal::ctrl_c().await;
-    interrupted.map_err(|error| Failure::unexpected(&error))?;
+    interrupt.recv().await;
     Ok(Exit::Done)
 }
