@@ -4,10 +4,14 @@ pub(crate) mod signing;
 
 use bytes::Bytes;
 use hyper::Request;
+use std::sync::LazyLock;
 use std::time::Duration;
 use tim_http::{Client, Options, Proxies, Response, Roots};
 
 const IDLE_CONNECTIONS: usize = 4;
+
+/// Read once, because each tenant may have several clients.
+static ROOTS: LazyLock<Roots> = LazyLock::new(Roots::system);
 
 /// An HTTP client with a timeout, whose errors are texts for reports. Cloning is cheap.
 #[derive(Debug, Clone)]
@@ -27,7 +31,7 @@ impl Outgoing {
         let options = Options {
             idle_connections_max: count,
             // The request's own timeout expires first, and has the clearer message.
-            ..Options::new(Proxies::from_env(), Roots::system(), 2 * timeout)
+            ..Options::new(Proxies::from_env(), ROOTS.clone(), 2 * timeout)
         };
         let client = Client::new(options).map_err(|error| error.reason());
         Self { client, timeout }
