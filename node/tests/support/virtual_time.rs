@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
@@ -238,9 +239,42 @@ fn usage_of_others() -> (i64, i64) {
     panic!("virtual time needs Linux")
 }
 
-/// The open `stat` files of this process's threads.
+/// A thread's open files in `/proc`.
+struct Thread {
+    stat: File,
+    /// Names the kernel function in which the thread sleeps. It is cheaper to read, but some kernels lack it.
+    wchan: Option<File>,
+}
+
+impl Thread {
+    fn open(directory: &Path) -> std::io::Result<Self> {
+        Ok(Self {
+            stat: File::open(directory.join("stat"))?,
+            wchan: File::open(directory.join("wchan")).ok(),
+        })
+    }
+
+    /// Fails if the thread has ended.
+    fn is_asleep(&self) -> std::io::Result<bool> {
+        let mut line = [0; 40];
+        if let Some(wchan) = &self.wchan {
+            let length = wchan.read_at(&mut line, 0)?;
+            if let b"__futex_wait" | b"futex_do_wait" | b"futex_wait_queue" | b"do_epoll_wait" | b"ep_poll" =
+                &line[..length]
+            {
+                return Ok(true);
+            }
+        }
+        // The line begins with "ID (NAME) STATE".
+        self.stat.read_at(&mut line, 0)?;
+        let name_end = line.iter().rposition(|byte| *byte == b')').unwrap();
+        Ok(line[name_end + 2] == b'S')
+    }
+}
+
+/// This process's threads.
 #[derive(Default)]
-struct Threads(Vec<File>);
+struct Threads(Vec<Thread>);
 
 impl Threads {
     /// Whether all threads but the caller are asleep.
@@ -248,20 +282,15 @@ impl Threads {
         // The directory has two links, and one more for each thread.
         if std::fs::metadata(THREADS).unwrap().nlink() != self.0.len() as u64 + 2 {
             let threads = std::fs::read_dir(THREADS).unwrap().flatten();
-            self.0 = threads
-                .flat_map(|thread| File::open(thread.path().join("stat")))
-                .collect();
+            self.0 = threads.flat_map(|thread| Thread::open(&thread.path())).collect();
         }
         let mut awake = 0;
-        for (index, file) in self.0.iter().enumerate() {
-            // The line begins with "ID (NAME) STATE".
-            let mut line = [0; 40];
-            if file.read_at(&mut line, 0).is_err() {
+        for (index, thread) in self.0.iter().enumerate() {
+            let Ok(is_asleep) = thread.is_asleep() else {
                 self.0.clear();
                 return false;
-            }
-            let name_end = line.iter().rposition(|byte| *byte == b')').unwrap();
-            awake += usize::from(line[name_end + 2] != b'S');
+            };
+            awake += usize::from(!is_asleep);
             if awake > 1 {
                 // It is likely to be awake next time too.
                 self.0[..=index].rotate_right(1);
