@@ -232,6 +232,29 @@ async fn a_refused_login_is_not_tried_elsewhere() {
 }
 
 #[tokio::test]
+async fn first_login_of_an_address_is_final_only_if_both_hosts_refuse() {
+    for busy in [[true, false], [false, true], [false, false]] {
+        let hosts = [FakeServer::start().await, FakeServer::start().await];
+        let standby = options(&[&hosts[1]]);
+        let login = AddressLogin::new(NODE).standby(standby.server, standby.credentials);
+        let messenger = MessengerOptions::default().address(login);
+        let connecting = tokio::spawn(Client::connect_messenger(options(&[&hosts[0]]), messenger));
+        for (host, is_busy) in hosts.iter().zip(busy) {
+            let mut session = host.accept().await;
+            session.request().await;
+            if is_busy {
+                session.close(1013, "5104 TIM-N113 too many logins wait").await;
+            } else {
+                let refusal = TimAck::failure(Command::Auth, ErrorCode::PermissionDenied);
+                session.send(Command::Ack, None, &refusal).await;
+            }
+        }
+        let error = connecting.await.unwrap().err().unwrap();
+        assert_eq!(error.may_heal(), busy.contains(&true), "{busy:?}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn confirms_deliveries_and_filters_duplicates() {
     let server = FakeServer::start().await;
     let (_client, mut events, mut session) = connect(&server, options(&[&server])).await;

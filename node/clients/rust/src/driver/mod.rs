@@ -2,6 +2,7 @@
 
 mod serve;
 
+use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -69,11 +70,10 @@ pub(crate) async fn start(
     events: mpsc::Sender<Event>,
     connected: Arc<AtomicUsize>,
 ) -> Result<(String, watch::Receiver<i64>), ConnectError> {
-    let mut last = ConnectError::NoAddress;
-    let mut refused = vec![false; login.host_count()];
+    let mut errors = BTreeMap::<usize, ConnectError>::new();
     for address in 0..options.server.addresses.len() {
         let host = login.host_of(address);
-        if refused[host] {
+        if errors.get(&host).is_some_and(|error| !error.may_heal()) {
             continue;
         }
         match Box::pin(login.open(&options, address)).await {
@@ -86,12 +86,13 @@ pub(crate) async fn start(
                 return Ok((node, rewind_epochs));
             }
             Err(error) => {
-                refused[host] = !error.may_heal();
-                last = error;
+                errors.insert(host, error);
             }
         }
     }
-    Err(last)
+    // As in a reconnect, a refusal is final only if every host refuses.
+    let error = errors.into_values().max_by_key(ConnectError::may_heal);
+    Err(error.unwrap_or(ConnectError::NoAddress))
 }
 
 struct Driver {
