@@ -86,12 +86,20 @@ fn local_cluster_rotates_its_key_and_follows_its_directory() {
     assert_eq!(after["federation"]["id"], before["federation"]["id"]);
     assert_eq!(after["nodes"][0]["pid"], before["nodes"][0]["pid"]);
 
-    // The supervisor replaces the frozen node after a while.
-    kill("-STOP", after["nodes"][0]["pid"].as_u64().unwrap());
+    let freeze = || {
+        let pid = place.await_healthy(2)["nodes"][0]["pid"].as_u64().unwrap();
+        kill("-STOP", pid);
+        pid
+    };
+    let mut frozen = freeze();
     let first = &after["federation"]["bootstrapAddress"];
     await_moment("directory on node 1", || {
         let status = place.status();
         let address = &status["federation"]["bootstrapAddress"];
+        // The supervisor replaces a frozen node, on a busy machine before the failover shows.
+        if address == first && status["nodes"][0]["pid"] != frozen {
+            frozen = freeze();
+        }
         address.is_string() && address != first
     });
     place.await_status("directory on node 0 again", |status| {

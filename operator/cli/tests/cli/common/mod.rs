@@ -322,11 +322,11 @@ pub(crate) fn await_that(what: &str, wanted: impl Fn() -> bool) {
 }
 
 /// [`await_that`] for a state that passes quickly.
-pub(crate) fn await_moment(what: &str, wanted: impl Fn() -> bool) {
+pub(crate) fn await_moment(what: &str, wanted: impl FnMut() -> bool) {
     poll(Wait::eager(), what, wanted);
 }
 
-fn poll(mut wait: Wait, what: &str, wanted: impl Fn() -> bool) {
+fn poll(mut wait: Wait, what: &str, mut wanted: impl FnMut() -> bool) {
     while !wanted() {
         assert!(wait.is_progressing(String::new), "never {what}");
     }
