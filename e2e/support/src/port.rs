@@ -8,7 +8,8 @@ use std::path::Path;
 use tokio::net::TcpSocket;
 
 /// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved port.
-const PORTS: Range<u16> = 10_000..20_000;
+/// Above 10080, the highest port that browsers and `fetch` refuse.
+const PORTS: Range<u16> = 10_081..20_000;
 
 /// Returns a port that is free for TCP and UDP.
 ///
