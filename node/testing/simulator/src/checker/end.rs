@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tim_core::id::{ConversationId, SessionId};
 
-use crate::checker::{Checker, Conversation, SessionHistory, Violation};
+use crate::checker::{Checker, Conversation, Send, SessionHistory, Violation};
 use crate::event::Member;
 use crate::options::SECOND;
 
@@ -50,7 +50,7 @@ impl Checker {
 
     /// Checks that one session's submissions to a conversation are stored in the order sent.
     fn check_senders(&mut self, end: u64) {
-        let mut last: HashMap<(SessionId, ConversationId), (u64, u64)> = HashMap::new();
+        let mut stored: HashMap<(SessionId, ConversationId), Vec<(&Send, u64)>> = HashMap::new();
         let mut wrong = Vec::new();
         for send in &self.sends {
             let number = &send.tag;
@@ -68,14 +68,19 @@ impl Checker {
             if refused || stored_at < send.at {
                 continue;
             }
-            if let Some((before, before_seq)) = last.insert((send.session, tag.conversation), (*number, seq))
+            // A later session cannot wait for a request that the client has not sent again, because it has no echo.
+            let was_resent = tag.sessions.last() != Some(&send.session);
+            let earlier = stored.entry((send.session, tag.conversation)).or_default();
+            if let Some(&(before, before_seq)) =
+                earlier.iter().rfind(|(before, _)| before.owed || !was_resent)
                 && before_seq >= seq
             {
                 wrong.push(format!(
-                    "account {} said t{before} before t{number}, stored at {before_seq} and {seq}",
-                    tag.member.account
+                    "account {} said t{} before t{number}, stored at {before_seq} and {seq}",
+                    tag.member.account, before.tag
                 ));
             }
+            earlier.push((send, seq));
         }
         for what in wrong {
             self.violate("I1", end, what);

@@ -43,6 +43,16 @@ fn full_chat_invariants_hold_under_faults_for_more_seeds() {
     assert_invariants(2..=5);
 }
 
+/// A frozen node stores a friend request after its client has resent a later message through another node.
+#[test]
+fn resent_message_may_overtake_an_abandoned_request() {
+    let options = Options {
+        minutes: 3,
+        ..Options::new(68)
+    };
+    assert_eq!(run(&options).violations, []);
+}
+
 /// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost delivery.
 #[test]
 fn lost_deliveries_reach_idle_sessions() {
