@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 automountServiceAccountToken: false
@@ -2946,7 +2946,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -2965,7 +2965,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -2987,7 +2987,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3144,7 +3144,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
@@ -3159,7 +3159,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3181,7 +3181,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tim-operator-lease}
@@ -3197,7 +3197,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3220,7 +3220,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3241,7 +3241,7 @@ spec:
         app.kubernetes.io/managed-by: kubectl
         app.kubernetes.io/name: tim-operator
         app.kubernetes.io/part-of: timcluster
-        app.kubernetes.io/version: 0.5.0
+        app.kubernetes.io/version: 0.6.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -3260,7 +3260,7 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
-        image: timcluster/tim-operator:0.5.0
+        image: timcluster/tim-operator:0.6.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 3
