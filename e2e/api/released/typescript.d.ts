@@ -8,15 +8,25 @@ export function displayAddress(text: string): string;
 }
 declare module "released/dist/app/app_client" {
 import { Client } from "released/dist/client";
+import { type Response } from "released/dist/extension";
 import { type Content, type Conversation, type Event, type Message, type Outgoing } from "released/dist/model";
 export type Change = "edit" | "reaction" | "revocation";
 export class AppClient extends Client {
     #private;
     onOwnChange: (event: Event) => Promise<void>;
+    protected readonly allowsPartialLists = true;
+    onListSynced: () => void;
+    probe: (limitMs: number) => void;
+    drained: () => Promise<void>;
+    reserve: (conversation: Conversation, file: Blob | Uint8Array, options: import("released/dist/attachments").UploadOptions) => Promise<import("released/dist/messaging").Reservation>;
+    transfer: (reservation: import("released/dist/messaging").Reservation, options: import("released/dist/attachments").UploadOptions & import("released/dist/attachments").Resumption) => Promise<import("released/dist/model").Attachment>;
     get isSuspended(): boolean;
     setSuspended(isSuspended: boolean): void;
     reconnectNow(): void;
+    ifOnline<Result>(call: () => Promise<Result>): Promise<Result>;
+    andSync<Result>(change: () => Promise<Result>): Promise<Result>;
     saveKeys(): Promise<void>;
+    firstReceipts(conversation: Conversation, limit: number): Promise<Response>;
     change(conversation: Conversation, change: Change, mid: number, id: string, content: Content): Promise<void>;
     start(account: string): void;
     revoke(conversation: Conversation, mid: number): Promise<void>;
@@ -25,58 +35,112 @@ export class AppClient extends Client {
 }
 }
 declare module "released/dist/app/chat" {
-import type { Client } from "released/dist/client";
 import type { ConversationSummary } from "released/dist/extension";
-import { type Conversation } from "released/dist/model";
-import { type Item, type Page, type StoredMessage, TimelineState } from "released/dist/timeline_state";
-import { StorageError } from "released/dist/app/storage";
-import { type Store } from "released/dist/app/store";
-export const PAGE_MESSAGES = 50;
+import type { Conversation } from "released/dist/model";
+import { type Item, type Page, type TimelineState } from "released/dist/timeline_state";
+import { ChatState } from "released/dist/app/chat_state";
+import type { Context } from "released/dist/app/context";
+export const SYSTEM: {
+    readonly account: "tim:system";
+};
 export interface ChatRecord {
     conversation: Conversation;
     rewindEpoch: number;
     revision?: string;
     summary?: ConversationSummary;
+    isUnverified?: boolean;
 }
-export interface ChatHost {
-    readonly store: Store;
-    readonly client: Client;
-    readonly messagesMax: number;
+export interface ChatHost extends Context {
     changed(chat: Chat): void;
-    failed(error: StorageError): void;
     inTurn(work: () => Promise<void>): void;
 }
-export const chatId: (conversation: Conversation) => string;
-export function toStoredMessage(item: Item): StoredMessage;
 export class Chat {
     #private;
     readonly id: string;
-    readonly state: TimelineState<object>;
+    readonly state: ChatState;
     shown: number;
     constructor(host: ChatHost, record: ChatRecord, isStored: boolean);
     get conversation(): Conversation;
     get summary(): ConversationSummary | undefined;
     get rewindEpoch(): number;
+    get isSystem(): boolean;
     get isLoaded(): boolean;
     get mayHaveMessages(): boolean;
     get messages(): Item[];
     update<Result>(change: (state: TimelineState) => Result | Promise<Result>): Promise<Result>;
     fetch(range: {
         before?: number;
+        after?: number;
         limit: number;
     }, place?: (page: Page) => void): Promise<void>;
     unload(): void;
     follow(summary: ConversationSummary | undefined, rewindEpoch: number): Promise<void>;
     showPreview(listed: ConversationSummary): void;
+    setSummary(summary: ConversationSummary): void;
     storeRecord(): void;
 }
 }
+declare module "released/dist/app/chat_state" {
+import { type Item, type StoredMessage, TimelineState } from "released/dist/timeline_state";
+export class ChatState extends TimelineState {
+    readonly quoted: Map<number, Item | undefined>;
+    readonly requests: Map<number, object>;
+    lookUp(mid: number): Item | null | undefined;
+    toItem(message: StoredMessage): Item;
+    dropQuoted(): void;
+    stale(after?: number): void;
+    reset(): void;
+    protected dropFrom(lost: number): void;
+    protected copiesOf(mid: number): (Item | undefined)[];
+}
+}
+declare module "released/dist/app/chats" {
+import { type Conversation } from "released/dist/model";
+import { type ChatHost } from "released/dist/app/chat";
+import type { Context } from "released/dist/app/context";
+import { EventLog } from "released/dist/app/events";
+import { type TimelineItem } from "released/dist/app/items";
+import { type ConversationEntry } from "released/dist/app/list";
+import { Computed } from "released/dist/app/observable";
+import type { Saved } from "released/dist/app/saved";
+import { type TimelineHost, TimelineView } from "released/dist/app/timeline_view";
+export interface UnsentMessage {
+    conversation: Conversation;
+    item: TimelineItem;
+}
+export class Chats {
+    #private;
+    readonly parts: ChatHost & TimelineHost;
+    readonly events: EventLog;
+    onRoomUnlisted: (_room: string) => void;
+    readonly list: Computed<readonly ConversationEntry[]>;
+    readonly unsent: Computed<readonly UnsentMessage[]>;
+    readonly typing: Computed<Readonly<Record<string, readonly string[]>>>;
+    constructor(context: Context, saved: Saved);
+    view(conversation: Conversation): TimelineView;
+    connectionChanged(): void;
+    sync(): Promise<void>;
+    get reloaded(): Promise<void>;
+}
+}
+declare module "released/dist/app/context" {
+import type { AppClient } from "released/dist/app/app_client";
+import type { LogLevel, Settings } from "released/dist/app/options";
+import type { Store } from "released/dist/app/store";
+export interface Context {
+    readonly store: Store;
+    readonly client: AppClient;
+    readonly settings: Settings;
+    login(): number;
+    failed(error: Error): void;
+    log(level: LogLevel, text: string): void;
+}
+}
 declare module "released/dist/app/deferred" {
-import type { Client } from "released/dist/client";
 import type { ConversationSummary, PushInfo } from "released/dist/extension";
 import type { Conversation } from "released/dist/model";
 import type { Chat } from "released/dist/app/chat";
-import { type Store } from "released/dist/app/store";
+import type { Context } from "released/dist/app/context";
 export interface ReadRecord {
     conversation: Conversation;
     mid: number;
@@ -86,16 +150,13 @@ export interface PushRecord {
     provider: PushInfo["providers"][number];
     address: string;
 }
-interface Host {
-    readonly store: Store;
-    readonly client: Client;
-    login(): number;
+interface Host extends Context {
     changed(chat: Chat): void;
-    failed(error: Error): void;
 }
 export class Deferred {
     #private;
     constructor(host: Host, push?: PushRecord);
+    get hasPush(): boolean;
     restore(chat: Chat, record: ReadRecord): void;
     markRead(chat: Chat, mid: number): Promise<void>;
     summaryOf(chat: Chat): ConversationSummary | undefined;
@@ -105,60 +166,280 @@ export class Deferred {
 }
 export {};
 }
+declare module "released/dist/app/directory" {
+import type { Context } from "released/dist/app/context";
+import { type Observable } from "released/dist/app/observable";
+export interface Stored<Value> {
+    value?: Value;
+    isCurrent: boolean;
+}
+export interface StoredValue<Value> extends Observable<Stored<Value>> {
+    refresh(): void;
+}
+interface Source<Value> {
+    key(id: string): string;
+    fetch(ids: string[]): Promise<Map<string, Value>>;
+    idsPerRequest: number;
+}
+export class Directory<Value> {
+    #private;
+    constructor(context: Context, source: Source<Value>);
+    get(id: string): StoredValue<Value>;
+    refresh(id?: string): void;
+    delete(id: string): void;
+}
+export {};
+}
+declare module "released/dist/app/drafts" {
+import type { Conversation } from "released/dist/model";
+import type { Chat } from "released/dist/app/chat";
+import { Computed } from "released/dist/app/observable";
+import { type Store } from "released/dist/app/store";
+export interface DraftTargets {
+    replyTo?: number;
+    edit?: {
+        mid: number;
+        text: string;
+    };
+}
+export interface Draft extends DraftTargets {
+    conversation: Conversation;
+    text: string;
+}
+export interface DraftRecord extends Draft {
+    rewindEpoch?: number;
+}
+export class Drafts {
+    #private;
+    readonly all: Computed<readonly Draft[]>;
+    constructor(store: Store);
+    get(chat: Chat): Draft | undefined;
+    restore(chat: Chat, { rewindEpoch, ...draft }: DraftRecord): void;
+    set(chat: Chat, text: string, { replyTo, edit }?: DraftTargets): void;
+    follow(chat: Chat): void;
+}
+}
 declare module "released/dist/app/encrypted_storage" {
 import { type AppStorage } from "released/dist/app/storage";
 export function encryptedStorage(storage: AppStorage, key: Uint8Array | CryptoKey): Promise<AppStorage>;
 }
+declare module "released/dist/app/events" {
+import { type Conversation, type Notice } from "released/dist/model";
+import type { Context } from "released/dist/app/context";
+import type { TimelineItem } from "released/dist/app/items";
+type Plain = {
+    type: "notice";
+    notice: Notice;
+} | {
+    type: "sendFailed";
+    conversation: Conversation;
+    id: string;
+    failureCode: string;
+} | {
+    type: "rewind" | "overflow";
+};
+export type AppEvent = {
+    position: number;
+} & (Plain | {
+    type: "message";
+    conversation: Conversation;
+    message: TimelineItem;
+});
+export interface Reference {
+    type: "message";
+    conversation: Conversation;
+    mid: number;
+    id: string;
+}
+export type EventRecord = Plain | Reference;
+export interface SavedEvents {
+    acknowledged: number;
+    records: Map<number, EventRecord>;
+}
+export class EventLog {
+    #private;
+    constructor(context: Context, saved: SavedEvents, find: (reference: Reference) => Promise<TimelineItem | undefined>);
+    add(record: EventRecord): void;
+    next(): Promise<AppEvent>;
+    acknowledge(position: number): Promise<void>;
+}
+export {};
+}
 declare module "released/dist/app/index" {
 export type { Change } from "released/dist/app/app_client";
+export { SYSTEM } from "released/dist/app/chat";
+export type { UnsentMessage } from "released/dist/app/chats";
+export type { Stored, StoredValue } from "released/dist/app/directory";
+export type { Draft, DraftTargets } from "released/dist/app/drafts";
 export { encryptedStorage } from "released/dist/app/encrypted_storage";
-export { Messenger, type MessengerOptions, type Status, type UnsentMessage } from "released/dist/app/messenger";
+export type { AppEvent } from "released/dist/app/events";
+export type { TimelineItem } from "released/dist/app/items";
+export type { ConversationEntry } from "released/dist/app/list";
+export type { LocalSearchOptions } from "released/dist/app/local_search";
+export { type Media, THUMBNAIL_BYTES_MAX } from "released/dist/app/media";
+export { type LogoutOptions, Messenger, type Status } from "released/dist/app/messenger";
 export type { Observable } from "released/dist/app/observable";
-export type { OutgoingContent } from "released/dist/app/outbox";
+export type { LogLevel, MessengerOptions } from "released/dist/app/options";
+export type { OutgoingContent, SendOptions } from "released/dist/app/outbox";
 export { type PeekOptions, peek } from "released/dist/app/peek";
-export { type AppStorage, indexedDbStorage, memoryStorage, type StorageChange, StorageError, type StorageFailure, } from "released/dist/app/storage";
-export type { Timeline, TimelineItem, TimelineSnapshot } from "released/dist/app/timeline";
+export { type SqliteDatabase, sqliteStorage } from "released/dist/app/sqlite_storage";
+export { type AppStorage, indexedDbStorage, memoryStorage, type StorageChange, StorageError, type StorageFailure, webStorage, } from "released/dist/app/storage";
+export { tabTurn } from "released/dist/app/tabs";
+export type { Timeline, TimelineSnapshot } from "released/dist/app/timeline";
+}
+declare module "released/dist/app/items" {
+import type { HistoryMessage } from "released/dist/extension";
+import type { Failure, Item, StoredMessage } from "released/dist/timeline_state";
+import type { Change } from "released/dist/app/app_client";
+import { type Media } from "released/dist/app/media";
+export interface TimelineItem extends Partial<Omit<HistoryMessage, "conversation">>, Media, Partial<Failure> {
+    key: string;
+    state: "sending" | "failed" | "sent" | "erased" | "growing";
+    id: string;
+    mid: number;
+    from: string;
+    timestamp: number;
+    reactions: HistoryMessage["reactions"];
+    error?: string;
+    upload?: {
+        name: string;
+        percent: number;
+        size?: number;
+    };
+    change?: Change;
+    joinRequest?: string;
+}
+export function toStoredMessage(item: Item): StoredMessage;
+export function toTimelineItem(source: Item): TimelineItem;
+}
+declare module "released/dist/app/list" {
+import { type ConversationSummary } from "released/dist/extension";
+import { type Conversation } from "released/dist/model";
+import type { TimelineItem } from "released/dist/app/items";
+export interface ConversationEntry extends ConversationSummary {
+    unsent?: TimelineItem;
+    unlisted?: boolean;
+}
+export const blankSummary: (conversation: Conversation, topic?: string) => ConversationSummary;
+export function withUnsent(listed: ConversationSummary | undefined, unsent: TimelineItem, { conversation, topic }: {
+    conversation: Conversation;
+    topic?: string;
+}): ConversationEntry;
+}
+declare module "released/dist/app/local_search" {
+import type { HistoryMessage } from "released/dist/extension";
+import type { Conversation } from "released/dist/model";
+import { type Store } from "released/dist/app/store";
+export interface LocalSearchOptions {
+    conversation?: Conversation;
+    limit?: number;
+    offset?: number;
+}
+export class LocalSearch {
+    #private;
+    constructor(store: Store);
+    find(text: string, { conversation, limit, offset }?: LocalSearchOptions): Promise<HistoryMessage[]>;
+    unload(): void;
+}
+}
+declare module "released/dist/app/media" {
+import type { Content } from "released/dist/model";
+export const THUMBNAIL_BYTES_MAX = 16384;
+export interface Media {
+    voiceMillis?: number;
+    thumbnail?: {
+        bytes: Uint8Array;
+        mediaType: string;
+    };
+}
+type Carrier = Pick<Content, "data" | "extend">;
+export function mediaOf({ data, extend }: Carrier): Media;
+export function withMedia({ data, extend, thumbnail, voiceMillis }: Carrier & Media): Carrier;
+export {};
+}
+declare module "released/dist/app/media_cache" {
+import { type DownloadOptions } from "released/dist/attachments";
+import type { Bytes } from "released/dist/platform";
+import type { Chat } from "released/dist/app/chat";
+import type { Context } from "released/dist/app/context";
+export type CacheRecord = [message: string, file: {
+    id: string;
+    size: number;
+}][];
+export class MediaCache {
+    #private;
+    constructor(context: Context, saved: CacheRecord);
+    download(chat: Chat, mid: number, options?: DownloadOptions): Promise<Bytes>;
+}
 }
 declare module "released/dist/app/messenger" {
 import type { Client } from "released/dist/client";
 import type { State } from "released/dist/connection";
-import type { ConversationSummary } from "released/dist/extension";
-import type { ClientOptions } from "released/dist/messenger";
-import type { Conversation } from "released/dist/model";
-import { type PushRecord } from "released/dist/app/deferred";
+import type { HistoryMessage } from "released/dist/extension";
+import type { Conversation, Profile, Room } from "released/dist/model";
+import { type UnsentMessage } from "released/dist/app/chats";
+import type { PushRecord } from "released/dist/app/deferred";
+import { type StoredValue } from "released/dist/app/directory";
+import type { Draft } from "released/dist/app/drafts";
+import type { AppEvent } from "released/dist/app/events";
+import type { ConversationEntry } from "released/dist/app/list";
+import { type LocalSearchOptions } from "released/dist/app/local_search";
 import { type Observable } from "released/dist/app/observable";
-import { type AppStorage } from "released/dist/app/storage";
-import { type Timeline, type TimelineItem } from "released/dist/app/timeline";
-export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensions" | "localStore"> {
-    storage: AppStorage;
-    messagesMax?: number;
-}
+import { accountCalls, contactCalls, roomCalls } from "released/dist/app/operations";
+import { type MessengerOptions } from "released/dist/app/options";
+import type { Timeline } from "released/dist/app/timeline";
 export interface Status {
     state: State | "suspended";
     account: string;
+    ended?: "otherTab" | "loginRequired" | "loggedOut" | "otherAccount" | "closed";
+    isSynced?: boolean;
     cause?: Error;
     error?: Error;
 }
-export interface UnsentMessage {
-    conversation: Conversation;
-    item: TimelineItem;
+export interface LogoutOptions {
+    discardUnsent?: boolean;
+    keepKeys?: boolean;
+    timeoutMs?: number;
 }
 export class Messenger {
     #private;
-    readonly conversations: Observable<readonly ConversationSummary[]>;
-    readonly unsent: Observable<readonly UnsentMessage[]>;
     readonly status: Observable<Status>;
-    static open({ storage, messagesMax, ...options }: MessengerOptions): Promise<Messenger>;
+    readonly conversations: Observable<readonly ConversationEntry[]>;
+    readonly unsent: Observable<readonly UnsentMessage[]>;
+    readonly drafts: Observable<readonly Draft[]>;
+    readonly typing: Observable<Readonly<Record<string, readonly string[]>>>;
+    readonly presence: Observable<Readonly<Record<string, string>>>;
+    readonly contacts: ReturnType<typeof contactCalls>;
+    readonly rooms: ReturnType<typeof roomCalls>;
+    readonly account: ReturnType<typeof accountCalls>;
+    static open(options: MessengerOptions): Promise<Messenger>;
     private constructor();
     get client(): Client;
+    get encryption(): Client["encryption"];
+    get network(): Client["network"];
     timeline(conversation: Conversation): Timeline;
+    profile(account: string): StoredValue<Profile>;
+    room(room: string): StoredValue<Room>;
+    members(room: string): StoredValue<readonly string[]>;
+    search(text: string, options?: LocalSearchOptions): Promise<HistoryMessage[]>;
+    report(...parameters: Parameters<Client["report"]>): Promise<void>;
+    setPresence(status: string): void;
+    nextEvent(): Promise<AppEvent>;
+    acknowledge(position: number): Promise<void>;
+    online(): Promise<void>;
+    setBusy(isBusy: boolean): void;
     suspend(): Promise<void>;
     resume(): void;
     fetch(timeoutMs: number): Promise<boolean>;
     registerPush(provider: PushRecord["provider"], address: string): Promise<void>;
     unregisterPush(): Promise<void>;
+    exportAccount(name?: string): AsyncGenerator<string>;
     dismissError(): void;
     close(): Promise<void>;
+    logout(options?: LogoutOptions): Promise<{
+        deviceRemoved: boolean;
+    }>;
+    deleteAccount(password: string, name?: string): Promise<void>;
     erase(): Promise<void>;
 }
 }
@@ -177,18 +458,77 @@ export class Computed<Snapshot extends object> implements Observable<Snapshot> {
     readonly subscribe: (listener: () => void) => (() => void);
     changed(): void;
 }
+export function until({ subscribe }: Observable<unknown>, holds: () => boolean): Promise<void>;
+}
+declare module "released/dist/app/operations" {
+import type { Client } from "released/dist/client";
+import type { AppClient } from "released/dist/app/app_client";
+export const contactCalls: (client: AppClient) => Pick<Client, "addFriend" | "block" | "blocked" | "findAccount" | "friends" | "removeFriend">;
+export const roomCalls: (client: AppClient, changed: (room: string) => void) => Pick<Client, "acceptInvitation" | "addMember" | "banned" | "blockedRooms" | "configureRoom" | "createLink" | "createRoom" | "declineInvitation" | "dissolveRoom" | "invitations" | "joinByLink" | "joinRoom" | "leaveRoom" | "muteMember" | "previewLink" | "rejectJoin" | "removeMember" | "removeReaction" | "revokeLinks" | "rooms" | "updateRoom">;
+export const accountCalls: (client: AppClient, profileChanged: () => void) => Pick<Client, "changePassword" | "createDeviceCredential" | "devices" | "limits" | "pushInfo" | "removeDevice" | "updateProfile">;
+}
+declare module "released/dist/app/options" {
+import type { ClientOptions } from "released/dist/messaging";
+import type { AppStorage } from "released/dist/app/storage";
+export type LogLevel = "error" | "warn" | "info" | "debug";
+export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensions" | "localStore"> {
+    storage: AppStorage;
+    keep?: "all" | "drafts";
+    messagesMax?: number;
+    pageMessages?: number;
+    mediaCacheBytes?: number;
+    resendWithinMs?: number;
+    receiptsOnDemand?: boolean;
+    durableEvents?: boolean;
+    listSystem?: boolean;
+    presence?: boolean;
+    tabs?: string | false;
+    log?: (level: LogLevel, text: string) => void;
+}
+export type Settings = ReturnType<typeof toSettings>;
+export function toSettings(options: MessengerOptions): {
+    fetch?: import("released/dist/platform").Fetch;
+    url: string | string[];
+    credentials: import("released/dist/connection").Credentials | import("released/dist/connection").DeviceCredentials;
+    device?: {
+        id?: string;
+        resource?: string;
+        termtyp?: number;
+    };
+    WebSocket?: new (url: string) => import("released/dist/connection").Socket;
+    timeoutMs?: number;
+    outboxSize?: number;
+    encryption?: import("released/dist/device_store").DeviceStore;
+    storage: AppStorage;
+    receiptsOnDemand?: boolean;
+    durableEvents?: boolean;
+    listSystem?: boolean;
+    presence?: boolean;
+    log?: (level: LogLevel, text: string) => void;
+    keep: "all" | "drafts";
+    messagesMax: number;
+    pageMessages: number;
+    mediaCacheBytes: number;
+    resendWithinMs: number;
+    tabs: string | false | undefined;
+};
+export function checkTimeout(timeoutMs: number): void;
 }
 declare module "released/dist/app/outbox" {
-import { type UploadOptions } from "released/dist/attachments";
 import { type Content, type Conversation } from "released/dist/model";
-import { type Item, type Upload } from "released/dist/timeline_state";
-import type { AppClient, Change } from "released/dist/app/app_client";
+import { type Failure, type Item, type Upload } from "released/dist/timeline_state";
+import type { Change } from "released/dist/app/app_client";
 import type { Chat } from "released/dist/app/chat";
-import { type Store } from "released/dist/app/store";
-export interface OutgoingContent extends Content {
-    file?: Blob | ({
-        bytes: Uint8Array;
-    } & Pick<UploadOptions, "name" | "mediaType">);
+import type { Context } from "released/dist/app/context";
+import type { EventLog } from "released/dist/app/events";
+import { type Media } from "released/dist/app/media";
+import { type OutgoingFile } from "released/dist/app/uploads";
+export interface OutgoingContent extends Content, Media {
+    file?: OutgoingFile;
+}
+export interface SendOptions {
+    id?: string;
+    held?: boolean | string;
 }
 export interface UnsentRecord {
     conversation: Conversation;
@@ -199,23 +539,31 @@ export interface UnsentRecord {
         change?: Change;
     };
     note?: string;
+    failure?: Failure;
+    topic?: string;
+    rewindEpoch?: number;
     isChanged?: boolean;
 }
-interface Host {
-    readonly store: Store;
-    readonly client: AppClient;
-    login(): number;
+interface Entry {
+    chat: Chat;
+    item: Item;
+    record: UnsentRecord;
+    isRepeated?: boolean;
+    abort?: AbortController;
+}
+interface Host extends Context {
+    readonly events: EventLog;
     changed(chat: Chat): void;
 }
 export class Outbox {
     #private;
     constructor(host: Host);
-    get entries(): {
-        chat: Chat;
-        item: Item;
-    }[];
+    get entries(): Pick<Entry, "chat" | "item" | "record">[];
+    get isUploading(): boolean;
     restore(chat: Chat, record: UnsentRecord): void;
-    add(chat: Chat, { file, ...fields }: OutgoingContent, change?: Change): Promise<string>;
+    add(chat: Chat, { file, ...fields }: OutgoingContent, options: SendOptions & {
+        change?: Change;
+    }): Promise<string>;
     retry(id: string): Promise<void>;
     cancel(id: string): Promise<void>;
     follow(chat: Chat): void;
@@ -225,17 +573,54 @@ export {};
 }
 declare module "released/dist/app/peek" {
 import { type ConversationSummary } from "released/dist/extension";
-import type { ClientOptions } from "released/dist/messenger";
+import type { ClientOptions } from "released/dist/messaging";
 import type { AppStorage } from "released/dist/app/storage";
 export interface PeekOptions extends Pick<ClientOptions, "url" | "credentials" | "device" | "encryption" | "fetch"> {
     storage: AppStorage;
 }
-export function checkTimeout(timeoutMs: number): void;
 export function peek(options: PeekOptions, timeoutMs: number): Promise<ConversationSummary[]>;
+}
+declare module "released/dist/app/saved" {
+import type { SavedList } from "released/dist/conversation_list";
+import type { ChatRecord } from "released/dist/app/chat";
+import type { PushRecord, ReadRecord } from "released/dist/app/deferred";
+import type { DraftRecord } from "released/dist/app/drafts";
+import type { SavedEvents } from "released/dist/app/events";
+import type { CacheRecord } from "released/dist/app/media_cache";
+import type { UnsentRecord } from "released/dist/app/outbox";
+import { StorageError } from "released/dist/app/storage";
+import { type Store } from "released/dist/app/store";
+export interface DeviceRecord {
+    version: number;
+    id: string;
+    account: string;
+}
+export interface Saved {
+    device: DeviceRecord;
+    list?: SavedList;
+    chats: ChatRecord[];
+    reads: ReadRecord[];
+    push?: PushRecord;
+    drafts: DraftRecord[];
+    events: SavedEvents;
+    cache: CacheRecord;
+    unsent: UnsentRecord[];
+    lostKeys: string[];
+    error?: StorageError;
+}
+export function readSaved(store: Store, deviceId?: string, hasEvents?: boolean): Promise<Saved>;
+}
+declare module "released/dist/app/sqlite_storage" {
+import type { AppStorage } from "released/dist/app/storage";
+export interface SqliteDatabase {
+    getAllAsync(sql: string, parameters: string[]): Promise<unknown[]>;
+}
+export function sqliteStorage(database: SqliteDatabase): AppStorage;
 }
 declare module "released/dist/app/storage" {
 export type StorageChange = [key: string, value: string | undefined];
 export interface AppStorage {
+    readonly sharedAs?: string;
     read(prefix: string): Promise<[key: string, value: string][]>;
     write(changes: StorageChange[]): Promise<void>;
 }
@@ -248,25 +633,51 @@ export class StorageError extends Error {
     });
 }
 export function memoryStorage(): AppStorage;
+export function webStorage(area: WebArea | (() => WebArea), key: string): AppStorage;
+interface WebArea {
+    getItem(key: string): string | null;
+    setItem(key: string, value: string): void;
+    removeItem(key: string): void;
+}
 export function indexedDbStorage(name: string): AppStorage;
+export {};
 }
 declare module "released/dist/app/store" {
+import { type Conversation } from "released/dist/model";
 import { type AppStorage, StorageError } from "released/dist/app/storage";
+export const chatId: (conversation: Conversation) => string;
+export function conversationOf(key: string): Conversation;
 export const Key: {
     readonly device: "device";
     readonly list: "list";
     readonly push: "push";
     readonly read: (chat?: string) => string;
     readonly chat: (chat?: string) => string;
-    readonly messages: (chat: string) => string;
-    readonly draft: (chat: string) => string;
+    readonly messages: (id?: string) => string;
+    readonly draft: (id?: string) => string;
+    readonly targets: (id?: string) => string;
     readonly unsent: (id?: string) => string;
-    readonly file: (id: string) => string;
+    readonly held: (id?: string) => string;
+    readonly file: (id?: string) => string;
+    readonly grant: (id?: string) => string;
+    readonly event: (position?: number | "") => string;
+    readonly acknowledged: "acknowledged";
+    readonly cache: "cache";
+    readonly media: (id?: string) => string;
+    readonly profile: (id: string) => string;
+    readonly room: (id: string) => string;
+    readonly members: (id: string) => string;
 };
+export function draftsOnly(storage: AppStorage): AppStorage;
+export function decode(text: unknown): unknown;
 export class Store {
     #private;
     constructor(storage: AppStorage, report: (error: StorageError) => void);
+    get isClosed(): boolean;
+    watch(prefix: string, watcher: (key: string, encoded?: string) => void): void;
     read<Value>(prefix: string): Promise<[key: string, record: Value | undefined][]>;
+    get<Value>(key: string): Promise<Value | undefined>;
+    readEncoded(prefix: string): Promise<[key: string, encoded: string][]>;
     set(key: string, record: unknown): void;
     flush(): Promise<void>;
     put(records: [key: string, record: unknown][]): Promise<void>;
@@ -274,84 +685,167 @@ export class Store {
     erase(): Promise<void>;
 }
 }
-declare module "released/dist/app/timeline" {
-import type { Client } from "released/dist/client";
-import type { HistoryMessage } from "released/dist/extension";
-import { type Content, type Conversation } from "released/dist/model";
-import { type Item } from "released/dist/timeline_state";
-import type { Change } from "released/dist/app/app_client";
-import { type Chat } from "released/dist/app/chat";
-import type { Deferred } from "released/dist/app/deferred";
-import { type Observable } from "released/dist/app/observable";
-import type { Outbox, OutgoingContent } from "released/dist/app/outbox";
-import { type Store } from "released/dist/app/store";
-export interface TimelineItem extends Partial<Omit<HistoryMessage, "conversation" | "excluded">> {
-    key: string;
-    state: "sending" | "failed" | "sent" | "erased" | "growing";
-    id: string;
-    mid: number;
-    from: string;
-    timestamp: number;
-    reactions: HistoryMessage["reactions"];
-    error?: string;
-    upload?: {
-        name: string;
-        percent: number;
-    };
-    change?: Change;
+declare module "released/dist/app/tabs" {
+export class Tab {
+    #private;
+    isLost: boolean;
+    onLost: () => void;
+    isBusy: () => boolean;
+    static claim(name: string): Promise<Tab>;
+    private constructor();
+    release(): void;
 }
+export function tabTurn(name: string, signal?: AbortSignal, { now }?: {
+    now?: boolean | undefined;
+}): Promise<void>;
+}
+declare module "released/dist/app/timeline" {
+import type { DownloadOptions } from "released/dist/attachments";
+import type { ForwardOptions } from "released/dist/forward";
+import type { StreamOptions } from "released/dist/message_writer";
+import type { Content, Conversation, Message } from "released/dist/model";
+import type { DraftTargets } from "released/dist/app/drafts";
+import type { TimelineItem } from "released/dist/app/items";
+import type { Observable } from "released/dist/app/observable";
+import type { OutgoingContent, SendOptions } from "released/dist/app/outbox";
 export interface TimelineSnapshot {
     items: readonly TimelineItem[];
     hasOlder: boolean;
+    hasNewer: boolean;
+    isLoading: boolean;
     isCurrent: boolean;
     error?: Error;
     draft: string;
+    draftReplyTo?: number;
+    draftEdit?: DraftTargets["edit"];
+    pins: readonly TimelineItem[];
+    quotes: Readonly<Record<number, TimelineItem | null | undefined>>;
+    rewinds: number;
     typing: readonly string[];
     receipts: Readonly<Record<string, number>>;
 }
 export interface Timeline extends Observable<TimelineSnapshot> {
     readonly conversation: Conversation;
-    send(content: string | OutgoingContent): Promise<string>;
+    send(content: string | OutgoingContent, options?: SendOptions): Promise<string>;
     edit(mid: number, content: string | Pick<Content, "text" | "data" | "extend">): Promise<string>;
     react(mid: number, text: string): Promise<string>;
     revoke(mid: number): Promise<string>;
     retry(id: string): Promise<void>;
     cancel(id: string): Promise<void>;
     loadOlder(): void;
+    showAround(mid: number): Promise<void>;
+    loadNewer(): Promise<void>;
+    showNewest(count?: number): void;
+    lookUp(mid: number): TimelineItem | null | undefined;
+    loadPins(): Promise<void>;
     refresh(): void;
-    markRead(): Promise<void>;
-    setDraft(text: string): void;
+    markRead(mid?: number): Promise<void>;
+    setDraft(text: string, targets?: DraftTargets): void;
+    sendTyping(): void;
+    download(mid: number, options?: DownloadOptions): Promise<Uint8Array<ArrayBuffer>>;
+    pin(mid: number, pinned?: boolean): Promise<void>;
+    forward(mid: number, to: Conversation, options?: ForwardOptions): Promise<Message>;
+    burn(mid: number): Promise<void>;
+    hide(): Promise<void>;
+    clearHistory(): Promise<void>;
+    setPreferences(preferences: {
+        pinned?: boolean;
+        muted?: boolean;
+    }): Promise<void>;
+    streamMessage(pieces: AsyncIterable<string> | Iterable<string>, options?: StreamOptions): Promise<{
+        id: string;
+        mid: number;
+    }>;
+    stopStream(item: Pick<TimelineItem, "from" | "id">): Promise<void>;
 }
-export interface TimelineHost {
-    readonly store: Store;
-    readonly client: Client;
+}
+declare module "released/dist/app/timeline_view" {
+import type { DownloadOptions } from "released/dist/attachments";
+import type { ForwardOptions } from "released/dist/forward";
+import type { StreamOptions } from "released/dist/message_writer";
+import type { Content, Conversation, Message } from "released/dist/model";
+import type { Chat } from "released/dist/app/chat";
+import type { Context } from "released/dist/app/context";
+import type { Deferred } from "released/dist/app/deferred";
+import type { Drafts, DraftTargets } from "released/dist/app/drafts";
+import { type TimelineItem } from "released/dist/app/items";
+import type { MediaCache } from "released/dist/app/media_cache";
+import type { Outbox, OutgoingContent, SendOptions } from "released/dist/app/outbox";
+import type { Timeline, TimelineSnapshot } from "released/dist/app/timeline";
+export interface TimelineHost extends Context {
     readonly outbox: Outbox;
     readonly deferred: Deferred;
-    readonly messagesMax: number;
-    login(): number;
+    readonly drafts: Drafts;
+    readonly media: MediaCache;
+    typingChanged(): void;
 }
-export function toTimelineItem(source: Item): TimelineItem;
 export class TimelineView implements Timeline {
     #private;
     readonly getSnapshot: () => TimelineSnapshot;
     readonly subscribe: (listener: () => void) => (() => void);
     constructor(host: TimelineHost, chat: Chat);
     get conversation(): Conversation;
-    send(content: string | OutgoingContent): Promise<string>;
+    get typing(): string[];
+    send(content: string | OutgoingContent, { id, held }?: SendOptions): Promise<string>;
     edit(mid: number, content: string | Content): Promise<string>;
     react(mid: number, text: string): Promise<string>;
     revoke(mid: number): Promise<string>;
     retry(id: string): Promise<void>;
     cancel(id: string): Promise<void>;
     loadOlder(): void;
+    showAround(mid: number): Promise<void>;
+    loadNewer(): Promise<void>;
+    showNewest(count?: number): void;
+    lookUp(mid: number): TimelineItem | null | undefined;
+    loadPins(): Promise<void>;
+    pinsChanged(): void;
+    sendTyping(): void;
+    download(mid: number, options?: DownloadOptions): Promise<Uint8Array<ArrayBuffer>>;
+    pin(mid: number, pinned?: boolean): Promise<void>;
+    forward(mid: number, to: Conversation, options?: ForwardOptions): Promise<Message>;
+    burn(mid: number): Promise<void>;
+    hide(): Promise<void>;
+    clearHistory(): Promise<void>;
+    setPreferences(preferences: {
+        pinned?: boolean;
+        muted?: boolean;
+    }): Promise<void>;
+    streamMessage(pieces: AsyncIterable<string> | Iterable<string>, options?: StreamOptions): Promise<{
+        id: string;
+        mid: number;
+    }>;
+    stopStream({ from, id }: Pick<TimelineItem, "from" | "id">): Promise<void>;
     refresh(): void;
-    markRead(): Promise<void>;
-    setDraft(text: string): void;
+    verify(): void;
+    markRead(upTo?: number): Promise<void>;
+    setDraft(text: string, targets?: DraftTargets): void;
     setTyping(account: string, isTyping: boolean): void;
     setReceipt(account: string, mid: number): void;
     connectionChanged(): void;
     changed(): void;
 }
+}
+declare module "released/dist/app/uploads" {
+import { type Resumption, type UploadOptions } from "released/dist/attachments";
+import type { Reservation } from "released/dist/messaging";
+import type { Attachment, Conversation } from "released/dist/model";
+import type { Bytes } from "released/dist/platform";
+import type { Context } from "released/dist/app/context";
+export type OutgoingFile = Blob | ({
+    bytes: Uint8Array;
+} & Pick<UploadOptions, "name" | "mediaType">);
+export interface QueuedFile {
+    bytes: Blob | Bytes;
+    name: string;
+    mediaType?: string;
+    reservation?: Reservation;
+}
+export function copyFile(file: OutgoingFile, isStored: boolean): Promise<QueuedFile>;
+export function upload({ client, store }: Context, { conversation, id, held }: {
+    conversation: Conversation;
+    id: string;
+    held?: QueuedFile;
+}, options: UploadOptions & Required<Pick<Resumption, "isWanted">>): Promise<Attachment>;
 }
 declare module "released/dist/attachments" {
 import type { HttpOptions } from "released/dist/http";
@@ -362,16 +856,43 @@ export interface UploadOptions {
     onProgress?: (sent: number, total: number) => void;
     signal?: AbortSignal;
 }
+export interface Resumption {
+    isResumed?: boolean;
+    isWanted?(): boolean;
+}
 export interface DownloadOptions {
     start?: number;
     end?: number;
     signal?: AbortSignal;
 }
 export function shortenName(name: string): string;
+export function truncate(text: string, bytesMax: number): string;
 export const sizeOf: (file: Blob | Uint8Array) => number;
-export function put(url: string, file: Blob | Bytes, options: UploadOptions & HttpOptions, stallMs: number, currentUrl?: () => string): Promise<void>;
+export function put(url: string, file: Blob | Bytes, options: UploadOptions & HttpOptions & Resumption, stallMs: number, currentUrl?: () => string): Promise<void>;
+export function mayResume(error: unknown): boolean;
 export function rangeOf({ start, end }: DownloadOptions, size: number): [start: number, end: number];
 export function get(url: string, size: number, options: DownloadOptions & HttpOptions, stallMs: number): Promise<Uint8Array<ArrayBuffer>>;
+}
+declare module "released/dist/call_capture" {
+import type { Sending } from "released/dist/call_media";
+export interface CallDevices {
+    microphone?: string;
+    camera?: string;
+}
+export class CallCapture {
+    #private;
+    readonly stream: MediaStream;
+    onChange: () => void;
+    static open(devices: CallDevices, video: boolean): Promise<CallCapture>;
+    private constructor();
+    get sending(): Sending;
+    get hasMicrophone(): boolean;
+    setMuted(isMuted: boolean): void;
+    setCamera(isOn: boolean): Promise<void>;
+    setScreen(isOn: boolean): Promise<void>;
+    reopen(device: keyof CallDevices): Promise<void>;
+    close(): void;
+}
 }
 declare module "released/dist/call_media" {
 import { TimError } from "released/dist/errors";
@@ -388,9 +909,11 @@ export type MediaSignal = {
 export interface Sending {
     audio: boolean;
     video: boolean;
+    screen?: boolean;
 }
 export interface MediaHost {
     servers(): Promise<Omit<IceServers, "serverTime">>;
+    sending(): Sending;
     send(signal: MediaSignal): void;
     linkChanged(isUp: boolean): void;
     peerChanged(sending: Sending): void;
@@ -417,6 +940,33 @@ export class CallMedia {
     tracksChanged(): void;
     diagnose(): Failure | undefined;
     close(): void;
+}
+export {};
+}
+declare module "released/dist/call_recovery" {
+import { type Signal } from "released/dist/call_signals";
+import type { Client } from "released/dist/client";
+import type { Edit, Message } from "released/dist/model";
+export interface CallStore {
+    get(): string | null | undefined;
+    set(text: string | undefined): void;
+}
+interface Saved {
+    id: string;
+    peer: string;
+    mid: number;
+    record?: Signal;
+}
+interface Host {
+    receive(message: Message): Promise<void>;
+    edited(edit: Edit): void;
+}
+export class CallRecovery {
+    #private;
+    constructor(store?: CallStore);
+    save(saved: Saved): void;
+    forget(id: string): void;
+    resume(client: Client, host: Host): Promise<void>;
 }
 export {};
 }
@@ -518,14 +1068,18 @@ export class CallState {
 }
 }
 declare module "released/dist/calls" {
+import { type CallDevices } from "released/dist/call_capture";
 import { type Sending } from "released/dist/call_media";
+import { type CallStore } from "released/dist/call_recovery";
 import { type EndReason, type Phase } from "released/dist/call_state";
 import type { Client } from "released/dist/client";
 import { type Edit, type Message } from "released/dist/model";
 export { type CallRecord, callRecord, formatDuration, type Outcome } from "released/dist/call_signals";
-export type { EndReason, Phase, Sending };
+export type { CallDevices, CallStore, EndReason, Phase, Sending };
 export interface CallOptions {
     relayOnly?: boolean;
+    devices?: CallDevices;
+    store?: CallStore;
 }
 export interface Call {
     id: string;
@@ -541,6 +1095,7 @@ export interface Call {
     remoteVideo?: MediaStream;
     sending: Sending;
     receiving: Sending;
+    microphoneLost?: boolean;
 }
 export interface CallEvents {
     change: Call;
@@ -562,6 +1117,8 @@ export class Calls {
     hangUp(): void;
     setMuted(isMuted: boolean): void;
     setCamera(isOn: boolean): Promise<void>;
+    setScreen(isOn: boolean): Promise<void>;
+    setDevice(device: keyof CallDevices, deviceId?: string): Promise<void>;
     close(): void;
     receive(message: Message | Edit): Promise<void>;
 }
@@ -570,7 +1127,7 @@ declare module "released/dist/client" {
 import { type ForwardOptions } from "released/dist/forward";
 import { Management } from "released/dist/management";
 import { MessageWriter, type StreamOptions } from "released/dist/message_writer";
-import type { ClientOptions } from "released/dist/messenger";
+import type { ClientOptions } from "released/dist/messaging";
 import { type Content, type Conversation, type GrowingMessage, type Message, type Presence, type Profile, type Room } from "released/dist/model";
 import type { PrivateContacts } from "released/dist/private_contacts";
 import { type SearchOptions, type SearchPage } from "released/dist/search";
@@ -691,6 +1248,7 @@ export class Connection {
     updatePassword(password: string): void;
     updateCredential(credential: string): void;
     skipBackoff(): void;
+    probe(limitMs: number): void;
     disconnect(): void;
     start(): void;
     send(frame: Bytes): void;
@@ -959,7 +1517,7 @@ interface Target {
     peer?: string;
     room?: string;
 }
-type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil" | "expiredMid" | "revision";
+type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil";
 export interface WireConversation extends Target, Partial<Omit<ConversationSummary, Converted>> {
     key: string;
     timestamp: Int64;
@@ -984,6 +1542,11 @@ export interface Response {
         messageId?: Int64;
         offset?: number;
         text?: string;
+        rewindEpoch?: number;
+        receipts?: {
+            account: string;
+            mid: number;
+        }[];
     };
     more?: boolean;
     token?: string;
@@ -1011,6 +1574,19 @@ export interface Response {
     room?: string;
     expiresAt?: Int64;
     mid?: number;
+    ice?: IceServers;
+    invitations?: {
+        account: string;
+        invitedBy?: string;
+        timestamp: Int64;
+    }[];
+    partial?: boolean;
+    linkPreview?: {
+        room: string;
+        topic?: string;
+        members: number;
+        invitedBy: string;
+    };
 }
 export const toTarget: ({ account, room }: Conversation) => Target;
 export const fromTarget: ({ peer, room }: Target) => Conversation;
@@ -1021,12 +1597,12 @@ export function required<Value>(value: Value | undefined, name: string): Value;
 export {};
 }
 declare module "released/dist/forward" {
-import type { Messenger } from "released/dist/messenger";
+import type { Messaging } from "released/dist/messaging";
 import type { Content, Conversation } from "released/dist/model";
 export interface ForwardOptions {
     allowPlaintext?: boolean;
 }
-export function forwardedContent(client: Messenger, { from, mid, to, allowPlaintext }: ForwardOptions & {
+export function forwardedContent(client: Messaging, { from, mid, to, allowPlaintext }: ForwardOptions & {
     from: Conversation;
     mid: number;
     to: Conversation;
@@ -1050,6 +1626,7 @@ export function route(url: string, account: string, options?: HttpOptions): Prom
 declare module "released/dist/index" {
 export { displayAddress, isMeantAsAddress, parseAddress, readAddress } from "released/dist/address";
 export type { DownloadOptions, UploadOptions } from "released/dist/attachments";
+export { type CallRecord, callRecord, formatDuration } from "released/dist/call_signals";
 export { Client } from "released/dist/client";
 export type { Credentials, DeviceCredentials, Socket, State } from "released/dist/connection";
 export type { SavedList } from "released/dist/conversation_list";
@@ -1059,8 +1636,9 @@ export { Code, type ErrorKind, TimError } from "released/dist/errors";
 export type { Contact, ConversationPage, ConversationSummary, Device, HistoryMessage, HistoryPage, IceServers, Limits, PushInfo, RoomInvitation, } from "released/dist/extension";
 export type { ForwardOptions } from "released/dist/forward";
 export { type Account, type HttpOptions, register, requestToken } from "released/dist/http";
+export type { Report, ReportReason } from "released/dist/management";
 export type { MessageWriter, StreamOptions } from "released/dist/message_writer";
-export type { ClientOptions } from "released/dist/messenger";
+export type { ClientOptions } from "released/dist/messaging";
 export { type Attachment, type Content, type Conversation, conversationId, type Edit, type Events, type GrowingMessage, type Member, type Message, mentionsAccount, type Notice, newMessageId, type Presence, type Profile, type Protection, type Reaction, type ReactionChange, type Room, } from "released/dist/model";
 export { isNetworkId, type JoinMode, type Network, type NetworkCluster, type NetworkStatus, } from "released/dist/network";
 export type { Fetch, HttpResponse } from "released/dist/platform";
@@ -1101,11 +1679,19 @@ export class MailboxConnection {
 }
 declare module "released/dist/management" {
 import { type Device, type IceServers, type Limits, type PushInfo, type RoomInvitation } from "released/dist/extension";
-import { type ClientOptions, Messenger } from "released/dist/messenger";
-import { type Content, type Conversation, type Message, type Room } from "released/dist/model";
-export class Management extends Messenger {
+import { type ClientOptions, Messaging } from "released/dist/messaging";
+import type { Content, Conversation, Message, Room } from "released/dist/model";
+export type ReportReason = "spam" | "harassment" | "violence" | "sexual" | "illegal" | "other";
+export interface Report {
+    reason: ReportReason;
+    mid?: number;
+    comment?: string;
+    disclosedText?: string;
+}
+export class Management extends Messaging {
     #private;
     constructor(options: ClientOptions);
+    report(conversation: Conversation, report: Report): Promise<void>;
     muteMember(room: string, account: string, seconds: number): Promise<void>;
     configureRoom(room: string, settings: {
         closed?: boolean;
@@ -1170,8 +1756,8 @@ export class MessageWriter {
     }>;
 }
 }
-declare module "released/dist/messenger" {
-import { type DownloadOptions, type UploadOptions } from "released/dist/attachments";
+declare module "released/dist/messaging" {
+import { type DownloadOptions, type Resumption, type UploadOptions } from "released/dist/attachments";
 import type { SavedList } from "released/dist/conversation_list";
 import { DeviceKeys } from "released/dist/device_keys";
 import type { DeviceStore } from "released/dist/device_store";
@@ -1180,13 +1766,22 @@ import { Encryption } from "released/dist/encryption";
 import { type ConversationPage, type ConversationSummary, type HistoryMessage, type HistoryPage, type Response } from "released/dist/extension";
 import { type Attachment, type Content, type Conversation, type Edit, type Event, type Message, type Outgoing, type ReactionChange } from "released/dist/model";
 import { Network } from "released/dist/network";
+import { type Bytes } from "released/dist/platform";
 import { Session, type SessionOptions } from "released/dist/session";
 export interface ClientOptions extends SessionOptions {
     sync?: boolean | SavedList;
     encryption?: DeviceStore;
 }
-export class Messenger extends Session {
+export interface Reservation {
+    attachment: Attachment;
+    path: string;
+    resumable?: boolean;
+    content: Blob | Bytes;
+}
+export class Messaging extends Session {
     #private;
+    protected readonly allowsPartialLists?: true;
+    protected onListSynced: () => void;
     protected readonly e2ee?: {
         keys: DeviceKeys;
         messages: EncryptedMessages;
@@ -1225,6 +1820,8 @@ export class Messenger extends Session {
     }): Promise<void>;
     sendTyping(conversation: Conversation): boolean;
     upload(conversation: Conversation, file: Blob | Uint8Array, options?: UploadOptions): Promise<Attachment>;
+    protected reserve(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions): Promise<Reservation>;
+    protected transfer(reservation: Reservation, options: UploadOptions & Resumption): Promise<Attachment>;
     uploadUrl(conversation: Conversation, { name, size, mediaType }: {
         name: string;
         size: number;
@@ -1452,6 +2049,7 @@ export const mentionsAccount: ({ from, mentions }: Pick<Message, "from" | "menti
 export function toExtend({ extend, mentions, forwarded }: Content): Content["extend"];
 export function fromExtend(keys?: Content["extend"]): Pick<Content, "extend" | "mentions" | "forwarded">;
 export const newMessageId: () => string;
+export function checkMessageId(id?: string | number): void;
 export const asContent: (content: string | Content) => Content;
 export function toWire({ account, room }: Conversation, odType: number, content?: Content): Payload;
 export const namesMid: ({ mid, after, extend }: Payload & {
@@ -1668,6 +2266,15 @@ interface Host {
     }>;
     history(conversation: Conversation, before: number | undefined): Promise<HistoryPage>;
 }
+type Searched = {
+    text?: string;
+    attachment?: {
+        name: string;
+    };
+};
+export const wordsOf: (query: string) => string[];
+export const foldedText: ({ text, attachment }: Searched) => string;
+export function matcher(query: string): (message: Searched) => boolean;
 export function checkSearch(text: string, limit: number): void;
 export const startSearch: (sources: {
     conversation?: Conversation;
@@ -1703,6 +2310,8 @@ export abstract class Session {
     disconnect(): void;
     reconnectNow(): void;
     protected start(account: string): void;
+    protected probe(limitMs: number): void;
+    protected drained(): Promise<void>;
     protected abstract complete(event: Event): Promise<Event | undefined>;
     protected abstract rewound(): void;
     protected watchMids(): () => boolean;
@@ -1716,12 +2325,18 @@ export abstract class Session {
 export {};
 }
 declare module "released/dist/timeline_state" {
+import type { TimError } from "released/dist/errors";
 import type { HistoryMessage } from "released/dist/extension";
 import { type Attachment, type Content, type Edit, type Message, type Reaction } from "released/dist/model";
 export interface Upload {
     name: string;
     percent: number;
+    size?: number;
     attachment?: Attachment;
+}
+export interface Failure {
+    failureCode: string;
+    cause?: Pick<TimError, "kind" | "code" | "status" | "reason" | "account">;
 }
 export type StoredMessage = Omit<Message, "conversation"> & Partial<Omit<HistoryMessage, keyof Message>>;
 type Stamp = Pick<Message, "timestamp"> & {
@@ -1737,6 +2352,7 @@ export interface Item extends Partial<Omit<StoredMessage, "reactions">> {
     timestamp: number;
     reactions: Map<string, Pick<Reaction, "text"> & Stamp>;
     note?: string;
+    failure?: Failure;
     upload?: Upload;
 }
 export interface Page {
@@ -1759,6 +2375,7 @@ export class TimelineState<Extra extends object = object> {
     find(mid: number): (Item & Partial<Extra>) | undefined;
     add(message: StoredMessage, unsent?: Item): void;
     restore(messages: StoredMessage[]): void;
+    placeFailed(): void;
     edit(edit: Omit<Edit, "conversation" | "timestampNs"> & Stamp): void;
     react(change: Pick<Reaction, "account" | "text"> & Stamp & {
         mid: number;
@@ -1773,7 +2390,7 @@ export class TimelineState<Extra extends object = object> {
     reset(): void;
     rewound(): void;
     queue(content: Omit<Content, "attachment"> & Pick<Item, "id" | "from" | "upload" | "attachment"> & Partial<Extra>): Item & Partial<Extra>;
-    fail(item: Item, note: string): void;
+    fail(item: Item, note: string, failure?: Failure): void;
     discard(item: Item): void;
     grow(from: string, id: string, text: string): void;
     stopGrowing(from: string, id: string): void;
@@ -1867,6 +2484,17 @@ export const confirmation: (syncId: Bytes) => Bytes;
 export function decode(bytes: Bytes): Frame;
 export function toMillis(nanoseconds: Int64): number;
 }
+declare module "released/dist/worker" {
+import { type PeekOptions } from "released/dist/app/peek";
+import type { ConversationSummary } from "released/dist/extension";
+export { encryptedStorage } from "released/dist/app/encrypted_storage";
+export { indexedDbStorage } from "released/dist/app/storage";
+export { indexedDbStore } from "released/dist/device_store";
+export interface WorkerPeekOptions extends PeekOptions {
+    wasmUrl: string;
+}
+export function peek(options: WorkerPeekOptions, timeoutMs: number): Promise<ConversationSummary[]>;
+}
 declare module "exports" {
 import type { None, TypeBreaks, ValueBreaks } from "rules";
 import type * as Released from "released/dist/index";
@@ -1874,6 +2502,7 @@ import type * as Current from "@timcluster/client";
 type Values = None<ValueBreaks<typeof Released, typeof Current, "sdk">>;
 type DownloadOptions = None<TypeBreaks<Released.DownloadOptions, Current.DownloadOptions, "DownloadOptions">>;
 type UploadOptions = None<TypeBreaks<Released.UploadOptions, Current.UploadOptions, "UploadOptions">>;
+type CallRecord = None<TypeBreaks<Released.CallRecord, Current.CallRecord, "CallRecord">>;
 type Credentials = None<TypeBreaks<Released.Credentials, Current.Credentials, "Credentials">>;
 type DeviceCredentials = None<TypeBreaks<Released.DeviceCredentials, Current.DeviceCredentials, "DeviceCredentials">>;
 type Socket = None<TypeBreaks<Released.Socket, Current.Socket, "Socket">>;
@@ -1898,6 +2527,8 @@ type RoomInvitation = None<TypeBreaks<Released.RoomInvitation, Current.RoomInvit
 type ForwardOptions = None<TypeBreaks<Released.ForwardOptions, Current.ForwardOptions, "ForwardOptions">>;
 type Account = None<TypeBreaks<Released.Account, Current.Account, "Account">>;
 type HttpOptions = None<TypeBreaks<Released.HttpOptions, Current.HttpOptions, "HttpOptions">>;
+type Report = None<TypeBreaks<Released.Report, Current.Report, "Report">>;
+type ReportReason = None<TypeBreaks<Released.ReportReason, Current.ReportReason, "ReportReason">>;
 type MessageWriter = None<TypeBreaks<Released.MessageWriter, Current.MessageWriter, "MessageWriter">>;
 type StreamOptions = None<TypeBreaks<Released.StreamOptions, Current.StreamOptions, "StreamOptions">>;
 type ClientOptions = None<TypeBreaks<Released.ClientOptions, Current.ClientOptions, "ClientOptions">>;
@@ -1938,6 +2569,8 @@ import type * as Current from "@timcluster/client/calls";
 type Values = None<ValueBreaks<typeof Released, typeof Current, "sdk/calls">>;
 type CallRecord = None<TypeBreaks<Released.CallRecord, Current.CallRecord, "CallRecord">>;
 type Outcome = None<TypeBreaks<Released.Outcome, Current.Outcome, "Outcome">>;
+type CallDevices = None<TypeBreaks<Released.CallDevices, Current.CallDevices, "CallDevices">>;
+type CallStore = None<TypeBreaks<Released.CallStore, Current.CallStore, "CallStore">>;
 type EndReason = None<TypeBreaks<Released.EndReason, Current.EndReason, "EndReason">>;
 type Phase = None<TypeBreaks<Released.Phase, Current.Phase, "Phase">>;
 type Sending = None<TypeBreaks<Released.Sending, Current.Sending, "Sending">>;
@@ -1951,16 +2584,35 @@ import type * as Released from "released/dist/app/index";
 import type * as Current from "@timcluster/client/app";
 type Values = None<ValueBreaks<typeof Released, typeof Current, "sdk/app">>;
 type Change = None<TypeBreaks<Released.Change, Current.Change, "Change">>;
-type MessengerOptions = None<TypeBreaks<Released.MessengerOptions, Current.MessengerOptions, "MessengerOptions">>;
-type Status = None<TypeBreaks<Released.Status, Current.Status, "Status">>;
 type UnsentMessage = None<TypeBreaks<Released.UnsentMessage, Current.UnsentMessage, "UnsentMessage">>;
+type Stored = None<TypeBreaks<Released.Stored<"argument">, Current.Stored<"argument">, "Stored">>;
+type StoredValue = None<TypeBreaks<Released.StoredValue<"argument">, Current.StoredValue<"argument">, "StoredValue">>;
+type Draft = None<TypeBreaks<Released.Draft, Current.Draft, "Draft">>;
+type DraftTargets = None<TypeBreaks<Released.DraftTargets, Current.DraftTargets, "DraftTargets">>;
+type AppEvent = None<TypeBreaks<Released.AppEvent, Current.AppEvent, "AppEvent">>;
+type TimelineItem = None<TypeBreaks<Released.TimelineItem, Current.TimelineItem, "TimelineItem">>;
+type ConversationEntry = None<TypeBreaks<Released.ConversationEntry, Current.ConversationEntry, "ConversationEntry">>;
+type LocalSearchOptions = None<TypeBreaks<Released.LocalSearchOptions, Current.LocalSearchOptions, "LocalSearchOptions">>;
+type Media = None<TypeBreaks<Released.Media, Current.Media, "Media">>;
+type LogoutOptions = None<TypeBreaks<Released.LogoutOptions, Current.LogoutOptions, "LogoutOptions">>;
+type Status = None<TypeBreaks<Released.Status, Current.Status, "Status">>;
 type Observable = None<TypeBreaks<Released.Observable<"argument">, Current.Observable<"argument">, "Observable">>;
+type LogLevel = None<TypeBreaks<Released.LogLevel, Current.LogLevel, "LogLevel">>;
+type MessengerOptions = None<TypeBreaks<Released.MessengerOptions, Current.MessengerOptions, "MessengerOptions">>;
 type OutgoingContent = None<TypeBreaks<Released.OutgoingContent, Current.OutgoingContent, "OutgoingContent">>;
+type SendOptions = None<TypeBreaks<Released.SendOptions, Current.SendOptions, "SendOptions">>;
 type PeekOptions = None<TypeBreaks<Released.PeekOptions, Current.PeekOptions, "PeekOptions">>;
+type SqliteDatabase = None<TypeBreaks<Released.SqliteDatabase, Current.SqliteDatabase, "SqliteDatabase">>;
 type AppStorage = None<TypeBreaks<Released.AppStorage, Current.AppStorage, "AppStorage">>;
 type StorageChange = None<TypeBreaks<Released.StorageChange, Current.StorageChange, "StorageChange">>;
 type StorageFailure = None<TypeBreaks<Released.StorageFailure, Current.StorageFailure, "StorageFailure">>;
 type Timeline = None<TypeBreaks<Released.Timeline, Current.Timeline, "Timeline">>;
-type TimelineItem = None<TypeBreaks<Released.TimelineItem, Current.TimelineItem, "TimelineItem">>;
 type TimelineSnapshot = None<TypeBreaks<Released.TimelineSnapshot, Current.TimelineSnapshot, "TimelineSnapshot">>;
+}
+declare module "exports/worker" {
+import type { None, TypeBreaks, ValueBreaks } from "rules";
+import type * as Released from "released/dist/worker";
+import type * as Current from "@timcluster/client/worker";
+type Values = None<ValueBreaks<typeof Released, typeof Current, "sdk/worker">>;
+type WorkerPeekOptions = None<TypeBreaks<Released.WorkerPeekOptions, Current.WorkerPeekOptions, "WorkerPeekOptions">>;
 }
