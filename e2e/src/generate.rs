@@ -41,6 +41,10 @@ pub fn all() -> Vec<Generated> {
         text: frames::render(),
     });
     files.extend(custom_resources::yaml());
+    files.extend(tim_proto_generator::FILES.map(|(name, code)| Generated {
+        path: Path::new("node/shared/proto/generated").join(name),
+        text: code.to_owned(),
+    }));
     files
 }
 

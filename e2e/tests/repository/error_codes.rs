@@ -12,10 +12,11 @@ use tim_e2e::generate::repository_root;
 
 /// The directories of the product's sources.
 const SOURCES: [&str; 3] = ["node", "operator", "crds"];
-/// Paths within them that users never encounter: the catalogue itself, procedural macros and test support.
-const NOT_PROGRAMS: [&str; 5] = [
+/// Paths within them that users never encounter: the catalogue itself, procedural macros, generated code and test support.
+const NOT_PROGRAMS: [&str; 6] = [
     "node/shared/catalogue",
     "node/shared/macros",
+    "node/shared/proto/generated",
     "node/testing/simulator",
     "node/testing/fuzz",
     "crds/src/testing",

@@ -23,7 +23,7 @@ pub trait Bounded: Message + Default {
     const LAYOUT: Layout;
 }
 
-include!(concat!(env!("OUT_DIR"), "/layouts.rs"));
+include!("../generated/layouts.rs");
 
 /// Checks that an encoded `M` is safe to decode. A byte string, a packed list of numbers and an unknown field each count as one
 /// field, because their memory is proportional to their length at most.

@@ -23,7 +23,7 @@ pub mod peer {
         reason = "generated; the .proto files hold the documentation"
     )]
     pub mod v1 {
-        tonic::include_proto!("tim.peer.v1");
+        include!("../generated/tim.peer.v1.rs");
     }
 }
 
@@ -40,7 +40,7 @@ pub mod border {
         reason = "generated; the .proto files hold the documentation"
     )]
     pub mod v1 {
-        tonic::include_proto!("tim.border.v1");
+        include!("../generated/tim.border.v1.rs");
     }
 }
 
@@ -57,7 +57,7 @@ pub mod federation {
         reason = "generated; the .proto files hold the documentation"
     )]
     pub mod v1 {
-        tonic::include_proto!("tim.federation.v1");
+        include!("../generated/tim.federation.v1.rs");
     }
 }
 
@@ -74,6 +74,6 @@ pub mod control {
         reason = "generated; the .proto files hold the documentation"
     )]
     pub mod v1 {
-        tonic::include_proto!("tim.control.v1");
+        include!("../generated/tim.control.v1.rs");
     }
 }
