@@ -12,6 +12,8 @@ cd "$(dirname "$0")/.." || exit 1
 readonly CACHE=$HOME/.cache/timcluster
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$CACHE/target}
 export CARGO_TERM_COLOR=never
+# Speeds up unoptimised code. An empty value turns it off.
+export RUSTC_WRAPPER=${RUSTC_WRAPPER-$PWD/.cargo/rustc}
 # Incremental compilation slows a first build and doubles its size on disk.
 [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 readonly BINARIES=$CARGO_TARGET_DIR/debug
@@ -187,11 +189,12 @@ kubernetes_tier() {
 images_tier() {
     step "tim up --kubernetes" e2e/kubernetes/demo "$BINARIES/tim"
     step "Containerfiles" e2e/images/check "$BINARIES/tim"
+    step "Compose" e2e/images/compose "$BINARIES"
 }
 
 style_tier() {
     step "format" cargo fmt --all --check
-    step "shellcheck" shellcheck .ci/run .cargo/{run,rustc} e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run .cargo/rustc e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,compose,mirror,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
@@ -223,8 +226,9 @@ released_node() {
 }
 
 upgrade_tier() {
-    released_node TIM_TEST_RELEASED_NODE last && released_node TIM_TEST_RELEASED_NODE_0_3 0.3.0 &&
-        released_node TIM_TEST_RELEASED_NODE_0_2 0.2.0 && step "with the releases" nextest --profile upgrade
+    released_node TIM_TEST_RELEASED_NODE last && released_node TIM_TEST_RELEASED_NODE_0_4 0.4.0 &&
+        released_node TIM_TEST_RELEASED_NODE_0_3 0.3.0 && released_node TIM_TEST_RELEASED_NODE_0_2 0.2.0 &&
+        step "with the releases" nextest --profile upgrade
 }
 
 bindings_tier() { step "bindings" e2e/bindings/check "$BINARIES"; }

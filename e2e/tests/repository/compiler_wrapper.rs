@@ -5,7 +5,8 @@ use std::process::Command;
 #[test]
 fn wrapper_changes_only_plain_unoptimised_builds() {
     let compile = |arguments: &str| {
-        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.cargo/rustc"))
+        let output = Command::new("bash")
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../.cargo/rustc"))
             .env("CARGO_CRATE_NAME", "tim_core")
             .arg("echo")
             .args(arguments.split(' '))

@@ -1,6 +1,7 @@
 //! Checks of the source tree and its generated files.
 
 mod app_layers;
+mod checkout;
 mod compiler_wrapper;
 mod effects;
 mod error_codes;

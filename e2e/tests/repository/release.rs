@@ -26,7 +26,8 @@ fn check(versions: &[&str]) -> Output {
             .args(arguments.split(' '));
         assert!(cc.current_dir(&directory).status().unwrap().success());
     }
-    let mut check = Command::new(repository_root().join("e2e/release/check-glibc"));
+    let mut check = Command::new("bash");
+    check.arg(repository_root().join("e2e/release/check-glibc"));
     check.arg(directory.path().join("program")).output().unwrap()
 }
 
