@@ -2,6 +2,9 @@
 # Container images without a registry and without a builder: a folder becomes an archive that
 # containerd, podman and docker load. The same folder always gives the same bytes.
 
+# These functions parse the output of dpkg and ldd, which other locales translate.
+export LC_ALL=C
+
 # write_archive ROOT NAME:TAG OUT.tar CONFIG: CONFIG is the JSON object of the image's `config` (User, Entrypoint, ...)
 write_archive() {
   local root=$1 name=$2 out=$3 config=$4 work digest
