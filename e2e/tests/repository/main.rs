@@ -6,6 +6,7 @@ mod compiler_wrapper;
 mod effects;
 mod error_codes;
 mod generated_files;
+mod images;
 mod invariants;
 mod layers;
 mod links;
