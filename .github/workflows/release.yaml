@@ -58,6 +58,29 @@ jobs:
           path: ${{ runner.temp }}/artifacts
           if-no-files-found: error
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the toolchain in rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Install the GNU tools that the release scripts use
+        run: |
+          brew install coreutils gnu-tar
+          for package in coreutils gnu-tar; do echo "$(brew --prefix "$package")/libexec/gnubin"; done >>"$GITHUB_PATH"
+      - name: Build the archive
+        run: e2e/release/archive "$RUNNER_TEMP/archive"
+      - name: Install it, and chat
+        run: TIM_RELEASE_PROGRAMS="$PWD/target/dist" e2e/release/check archive
+      - uses: actions/upload-artifact@v4
+        with:
+          name: macos
+          path: ${{ runner.temp }}/archive/*.tar.gz
+          if-no-files-found: error
+
   bindings:
     strategy:
       matrix:
@@ -114,7 +137,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [test, build, kotlin]
+    needs: [test, build, macos, kotlin]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -133,14 +156,20 @@ jobs:
         with:
           name: packages
           path: packages
+      - uses: actions/download-artifact@v4
+        with:
+          name: macos
+          path: packages
       - name: Install Cosign
         run: |
           e2e/install-tools cosign
           echo "$HOME/.cache/timcluster/bin" >>"$GITHUB_PATH"
       - name: Combine the architectures
         run: e2e/release/merge artifacts build-amd64 build-arm64
-      - name: Add the bindings
+      - name: Add the bindings, the macOS archive and the install script
         run: |
+          sed "s|^from=\$|from=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME|" e2e/release/install.sh >packages/install.sh
+          grep -q '^from=https://' packages/install.sh
           (cd packages && sha256sum -- *) >>artifacts/SHA256SUMS
           mv packages/* artifacts
       # Skopeo, Helm and Cosign all read Docker's credentials.

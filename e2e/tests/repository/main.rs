@@ -7,6 +7,7 @@ mod effects;
 mod error_codes;
 mod generated_files;
 mod images;
+mod install_script;
 mod invariants;
 mod layers;
 mod links;
