@@ -424,6 +424,16 @@ causes! {
         severity: Stays,
     }
 
+    KUBERNETES_TOO_OLD = "TIM-L183" {
+        name: "kubernetes_too_old",
+        reason: "KubernetesTooOld",
+        what: "The Kubernetes cluster is too old for the operator's chart.",
+        why: "Some versions of kind, k3d and minikube create an older cluster by default.",
+        meaning: "Nothing was built or changed.",
+        remedy: "create a newer cluster, with --image for kind and k3d, or --kubernetes-version for minikube",
+        severity: Stays,
+    }
+
     TENANT_JOB_STOPPED = "TIM-L190" {
         name: "tenant_job_stopped",
         reason: "TenantJobStopped",

@@ -16,7 +16,12 @@ fn run(arguments: &[&str], state: &[(&str, &str)]) -> String {
     let (place, package) = (Place::empty(), Path::new(env!("CARGO_MANIFEST_DIR")));
     let tools = place.folder.path();
     for name in ["kubectl", "helm"] {
-        std::os::unix::fs::symlink(package.join("tests/cli/demo-tool"), tools.join(name)).unwrap();
+        // The checkout may lack executable bits. A copy written by this process could be held open by another test's fork.
+        let mut install = std::process::Command::new("install");
+        install
+            .arg(package.join("tests/cli/demo-tool"))
+            .arg(tools.join(name));
+        assert!(install.status().unwrap().success());
     }
     let mut tim = place.tim(arguments);
     tim.arg("--kubernetes").current_dir(package).env("PATH", tools);
@@ -43,6 +48,38 @@ fn other_clusters_and_installations_are_refused() {
             printed.contains(expected) && !printed.contains("CHANGE"),
             "{arguments:?}: {printed}"
         );
+    }
+}
+
+#[test]
+fn refusal_of_a_desktop_cluster_names_its_loader() {
+    for (cluster, expected) in [
+        ("docker-desktop", "--context desktop-linux load"),
+        ("orbstack", "--context orbstack load"),
+        ("rancher-desktop", "nerdctl"),
+        ("colima", "nerdctl"),
+        ("colima-work", "--context colima-work load"),
+    ] {
+        let printed = run(&["up", "--dry-run"], &[("CLUSTER", cluster)]);
+        assert!(
+            printed.contains("TIM-L180") && printed.contains(expected),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn server_that_the_chart_would_refuse_is_refused_before_the_build() {
+    let chart = include_str!("../../../../charts/tim-operator/Chart.yaml");
+    let (_, rest) = chart.split_once("kubeVersion: \">=1.").unwrap();
+    let oldest: u32 = rest.split('.').next().unwrap().parse().unwrap();
+    for (version, expected) in [
+        (format!("v1.{}.5+k3s1", oldest - 1), "TIM-L183"),
+        (format!("v1.{oldest}.0-rc.1"), "would load"),
+        ("unknown".to_owned(), "would load"),
+    ] {
+        let printed = run(&["up", "--dry-run"], &[("KUBERNETES", &version)]);
+        assert!(printed.contains(expected), "{version}: {printed}");
     }
 }
 

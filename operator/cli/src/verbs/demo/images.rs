@@ -10,8 +10,8 @@ use tokio::process::Command;
 /// Returns the tag of both images, which changes with their content.
 pub(super) async fn provide(terminal: &Terminal, checkout: &Path, loader: &[String]) -> Outcome<String> {
     let archives = checkout.join(format!("target/images-{}", std::process::id()));
-    let mut build = Command::new(checkout.join("e2e/images/quick"));
-    build.arg(&archives);
+    let mut build = Command::new("bash");
+    build.arg(checkout.join("e2e/images/quick")).arg(&archives);
     terminal.message("building the images");
     // Other systems compile in a container.
     if cfg!(target_os = "linux") {

@@ -15,11 +15,13 @@ use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use tim_catalogue::command_line::{CONTEXT_NOT_LOCAL, OTHER_INSTALLATION};
+use tim_catalogue::command_line::{CONTEXT_NOT_LOCAL, KUBERNETES_TOO_OLD, OTHER_INSTALLATION};
 use tim_kube::Connection;
 use tokio::signal::unix::{SignalKind, signal};
 
 const CHART: &str = "charts/tim-operator";
+/// The minor version in the chart's `kubeVersion`. A test compares them.
+const KUBERNETES_MINOR_MIN: u32 = 33;
 const EXAMPLE: &str = "examples/chat.yaml";
 const CLIENT_PORT: u16 = 5080;
 /// The collector of `examples/observability`.
@@ -35,7 +37,11 @@ pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -
     let custom = arguments.load_with.as_deref().map(loader::custom);
     let Some(loader) = custom.or_else(|| loader::of(&site.cluster, &checkout)) else {
         let observed = format!("context {}", site.context);
-        return Err(Failure::new(&CONTEXT_NOT_LOCAL, observed).exit(Exit::Refused));
+        let failure = Failure::new(&CONTEXT_NOT_LOCAL, observed).exit(Exit::Refused);
+        return Err(match loader::advice(&site.cluster) {
+            Some(advice) => failure.remedy(advice),
+            None => failure,
+        });
     };
     let mut cluster = example(&checkout, arguments)?;
     check(&site, arguments).await?;
@@ -126,6 +132,7 @@ async fn check(site: &Site, arguments: &UpArguments) -> Outcome<()> {
         ));
     }
     output(&mut site.helm(&["version"])).await?;
+    check_version(site).await?;
     site.has_namespace().await?;
     if site.owner_of_crds().await? == Owner::Other {
         let observed = format!(
@@ -136,6 +143,24 @@ async fn check(site: &Site, arguments: &UpArguments) -> Outcome<()> {
         return Err(failure.remedy("use that installation, or another --context"));
     }
     Ok(())
+}
+
+/// Refuses a server that is too old for the chart. Leaves a version of an unknown form to Helm.
+async fn check_version(site: &Site) -> Outcome<()> {
+    let text = output(&mut site.kubectl(&["get", "--raw=/version", "--request-timeout=30s"])).await?;
+    let server: Value = serde_json::from_str(&text).unwrap_or_default();
+    let version = server["gitVersion"].as_str().unwrap_or_default();
+    let minor = version
+        .strip_prefix("v1.")
+        .and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
+    if minor.is_none_or(|minor| minor >= KUBERNETES_MINOR_MIN) {
+        return Ok(());
+    }
+    let observed = format!(
+        "context {} runs Kubernetes {version}; the chart needs 1.{KUBERNETES_MINOR_MIN} or newer",
+        site.context
+    );
+    Err(Failure::new(&KUBERNETES_TOO_OLD, observed).exit(Exit::Refused))
 }
 
 fn node_image(tag: &str) -> String {

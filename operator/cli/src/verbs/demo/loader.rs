@@ -36,6 +36,24 @@ pub(super) fn of(entry: &Value, checkout: &Path) -> Option<Vec<String>> {
     }
 }
 
+/// Returns how to use the cluster of a desktop app. The command depends on the app's container runtime, which a kubeconfig
+/// does not show.
+pub(super) fn advice(entry: &Value) -> Option<String> {
+    let name = entry["name"].as_str()?;
+    let (context, has_containerd) = match name {
+        "docker-desktop" => ("desktop-linux", false),
+        "orbstack" => (name, false),
+        "rancher-desktop" | "colima" => (name, true),
+        _ if name.starts_with("colima-") => (name, true),
+        _ => return None,
+    };
+    let mut advice = format!("add --load-with 'docker --context {context} load --input'");
+    if has_containerd {
+        advice += ", or for the containerd runtime --load-with 'nerdctl --namespace k8s.io load --input'";
+    }
+    Some(advice)
+}
+
 /// Returns the command for `--load-with`.
 pub(super) fn custom(command: &str) -> Vec<String> {
     let script = format!("{command} \"$1\"");
