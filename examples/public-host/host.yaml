@@ -6,7 +6,7 @@ metadata:
 spec:
   listeners:
   - {name: client, port: 443, tls: true, certificateSecretRef: {name: host-tls}}
-  - {name: admin, port: 5082} # Always on loopback.
+  - {name: admin, port: 5082} # --public leaves it on loopback.
   - {name: border, port: 5084}
   - {name: directory, port: 5085}
   federation:

@@ -1,14 +1,73 @@
-//! Which listeners `tim up --public` opens to other machines. The admin and peer ports always stay on loopback.
+//! Which listeners `tim up` opens to other machines. The peer port always stays on loopback.
 
-use crate::port;
 use std::net::{Ipv4Addr, SocketAddr};
 use tim_catalogue::{Report, configuration};
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::loopback_port;
 
+/// The options of `tim up` that choose listen addresses.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Exposure {
+    /// The value of `--public`.
+    pub is_public: bool,
+    /// The value of `--listen`, which overrides `--public`.
+    pub client: Option<Ipv4Addr>,
+    /// The value of `--admin-listen`.
+    pub admin: Option<Ipv4Addr>,
+}
+
+impl Exposure {
+    /// Returns the address that a listener binds.
+    pub(crate) fn address(self, cluster: &TimCluster, name: ListenerName, port: u16) -> SocketAddr {
+        let explicit = match name {
+            ListenerName::Client => self.client,
+            ListenerName::Admin => self.admin,
+            _ => None,
+        };
+        let default = if self.is_public && public_listeners(cluster).contains(&name) {
+            Ipv4Addr::UNSPECIFIED
+        } else {
+            Ipv4Addr::LOCALHOST
+        };
+        (explicit.unwrap_or(default), port).into()
+    }
+
+    /// Returns the listeners that accept other machines.
+    pub fn open_listeners(self, cluster: &TimCluster) -> Vec<ListenerName> {
+        let is_open = |name: &ListenerName| !self.address(cluster, *name, 0).ip().is_loopback();
+        ListenerName::ALL.into_iter().filter(is_open).collect()
+    }
+
+    /// Returns whether clients may come from other machines, directly or through a reverse proxy.
+    pub(crate) fn has_remote_clients(self) -> bool {
+        self.is_public || self.client.is_some_and(|address| !address.is_loopback())
+    }
+
+    /// Returns a suffix for the image name, so that adopted nodes are replaced if they listen on other addresses.
+    pub(crate) fn image_suffix(self) -> String {
+        let parts = [
+            self.is_public.then(|| "+public".to_owned()),
+            self.client.map(|address| format!("+client={address}")),
+            self.admin.map(|address| format!("+admin={address}")),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+}
+
+/// Parses the value of `--listen` or `--admin-listen`.
+///
+/// # Errors
+/// A listener on that address would not accept connections to 127.0.0.1.
+pub fn parse_address(text: &str) -> Result<Ipv4Addr, &'static str> {
+    match text.parse() {
+        Ok(address @ (Ipv4Addr::LOCALHOST | Ipv4Addr::UNSPECIFIED)) => Ok(address),
+        _ => Err("use 127.0.0.1 or 0.0.0.0, without a port; tim itself connects to 127.0.0.1"),
+    }
+}
+
 /// Returns the listeners that `--public` opens. Without TLS, the client port is left to a reverse proxy on this machine.
-pub fn public_listeners(cluster: &TimCluster) -> Vec<ListenerName> {
+fn public_listeners(cluster: &TimCluster) -> Vec<ListenerName> {
     let has_tls = cluster.spec.listener(ListenerName::Client).tls;
     let is_federated = cluster.spec.federation.is_some();
     let between_clusters = ListenerName::BETWEEN_CLUSTERS
@@ -16,14 +75,6 @@ pub fn public_listeners(cluster: &TimCluster) -> Vec<ListenerName> {
         .filter(|_| is_federated);
     let client = has_tls.then_some(ListenerName::Client);
     client.into_iter().chain(between_clusters).collect()
-}
-
-/// Returns the address that a listener binds.
-pub(crate) fn address(cluster: &TimCluster, name: ListenerName, port: u16, is_public: bool) -> SocketAddr {
-    match is_public && public_listeners(cluster).contains(&name) {
-        true => (Ipv4Addr::UNSPECIFIED, port).into(),
-        false => port::loopback(port),
-    }
 }
 
 /// Checks that other machines can use the cluster.
@@ -39,7 +90,7 @@ pub fn check(cluster: &TimCluster) -> Result<(), Report> {
             "--public would open no port: the client listener has no TLS, and spec.federation is not set";
         return invalid(
             observed.to_owned(),
-            "set tls: true on the client listener, or omit --public",
+            "set tls: true on the client listener, or replace --public with --listen 0.0.0.0 to accept unencrypted clients",
         );
     }
     let Some(federation) = &cluster.spec.federation else {
@@ -66,7 +117,7 @@ pub fn check(cluster: &TimCluster) -> Result<(), Report> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ListenerName::{Border, Client, Directory};
+    use ListenerName::{Admin, Border, Client, Directory};
     use serde_json::{Value, json};
 
     fn cluster(tls: bool, advertise: Option<Value>) -> TimCluster {
@@ -79,8 +130,11 @@ mod tests {
     #[test]
     fn only_encrypted_listeners_other_than_admin_are_opened() {
         let open = |cluster: &TimCluster, is_public| {
-            let is_open = |name: &ListenerName| !address(cluster, *name, 1, is_public).ip().is_loopback();
-            Vec::from_iter(ListenerName::ALL.into_iter().filter(is_open))
+            let exposure = Exposure {
+                is_public,
+                ..Exposure::default()
+            };
+            exposure.open_listeners(cluster)
         };
         let federated = Some(json!({}));
         assert_eq!(
@@ -93,6 +147,32 @@ mod tests {
         );
         assert_eq!(open(&cluster(true, None), true), [Client]);
         assert_eq!(open(&cluster(true, federated), false), []);
+    }
+
+    #[test]
+    fn explicit_address_decides_only_its_own_listener() {
+        let mut suffixes = std::collections::BTreeSet::from([String::new(), "+public".to_owned()]);
+        for (is_public, client, admin, expected) in [
+            (false, "0.0.0.0", "", &[Client][..]),
+            (false, "", "0.0.0.0", &[Admin]),
+            (false, "127.0.0.1", "127.0.0.1", &[]),
+            (true, "127.0.0.1", "", &[Border, Directory]),
+            (true, "0.0.0.0", "", &[Client, Border, Directory]),
+        ] {
+            let exposure = Exposure {
+                is_public,
+                client: parse_address(client).ok(),
+                admin: parse_address(admin).ok(),
+            };
+            for tls in [false, true] {
+                assert_eq!(exposure.open_listeners(&cluster(tls, Some(json!({})))), expected);
+            }
+            assert_eq!(exposure.has_remote_clients(), is_public || expected == [Client]);
+            assert!(suffixes.insert(exposure.image_suffix()));
+        }
+        for refused in ["192.0.2.1", "127.0.0.2", "0.0.0.0:5080", "::", "localhost"] {
+            assert!(parse_address(refused).is_err(), "{refused}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Writes a node's configuration and starts its process.
 
 use crate::directory::ClusterDirectory;
-use crate::exposure;
+use crate::exposure::Exposure;
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Ports, ProcessInstance};
 use crate::port;
@@ -43,7 +43,7 @@ pub struct Launcher {
     further_configuration: Vec<PathBuf>,
     certificates: BTreeMap<ListenerName, PathBuf>,
     placement: Placement,
-    is_public: bool,
+    exposure: Exposure,
 }
 
 impl Launcher {
@@ -62,7 +62,7 @@ impl Launcher {
             further_configuration: Vec::new(),
             certificates: BTreeMap::new(),
             placement: Placement::default(),
-            is_public: false,
+            exposure: Exposure::default(),
         }
     }
 
@@ -81,9 +81,9 @@ impl Launcher {
         self.placement = placement;
     }
 
-    /// Sets whether new processes open their [public listeners](exposure::public_listeners) to other machines.
-    pub fn use_public(&mut self, is_public: bool) {
-        self.is_public = is_public;
+    /// Sets the listen addresses of new processes.
+    pub fn use_exposure(&mut self, exposure: Exposure) {
+        self.exposure = exposure;
     }
 
     /// Returns the path of the node binary.
@@ -127,10 +127,10 @@ impl Launcher {
         seeds: Vec<String>,
     ) -> Result<String, LaunchError> {
         let folder = self.directory.node(node);
-        let address = |name, port| exposure::address(cluster, name, port, self.is_public);
+        let address = |name, port| self.exposure.address(cluster, name, port);
         let surroundings = DriverSettings {
             client: address(ListenerName::Client, ports.client),
-            admin: port::loopback(ports.admin),
+            admin: address(ListenerName::Admin, ports.admin),
             border: address(ListenerName::Border, ports.border.unwrap_or(0)),
             directory: address(ListenerName::Directory, ports.directory.unwrap_or(0)),
             peer: port::loopback(ports.peer),
@@ -153,7 +153,7 @@ impl Launcher {
                 advertise_host: "127.0.0.1".into(),
             }),
         };
-        let mut cluster = for_this_machine(cluster, self.is_public);
+        let mut cluster = for_this_machine(cluster, self.exposure.has_remote_clients());
         cluster.spec.data_center.clone_from(&self.placement.data_center);
         render(&cluster, &surroundings).map_err(LaunchError::Refused)
     }

@@ -24,6 +24,7 @@ use crate::databases::DatabaseLocation;
 use crate::directory::{ClusterDirectory, LocalDirectory};
 use crate::documents::{Source, SourceError};
 use crate::event::Event;
+use crate::exposure::Exposure;
 use crate::file::FileError;
 use crate::launch::{Launcher, program_identity};
 use crate::lock::SupervisorLock;
@@ -64,8 +65,7 @@ pub struct Settings {
     pub program: PathBuf,
     /// The value of `--port`, which applies to the first node.
     pub client_port: Option<u16>,
-    /// The value of `--public`.
-    pub is_public: bool,
+    pub exposure: Exposure,
     /// The manifests to watch.
     pub source: Option<Source>,
 }
@@ -159,18 +159,16 @@ impl Supervisor {
             settings.program.clone(),
             settings.client_port,
         );
-        launcher.use_public(settings.is_public);
+        launcher.use_exposure(settings.exposure);
         let runner = Runner::adopt(&settings.cluster, directory.clone(), launcher)?;
         runner
             .check_declared_ports(&cluster)
             .map_err(SupervisorError::Refused)?;
         let now = Instant::now();
-        let watch = |source| SourceWatcher::new(source, settings.is_public);
-        // As part of the image, it replaces adopted nodes that listen on other addresses.
-        let exposure = if settings.is_public { "+public" } else { "" };
+        let watch = |source| SourceWatcher::new(source, settings.exposure.is_public);
         Ok(Self {
             source: settings.source.clone().map(watch),
-            image: program_identity(&settings.program) + exposure,
+            image: program_identity(&settings.program) + &settings.exposure.image_suffix(),
             settings,
             directory,
             store,

@@ -15,6 +15,7 @@ use super::reports::ReportsArguments;
 use super::rewind::{AcknowledgeArguments, SwitchoverArguments};
 use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 /// Help text for the columns of `tim status`.
@@ -325,7 +326,7 @@ Examples
 }
 
 /// The arguments of `tim up` that do not apply to Kubernetes.
-const ONLY_LOCAL: [&str; 4] = ["files", "cluster", "fresh", "public"];
+const ONLY_LOCAL: [&str; 6] = ["files", "cluster", "fresh", "public", "listen", "admin_listen"];
 
 /// `tim up`.
 #[derive(Debug, Clone, Args)]
@@ -348,6 +349,12 @@ pub struct UpArguments {
     /// Accept other machines on the federation ports and, if it has TLS, the client port (IPv4)
     #[arg(long)]
     pub public: bool,
+    /// Address of the client ports: 127.0.0.1, or 0.0.0.0 to accept other machines even without TLS
+    #[arg(long, value_name = "ADDRESS", value_parser = tim_local::exposure::parse_address)]
+    pub listen: Option<Ipv4Addr>,
+    /// Address of the admin ports: 127.0.0.1, or 0.0.0.0 to accept other machines even without TLS
+    #[arg(long, value_name = "ADDRESS", value_parser = tim_local::exposure::parse_address)]
+    pub admin_listen: Option<Ipv4Addr>,
     /// Number of nodes; overrides the manifest
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
     pub replicas: Option<i32>,

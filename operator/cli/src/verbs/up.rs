@@ -21,10 +21,11 @@ use kube::ResourceExt as _;
 use std::path::PathBuf;
 use std::time::Instant;
 use tim_catalogue::command_line;
+use tim_crds::cluster::ListenerName;
 use tim_local::directory::{LocalDirectory, RESERVED_NAMES};
 use tim_local::documents::{Loaded, ReplicasOverride, Source, SourceError};
 use tim_local::event::EVENTS_MAX;
-use tim_local::exposure;
+use tim_local::exposure::{self, Exposure};
 use tim_local::file::{FileError, Readers, create_folder, write_if_changed};
 use tim_local::lock::{Holder, LockError, SupervisorLock};
 use tim_local::objects::ObjectStore;
@@ -211,6 +212,14 @@ pub(super) fn source_failure(error: SourceError) -> Failure {
 }
 
 impl Start<'_> {
+    fn exposure(&self) -> Exposure {
+        Exposure {
+            is_public: self.arguments.public,
+            client: self.arguments.listen,
+            admin: self.arguments.admin_listen,
+        }
+    }
+
     fn lock_path(&self) -> PathBuf {
         self.directory.cluster(&self.cluster).lock()
     }
@@ -292,7 +301,7 @@ impl Start<'_> {
             cluster: self.cluster.clone(),
             program: self.program.clone(),
             client_port: self.port,
-            is_public: self.arguments.public,
+            exposure: self.exposure(),
             source: Some(self.source.clone()),
         };
         let (events, mut told) = mpsc::channel(EVENTS_MAX);
@@ -352,9 +361,16 @@ impl Start<'_> {
         block::lines(&seen, &self.block_context())
             .iter()
             .for_each(|line| self.terminal.result(line));
-        if self.arguments.public {
-            let open = exposure::public_listeners(&seen.cluster);
-            let names: Vec<&str> = open.iter().map(|name| name.as_str()).collect();
+        let open = self.exposure().open_listeners(&seen.cluster);
+        if !open.is_empty() {
+            let describe = |name: ListenerName| {
+                if ListenerName::BETWEEN_CLUSTERS.contains(&name) || seen.cluster.spec.listener(name).tls {
+                    name.as_str().to_owned()
+                } else {
+                    format!("{} (unencrypted)", name.as_str())
+                }
+            };
+            let names: Vec<String> = open.into_iter().map(describe).collect();
             self.terminal
                 .result(format!("Listeners open to other machines: {}.", names.join(", ")));
         }

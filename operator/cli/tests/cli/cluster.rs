@@ -152,6 +152,40 @@ fn figures_are_told(place: &Place, progress: &str) {
     assert!(log.contains("TIM-N121") && !warned, "{log}");
 }
 
+/// On Linux, 127.0.0.2 reaches a listener on 0.0.0.0, but not one on 127.0.0.1.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "starts processes"]
+fn listen_options_open_only_their_own_port_and_only_for_one_run() {
+    let place = place();
+    for (option, name, expected) in [
+        ("--listen=0.0.0.0", "client", [true, false]),
+        ("--admin-listen=0.0.0.0", "admin", [false, true]),
+    ] {
+        let up = place.run(&[
+            "up",
+            "chat.yaml",
+            "--detach",
+            "--replicas=1",
+            "--timeout=10m",
+            option,
+        ]);
+        let block = String::from_utf8_lossy(&up.stdout);
+        assert!(
+            block.contains(&format!("other machines: {name} (unencrypted).")),
+            "{up:?}"
+        );
+        let row = block.lines().find(|line| line.starts_with("  chat-0")).unwrap();
+        let is_open = |url: &str| {
+            let address = url.split('/').nth(2).unwrap().replace("127.0.0.1", "127.0.0.2");
+            std::net::TcpStream::connect(address).is_ok()
+        };
+        let open: Vec<bool> = row.split_whitespace().skip(2).map(is_open).collect();
+        assert_eq!(open, expected, "{option}");
+        assert!(place.run(&["down"]).status.success());
+    }
+}
+
 fn another_up_is_refused(place: &Place, taken: u16) {
     let second = place.run(&["up", "chat.yaml"]);
     assert_eq!(second.status.code(), Some(5));

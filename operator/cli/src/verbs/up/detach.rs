@@ -121,6 +121,18 @@ fn arguments(start: &Start<'_>, global: &Global, fresh: bool) -> Vec<String> {
     if start.arguments.public {
         arguments.push("--public".to_owned());
     }
+    arguments.extend(
+        start
+            .arguments
+            .listen
+            .map(|address| format!("--listen={address}")),
+    );
+    arguments.extend(
+        start
+            .arguments
+            .admin_listen
+            .map(|address| format!("--admin-listen={address}")),
+    );
     if let Some(port) = start.port {
         arguments.extend(["--port".to_owned(), port.to_string()]);
     }
