@@ -30,4 +30,7 @@ fn containerfiles_share_one_build_that_needs_no_emulation() {
     });
     assert_eq!(node, operator);
     assert!(node.contains("FROM --platform=$BUILDPLATFORM "));
+    let standalone = std::fs::read_to_string(repository_root().join("operator/cli/Containerfile")).unwrap();
+    let (base_images, _) = node.split_once("\n\n").unwrap();
+    assert!(standalone.contains(base_images), "{base_images}");
 }
