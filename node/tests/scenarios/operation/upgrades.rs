@@ -43,6 +43,12 @@ impl Release {
 
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
+    level: 4,
+    knows_schema: true,
+};
+
+const RELEASE_0_4: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE_0_4",
     level: 3,
     knows_schema: false,
 };
@@ -252,6 +258,12 @@ async fn level_stays(cluster: &TestCluster, traffic: &mut Traffic, nodes: &[usiz
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
     Box::pin(rolling_upgrade_under_load(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_4_under_load() {
+    Box::pin(rolling_upgrade_under_load(RELEASE_0_4)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

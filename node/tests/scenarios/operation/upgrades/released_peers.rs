@@ -1,7 +1,7 @@
 //! A release as a federated peer and as a second data centre, before and after its upgrade.
 
 use super::{
-    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, Release, replace, spawn, until_level,
+    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, Release, replace, spawn, until_level,
     until_logged, until_status,
 };
 use crate::support::administered::make_token;
@@ -247,6 +247,12 @@ async fn full_released_cluster_federates_before_and_after_its_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_4_cluster_federates_before_and_after_its_upgrade() {
+    Box::pin(federate_and_upgrade(RELEASE_0_4)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_3_cluster_federates_before_and_after_its_upgrade() {
     Box::pin(federate_and_upgrade(RELEASE_0_3)).await;
 }
@@ -469,6 +475,12 @@ async fn open_both(sites: &Deployment) -> (Local, Local) {
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
     Box::pin(replicate_and_upgrade(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_4_data_center_replicates_before_and_after_its_upgrade() {
+    Box::pin(replicate_and_upgrade(RELEASE_0_4)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
