@@ -14,7 +14,8 @@ pub fn level(release: &Path) -> u8 {
     match release.file_name().and_then(OsStr::to_str) {
         Some("bf082fe") => 1,
         Some("6bf44c7f") => 2,
-        _ => 3,
+        Some("554e6cad" | "09be2b86") => 3,
+        _ => 4,
     }
 }
 

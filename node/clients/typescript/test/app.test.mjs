@@ -3,12 +3,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { encryptedStorage, memoryStorage, peek } from "../dist/app/index.js";
+import { encryptedStorage, memoryStorage, peek, sqliteStorage } from "../dist/app/index.js";
 import { full, gatedStorage, isOp, keys, on, open, own, requests, texts, tick, until, used, wire } from "./fake_app.mjs";
 import { fakeServer } from "./fake_server.mjs";
+import { sqliteDatabase } from "./sqlite_database.mjs";
 
 test("it opens without a network, with its list, messages, draft and outbox", async (context) => {
   const { messenger, timeline, socket, frame } = await open(context, await used(context));
@@ -380,16 +383,35 @@ async function checkReleased(context, storage, facts) {
   assert.equal((await frame(98, ({ op }) => op === "registerPush")).address, "device-token");
 }
 
+/** Checks the records that 0.5.0 has added, without a connection. */
+async function checkReleasedSqlite(context, file, { uwe, xena, workshop: room }) {
+  const { messenger } = await open(context, sqliteStorage(sqliteDatabase(file)), { durableEvents: true });
+  const { message } = await messenger.nextEvent();
+  const timeline = messenger.timeline({ room });
+  const { draft, draftReplyTo } = await until(timeline, ({ items }) => items.length > 0);
+  assert.deepEqual([message.text, draft, draftReplyTo], ["cached", "draft", message.mid]);
+  assert.deepEqual([...(await timeline.download(message.mid))], [6, 7]);
+  const stored = async (view) => (await until(view, ({ value }) => value)).value;
+  assert.equal((await stored(messenger.profile(uwe))).nickName, "Uwe");
+  assert.equal((await stored(messenger.room(room))).topic, "Workshop");
+  assert.deepEqual(new Set(await stored(messenger.members(room))), new Set([uwe, xena]));
+  await messenger.close();
+}
+
 test("a release's storage opens offline, and sends its outbox", { timeout: 120_000 }, async (context) => {
   const archives = readdirSync(FIXTURES).map((name) => new URL(`${name}/apps.tar.gz`, FIXTURES)).filter(existsSync);
   assert.notEqual(archives.length, 0);
   for (const archive of archives) {
-    const read = (name) => execFileSync("tar", ["-xzOf", fileURLToPath(archive), name], { encoding: "utf8" });
+    const directory = mkdtempSync(join(tmpdir(), "tim-released-"));
+    context.after(() => rmSync(directory, { recursive: true }));
+    execFileSync("tar", ["-xzf", fileURLToPath(archive), "-C", directory]);
+    const read = (name) => readFileSync(join(directory, name), "utf8");
     const facts = Object.fromEntries(read("facts.txt").split("\n").map((line) => line.split(" ")));
     const [entries, plain, encrypted] = [JSON.parse(read("tina.json")), memoryStorage(), memoryStorage()];
     await Promise.all([plain.write(entries.plain), encrypted.write(entries.encrypted)]);
     await checkReleased(context, plain, facts);
     await checkReleased(context, await encryptedStorage(encrypted, new Uint8Array(32).fill(7)), facts);
+    if (facts.xena) await checkReleasedSqlite(context, join(directory, "xena.db"), facts);
   }
 });
 

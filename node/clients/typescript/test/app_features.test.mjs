@@ -1,13 +1,13 @@
 // The app layer's windows, references, caches and search, against a scripted server.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { memoryStorage, SYSTEM, sqliteStorage, webStorage } from "../dist/app/index.js";
 import { BOB, isOp, keys, on, open, requests, texts, tick, until, used, wire } from "./fake_app.mjs";
+import { sqliteDatabase } from "./sqlite_database.mjs";
 
 const mids = (items) => items.map(({ mid }) => mid);
 const range = (low, high) => Array.from({ length: high - low + 1 }, (_, index) => low + index);
@@ -234,17 +234,10 @@ test("presence is exchanged in the foreground only", async (context) => {
   assert.equal(woken.sent(19).length, 1);
 });
 
-/** Node.js 20 has no SQLite. */
-const QUERY = `import json, sqlite3, sys
-database = sqlite3.connect(sys.argv[1], isolation_level=None)
-database.row_factory = sqlite3.Row
-print(json.dumps([dict(row) for row in database.execute(*json.loads(sys.argv[2]))]))`;
-
 test("the SQLite storage reads by prefix, and writes all changes or none", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "tim-sqlite-"));
   context.after(() => rmSync(directory, { recursive: true }));
-  const getAllAsync = async (...query) => JSON.parse(execFileSync("python3", ["-c", QUERY, join(directory, "db"), JSON.stringify(query)], { stdio: "pipe" }));
-  const [storage, text] = [sqliteStorage({ getAllAsync }), JSON.stringify(["'\0 👋"])];
+  const [storage, text] = [sqliteStorage(sqliteDatabase(join(directory, "db"))), JSON.stringify(["'\0 👋"])];
   await storage.write([["a%/1", "old"], ["a%/2", "gone"], ["a%/~", "007"], ["ab/1", "other"]]);
   await storage.write([["a%/1", text], ["a%/2", undefined]]);
   await assert.rejects(storage.write([["a%/1", undefined], [null, "refused"]]), /NOT NULL/);

@@ -1,9 +1,11 @@
 //! Reads back every row that a released node has written. `e2e/fixtures/generator` has the scenarios.
 
 mod level_3;
+mod level_4;
 mod messenger;
 mod replicated;
 mod replicated_level_3;
+mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
@@ -15,7 +17,7 @@ use tim_store::attachment::Attachment;
 use tim_store::keys::StorageKey;
 use tim_store::{
     BlockQuery, Database, EntriesAfter, EventBody, FenceState, MemberStateId, PositionQuery, Recipient,
-    StandingQuery,
+    StandingQuery, Store,
 };
 use tim_test_support::fixture;
 
@@ -65,13 +67,16 @@ const TEXTS: [(&str, u64, &str); 7] = [
     ("room", 9, "hello room"),
 ];
 
-/// Tables without user data. `prepare`, `check_cluster` and the node test in `tim-cli` cover those that a cluster still reads.
+/// Tables without user data. `prepare`, `check_cluster`, `tenants` and the node test in `tim-cli` cover those that a cluster still reads.
 const CONTROL_TABLES: &str = "'tim_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change', 'tim_storage_key', 'tim_timeline', 'tim_rewind', 'tim_journal'";
 
 /// The two databases of a fixture, and a count of the rows that have been read from them.
 struct Released {
     sides: [Fresh; 2],
+    stores: Vec<Store>,
     databases: Vec<Database>,
+    /// The epoch of the upper half of the slots, which is in d1.
+    upper_epoch: Epoch,
     facts: HashMap<String, String>,
     read: BTreeMap<&'static str, usize>,
     /// The tables of the release, before any migration. Listed only on SQLite.
@@ -81,7 +86,7 @@ struct Released {
 
 async fn released_data_is_read_whole(engine: Engine) {
     for release in fixture::releases_from(1).unwrap() {
-        let mut released = Released::open(&release, engine).await;
+        let mut released = Released::open(&release, "", engine).await;
         released.check_cluster().await;
         released.read_accounts().await;
         released.read_tokens().await;
@@ -93,7 +98,11 @@ async fn released_data_is_read_whole(engine: Engine) {
         if released.level >= 3 {
             released.read_level_3().await;
         }
-        released.check_nothing_is_unread().await;
+        if released.level >= 4 {
+            released.read_level_4().await;
+        }
+        released.check_counts().await;
+        released.check_no_table_is_unread();
         for database in &released.databases {
             migrate_online(database).await;
         }
@@ -129,7 +138,8 @@ fn copy_sqlite(directory: &Path, cluster: &str, name: &str, to: &Fresh) {
 }
 
 impl Released {
-    async fn open(release: &Path, engine: Engine) -> Self {
+    /// Opens the archive whose name is `prefix` and the engine's name.
+    async fn open(release: &Path, prefix: &str, engine: Engine) -> Self {
         let sides = [Fresh::new(engine).await, Fresh::new(engine).await];
         let directory = tempfile::tempdir().unwrap();
         let name = match engine {
@@ -137,9 +147,9 @@ impl Released {
             Engine::Postgres => "postgresql",
             Engine::MariaDb => "mariadb",
         };
-        let facts = fixture::extract(release, name, directory.path()).unwrap();
+        let facts = fixture::extract(release, &format!("{prefix}{name}"), directory.path()).unwrap();
         let ring = key_ring(&facts["storage_key"]);
-        let (mut databases, mut tables) = (Vec::new(), Vec::new());
+        let (mut stores, mut databases, mut tables) = (Vec::new(), Vec::new(), Vec::new());
         for (side, name) in sides.iter().zip(["d0", "d1"]) {
             if engine == Engine::Sqlite {
                 copy_sqlite(directory.path(), "chat", name, side);
@@ -159,10 +169,13 @@ impl Released {
             let rewind = database.settle_timeline(true).await.unwrap();
             assert!(rewind.is_none() || engine == Engine::Postgres, "{rewind:?}");
             assert_eq!(database.key_state().unwrap().completed as usize, ring.len());
+            stores.push(store);
             databases.push(database);
         }
         Self {
             sides,
+            stores,
+            upper_epoch: databases[1].fences().await.unwrap()[0].epoch,
             databases,
             facts,
             read: BTreeMap::new(),
@@ -179,11 +192,17 @@ impl Released {
         account(&self.facts[name])
     }
 
+    /// Returns each half of the slots with its first slot.
+    fn ranges(&self) -> [(&Database, Epoch, Slot); 2] {
+        [
+            (&self.databases[0], Epoch(1), Slot(0)),
+            (&self.databases[1], self.upper_epoch, HALF),
+        ]
+    }
+
     fn place(&self, id: &[u8]) -> (Database, Epoch) {
-        match placement::slot(id) < HALF {
-            true => (self.databases[0].clone(), Epoch(1)),
-            false => (self.databases[1].clone(), Epoch(2)),
-        }
+        let (database, epoch, _) = self.ranges()[usize::from(placement::slot(id) >= HALF)];
+        (database.clone(), epoch)
     }
 
     fn conversation(&self, name: &str) -> ConversationId {
@@ -481,7 +500,8 @@ impl Released {
         self.count("tim_outbox", events.len() + push_notices.len());
     }
 
-    async fn check_nothing_is_unread(&self) {
+    /// Checks that each counted table has been read whole.
+    async fn check_counts(&self) {
         for (table, read) in &self.read {
             // An account that is offline again leaves a spent marker in the outbox, which no version reads.
             let filter = if *table == "tim_outbox" {
@@ -502,9 +522,14 @@ impl Released {
                 "{table}: {read} of {rows} rows were read"
             );
         }
+    }
+
+    fn check_no_table_is_unread(&self) {
         for table in self.tables.iter().map(String::as_str) {
             assert!(
-                self.read.contains_key(table) || replicated::has_table(table),
+                self.read.contains_key(table)
+                    || replicated::has_table(table)
+                    || tenants::TABLES.contains(&table),
                 "no test reads {table}"
             );
         }

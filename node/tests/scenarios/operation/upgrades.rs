@@ -5,6 +5,7 @@
 mod released_apps;
 mod released_peers;
 mod released_repair;
+mod released_tenants;
 mod traffic;
 
 use crate::support::database::{Kind, Server};

@@ -7,6 +7,7 @@ mod extracted;
 mod level_3;
 mod messenger;
 mod several_clusters;
+mod tenants;
 
 use crate::common::{PATIENCE, Place, await_that, ensure_node_program};
 use extracted::Extracted;

@@ -60,7 +60,10 @@ async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh,
     ring.push(StorageKey::new([2; 32]));
     let new = store.extend_keys(&ring).unwrap().generation();
     while database.rotate(new).await.unwrap() != RotationStep::Done {}
-    assert_eq!(tables_with_key(&fresh, old).await, BTreeSet::new(), "{cluster}");
+    let mut left = tables_with_key(&fresh, old).await;
+    // The journal is trimmed instead of re-encrypted. `tenants` decrypts a released one.
+    left.remove("tim_journal");
+    assert_eq!(left, BTreeSet::new(), "{cluster}");
     (fresh, store, database)
 }
 

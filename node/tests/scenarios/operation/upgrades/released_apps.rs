@@ -9,7 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
-use tim_app::{Config, ConversationId, Item, ItemState, Messenger, Protection, Timeline};
+use tim_app::complete::Event;
+use tim_app::{Config, ConversationId, Item, ItemState, Messenger, Options, Protection, Timeline};
 use tim_client::Credentials;
 use tim_test_support::fixture;
 use tim_wire::{Encoding, TimAuth};
@@ -19,20 +20,26 @@ const CONFIG: &str = "[accounts]\nids = \"keyed\"\nregistration = \"invitation\"
 /// One day after the scenario, when its invitation code is still valid.
 const UNIX_SECONDS: i64 = 1_767_398_400;
 
-type Facts = HashMap<String, String>;
+pub(super) type Facts = HashMap<String, String>;
 
-/// Returns a cluster with the archive's data, without starting it.
 fn prepare(release: &Path) -> (TestCluster, Facts) {
-    let cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
+    prepare_archive(release, "apps", &["d0"])
+}
+
+/// Returns a cluster with an archive's data, without starting it.
+pub(super) fn prepare_archive(release: &Path, archive: &str, databases: &[&str]) -> (TestCluster, Facts) {
+    let cluster = TestCluster::prepare(1, databases).with_attachments("");
     let root = cluster.directory.path();
-    let facts = fixture::extract(release, "apps", root).unwrap();
+    let facts = fixture::extract(release, archive, root).unwrap();
     for name in ["data", "attachments", "keys/storage.key"] {
         let stored = root.join(".tim/chat").join(name);
         std::fs::rename(&stored, root.join(stored.file_name().unwrap())).unwrap();
     }
     // The harness has its own cluster ID and node volume.
     let rebind = format!("UPDATE tim_binding SET cluster = '{CLUSTER}'; DELETE FROM tim_bootstrap");
-    sqlite::query(&root.join("data/d0.db"), &rebind);
+    for name in databases {
+        sqlite::query(&root.join(format!("data/{name}.db")), &rebind);
+    }
     let step = UNIX_SECONDS - UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
     cluster.nodes[0].clock_step.store(step, Ordering::Relaxed);
     (cluster, facts)
@@ -148,15 +155,18 @@ async fn check_bots(it: &Administered, facts: &Facts) {
     assert_eq!(it.api("DELETE", &path, Value::Null).await.0, 204);
 }
 
+fn config(cluster: &TestCluster, name: &str) -> Config {
+    let store = cluster.directory.path().join(format!("{name}.db"));
+    Config::new(&cluster.client_url(0), store.to_str().unwrap(), vec![7; 32])
+}
+
 /// Opens a store, with the timelines of the plain room and of the encrypted conversation with `peer`.
 async fn open(
     cluster: &TestCluster,
     facts: &Facts,
     [name, peer]: [&str; 2],
 ) -> (Arc<Messenger>, [Arc<Timeline>; 2]) {
-    let store = cluster.directory.path().join(format!("{name}.db"));
-    let config = Config::new(&cluster.client_url(0), store.to_str().unwrap(), vec![7; 32]);
-    let messenger = Messenger::open(config).await.unwrap();
+    let messenger = Messenger::open(config(cluster, name)).await.unwrap();
     messenger.suspend().await;
     let (room, account) = (facts["garden"].clone(), facts[peer].clone());
     let room = messenger.timeline(ConversationId::Room { room }).await.unwrap();
@@ -223,5 +233,68 @@ async fn released_local_store_opens_offline_and_sends_its_outbox_once() {
         );
         rita.close().await;
         sam.close().await;
+    }
+}
+
+async fn download(cluster: &TestCluster, timeline: &Timeline, mid: Option<i64>) -> String {
+    let file = cluster
+        .directory
+        .path()
+        .join(format!("download-{}", mid.unwrap()));
+    timeline
+        .download(mid.unwrap(), file.display().to_string())
+        .await
+        .unwrap();
+    std::fs::read_to_string(file).unwrap()
+}
+
+#[tim_macros::scenario]
+async fn released_local_store_keeps_its_events_caches_and_queued_file() {
+    // Version 2 of the store came with feature level 4.
+    for release in fixture::releases_from(4).unwrap() {
+        let (mut cluster, facts) = prepare(&release);
+        let mut options = Options::default();
+        options.durable_events = true;
+        let vera = Messenger::open_with(config(&cluster, "vera"), options)
+            .await
+            .unwrap();
+        vera.suspend().await;
+        let Event::Message { conversation, item } = vera.next_stored_event().await.unwrap().event else {
+            panic!("the first unacknowledged event is not a message");
+        };
+        let hers = vera.timeline(conversation.clone()).await.unwrap();
+        assert_eq!(
+            outline(&hers.snapshot().await.unwrap().items),
+            "handled cached [queued]"
+        );
+        assert_eq!(download(&cluster, &hers, item.mid).await, "cached");
+        assert_eq!(hers.draft_reply_to().await.unwrap(), item.mid);
+        let found = vera.search("cached".to_owned(), None, 9, 0).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|found| found.item.mid)),
+            [item.mid]
+        );
+        let (room, walt_id) = (&facts["studio"], &facts["walt"]);
+        assert_eq!(vera.room(room.clone()).await.unwrap().unwrap().topic, "Studio");
+        assert!(vera.members(room.clone()).await.unwrap().contains(walt_id));
+        assert_eq!(
+            vera.profiles(vec![walt_id.clone()]).await.unwrap()[0].name,
+            "Walt"
+        );
+
+        CONFIG.clone_into(&mut cluster.extra);
+        cluster.run_all().await;
+        vera.resume().await;
+        let walt = Messenger::open(config(&cluster, "walt")).await.unwrap();
+        let his = walt.timeline(conversation).await.unwrap();
+        eventually("the queued file arrives", async || {
+            outline(&his.snapshot().await.unwrap().items) == "handled cached queued"
+        })
+        .await;
+        let sent = his.snapshot_complete().await.unwrap().items.pop().unwrap();
+        assert_eq!(download(&cluster, &his, sent.mid).await, "queued");
+        assert_eq!((sent.udtype, sent.data), (Some(7), Some(vec![1, 2])));
+        vera.close().await;
+        walt.close().await;
     }
 }

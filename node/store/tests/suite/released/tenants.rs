@@ -1,0 +1,283 @@
+//! The archives `tenants-ENGINE`: the rows that the main scenario lacks. The node's `released_tenants` serves the one on SQLite.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tim_core::id::{AccountId, Mid};
+use tim_core::invitation_code::{CodeHash, Codes};
+use tim_core::journal::{Reader, Row, Update};
+use tim_core::placement;
+use tim_core::rewind::State;
+use tim_core::tenant::Tenant;
+use tim_core::time::Moment;
+use tim_store::directory::{Filter, Kind};
+use tim_store::report::{Filed, Query};
+use tim_store::{EventBody, InboxQuery, Recipient, StoreError};
+use tim_test_support::fixture;
+
+use super::Released;
+use crate::repartition::HALF;
+use crate::support::{Engine, account, database_name, on_every_engine};
+
+on_every_engine!(released_tenants_and_rewinds_are_read_whole);
+
+/// The tables that the main scenario leaves empty.
+pub(super) const TABLES: [&str; 1] = ["tim_report"];
+
+/// The day on which the generator's clock starts, in Unix milliseconds.
+const FIXTURE_DAY: std::ops::Range<i64> = 1_767_312_000_000..1_767_398_400_000;
+
+async fn released_tenants_and_rewinds_are_read_whole(engine: Engine) {
+    for release in fixture::releases_with("tenants-sqlite").unwrap() {
+        let mut released = Released::open(&release, "tenants-", engine).await;
+        released.read_reports().await;
+        released.read_report_events().await;
+        released.read_bot_webhooks().await;
+        released.read_invitation_codes().await;
+        released.read_rewinds().await;
+        released.read_witnesses().await;
+        released.read_settings().await;
+        released.check_tenant_lists().await;
+        released.check_erasures().await;
+        released.check_journal().await;
+        released.check_counts().await;
+    }
+}
+
+impl Released {
+    async fn reports(&self, is_resolved: bool, domain: Option<&str>) -> Vec<Filed> {
+        let query = Query {
+            is_resolved,
+            domain: domain.map(str::to_owned),
+            limit: 100,
+            ..Query::default()
+        };
+        let mut found = Vec::new();
+        for (database, epoch, from) in self.ranges() {
+            found.extend(database.reports_in_range(epoch, from, &query).await.unwrap().0);
+        }
+        found.into_iter().map(|(_, filed)| filed.unwrap()).collect()
+    }
+
+    async fn read_reports(&mut self) {
+        let open = self.reports(false, None).await;
+        self.count("tim_report", open.len());
+        let (report, evidence) = (&open[0].report, open[0].report.message.as_ref().unwrap());
+        assert_eq!(
+            (&report.reporter, &report.account),
+            (&self.id("ann"), &Some(self.id("ben")))
+        );
+        assert_eq!((&*report.reason, &*report.comment), ("spam", "third time today"));
+        assert_eq!(
+            (evidence.mid, evidence.text.as_deref()),
+            (Mid(3), Some("buy now"))
+        );
+        for (domain, kind, is_actioned) in [("shop", "account", true), ("club", "room", false)] {
+            let resolved = self.reports(true, Some(domain)).await;
+            self.count("tim_report", resolved.len());
+            let resolution = resolved[0].resolution.as_ref().unwrap();
+            assert_eq!(
+                (
+                    resolved[0].report.kind(),
+                    resolution.is_actioned,
+                    &*resolution.note
+                ),
+                (kind, is_actioned, "checked")
+            );
+        }
+    }
+
+    async fn read_report_events(&mut self) {
+        for (recipient, expected) in [
+            (Recipient::Webhook, "harassment other spam"),
+            (Recipient::Tenant(100), "harassment spam"),
+        ] {
+            let mut reasons = Vec::new();
+            for database in &self.databases {
+                for event in database.waiting_events(recipient, 100).await.unwrap() {
+                    if let EventBody::Reported { reason, .. } = event.happened.unwrap() {
+                        reasons.push(reason);
+                    }
+                }
+            }
+            reasons.sort_unstable();
+            assert_eq!(reasons.join(" "), expected);
+            self.count("tim_outbox", reasons.len());
+        }
+    }
+
+    /// Returns a value that the node keeps in `tim_token`.
+    async fn read_value(&mut self, key: &[u8]) -> Vec<u8> {
+        let (database, epoch) = self.place(key);
+        self.count("tim_token", 1);
+        database.find_token(epoch, key, 0).await.unwrap().unwrap()
+    }
+
+    async fn read_bot_webhooks(&mut self) {
+        let stored = self.read_value(b"bot webhooks").await;
+        let webhooks: BTreeMap<AccountId, [String; 2]> = postcard::from_bytes(&stored).unwrap();
+        let expected = ["shop_bot", "club_bot"].map(|bot| {
+            let fields = ["url", "secret"].map(|field| self.facts[&format!("{bot}_{field}")].clone());
+            (self.id(bot), fields)
+        });
+        assert_eq!(webhooks, BTreeMap::from(expected));
+    }
+
+    async fn read_invitation_codes(&mut self) {
+        for (key, name, is_valid) in [
+            ("invitation codes", "cluster_code", true),
+            ("invitation codes of shop", "shop_code", true),
+            ("invitation codes of erased", "erased_code", false),
+        ] {
+            let codes = Codes::decode(&self.read_value(key.as_bytes()).await).unwrap();
+            let verdict = codes.check(&CodeHash::of(&self.facts[name]), FIXTURE_DAY.end);
+            assert_eq!(verdict.is_ok(), is_valid, "{name}");
+        }
+    }
+
+    async fn read_rewinds(&mut self) {
+        let (d1, last) = (
+            database_name("d1"),
+            self.facts["rewind_epoch"].parse::<u64>().unwrap(),
+        );
+        for database in &self.databases {
+            let ledger = database.timeline().unwrap().ledger;
+            // On PostgreSQL, loading the dump has added one.
+            let records = ledger.of(&d1).filter(|record| record.rewind.epoch <= last);
+            assert_eq!(
+                Vec::from_iter(records.map(|record| (
+                    record.state,
+                    record.is_acknowledged,
+                    record.has_writes
+                ))),
+                [
+                    (State::Undone, true, false),
+                    (State::Undone, true, false),
+                    (State::Confirmed, true, false),
+                    (State::Unconfirmed, false, true)
+                ]
+            );
+        }
+        let lost = BTreeSet::from_iter(self.databases[1].lost_accounts(100).await.unwrap());
+        assert_eq!(lost, self.facts["lost"].split(' ').map(account).collect());
+        self.count("tim_account_deletion", lost.len());
+    }
+
+    /// d0 has the creation time of each account that d1 has got since its rewind.
+    async fn read_witnesses(&mut self) {
+        let late = Vec::from_iter(self.facts["late"].split(' ').map(account));
+        for id in late.iter().filter(|id| placement::slot(id.as_bytes()) >= HALF) {
+            let mut keys =
+                (0..u16::MAX).map(|number| [b"witness\0", &number.to_be_bytes()[..], id.as_bytes()].concat());
+            let key = keys.find(|key| placement::slot(key) < HALF).unwrap();
+            let (database, epoch) = self.place(id.as_bytes());
+            let found = database.find_account(epoch, id).await.unwrap().unwrap();
+            assert_eq!(self.read_value(&key).await, found.created_ns.to_be_bytes());
+        }
+    }
+
+    async fn read_settings(&mut self) {
+        for (store, database) in self.stores.iter().zip(&self.databases) {
+            store.protect(Box::new(|recorded| Err(format!("{recorded:?}"))));
+            let Err(StoreError::ProtectionOmitted { omitted, .. }) = database.keep_protections().await else {
+                panic!("the record was not read");
+            };
+            // `tenants.enabled`, `accounts.self_deletion` and the registration of the tenant "shop".
+            assert_eq!(omitted, "{2, 13, 16393}");
+            let time = database.recorded_time().await.unwrap().unwrap();
+            assert!(FIXTURE_DAY.contains(&time.now_ms), "{time:?}");
+        }
+        // Each database has the three settings, the time, and the rule of account IDs.
+        self.count("tim_account_rule", 2 * 5);
+    }
+
+    async fn check_tenant_lists(&self) {
+        let [(database, epoch, _), _] = self.ranges();
+        let scanned = database.indexed_until(epoch, self.facts["rewind_epoch"].parse().unwrap());
+        assert_eq!(scanned.await.unwrap().0, placement::SLOT_COUNT);
+        for (domain, expected) in [("shop", [4, 2, 2]), ("erased", [0; 3])] {
+            for (kind, count) in [Kind::People, Kind::Bots, Kind::Rooms].into_iter().zip(expected) {
+                let rows = self.indexed(Filter::Within(kind, &Tenant::new(domain))).await;
+                assert_eq!(rows.len(), count, "{kind:?} of {domain}");
+                assert!(rows.iter().all(|row| row.subject.is_some()), "{rows:?}");
+            }
+        }
+    }
+
+    /// Eve and the tenant "erased" are deleted, and an import has added a deleted sender.
+    async fn check_erasures(&self) {
+        assert_ne!(self.erasure_marker("ann eve").await, 0);
+        assert_eq!(self.erasure_marker("ann ben").await, 0);
+        for (name, keeps_messages) in [("eve", false), ("fay", false), ("departed", true)] {
+            let id = self.id(name);
+            let (database, epoch) = self.place(id.as_bytes());
+            assert!(database.is_deleted(epoch, &id).await.unwrap(), "{name}");
+            let mut kept = database.kept_senders(&[(id, epoch)]).await.unwrap();
+            assert_eq!(kept.remove(0).unwrap(), keeps_messages, "{name}");
+        }
+        let conversation = self.conversation("erased_room");
+        let (database, epoch) = self.place(&conversation.0);
+        let mut states = database
+            .open_conversations(&[(conversation, epoch)])
+            .await
+            .unwrap();
+        let room = states.remove(0).unwrap().room.unwrap();
+        assert!(room.cancelled && room.profile.topic.is_none(), "{room:?}");
+    }
+
+    async fn erasure_marker(&self, name: &str) -> u64 {
+        let (conversation, account) = (self.conversation(name), self.id("ann"));
+        let (database, epoch) = self.place(&conversation.0);
+        let keys = [(database.inbox_key(conversation), epoch)];
+        let mut summaries = database.inbox_summaries(&account, &keys).await.unwrap();
+        let query = InboxQuery {
+            account,
+            conversation,
+            summary: summaries.remove(0).unwrap().unwrap(),
+            peer: None,
+            has_open_request: false,
+            with_markers: true,
+        };
+        let details = database
+            .inbox_details(&[(query, epoch)], |_| Some(()), |_, _| false)
+            .await;
+        details
+            .unwrap()
+            .remove(0)
+            .unwrap()
+            .unwrap()
+            .markers
+            .unwrap()
+            .erasure
+    }
+
+    /// Reads each journal from its first row. An unreadable row would be a reset.
+    async fn check_journal(&self) {
+        let mut heads = Vec::new();
+        for ((side, store), database) in self.sides.iter().zip(&self.stores).zip(&self.databases) {
+            let oldest = async |column: &str| {
+                let text = format!("SELECT {column} FROM tim_journal ORDER BY id LIMIT 1");
+                side.sql(&text).await.parse::<i64>().unwrap().cast_unsigned()
+            };
+            let first = Row {
+                id: oldest("id").await,
+                tag: oldest("tag").await,
+                step: 1,
+                record: None,
+            };
+            let mut reader = Reader::default();
+            reader.accept(
+                Moment(0),
+                &reader.query(Moment(0)),
+                store.rewind_epoch(),
+                vec![first],
+            );
+            let Update::Changed(record) = database.read_journal(&mut reader).await.unwrap() else {
+                panic!("the journal of {} is unreadable", database.name());
+            };
+            assert!(!record.marks.is_empty());
+            heads.extend(record.heads);
+        }
+        heads.retain(|head| head.conversation == self.conversation("ann ben"));
+        assert_eq!(heads.iter().map(|head| head.seq.0).max(), Some(5));
+    }
+}

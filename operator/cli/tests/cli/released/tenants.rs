@@ -1,0 +1,82 @@
+//! The tenant export and the backup in the archive `tenants-sqlite`.
+
+use super::extracted::Extracted;
+use crate::common::{Running, await_that, ensure_node_program};
+use serde_json::{Value, json};
+use tim_test_support::fixture;
+
+fn write_manifest(fixture: &Extracted, inline: &Value) {
+    let mut manifest: Value = serde_json::from_slice(&std::fs::read(fixture.place.file()).unwrap()).unwrap();
+    manifest["spec"]["config"]["inline"] = inline.clone();
+    std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
+}
+
+fn start(fixture: &Extracted) -> Running {
+    let up = fixture.start(&format!(
+        "up chat.yaml --port {}",
+        tim_test_support::free_port().unwrap()
+    ));
+    await_that("the data directory exists", || {
+        fixture.path(".tim/chat/nodes").is_dir()
+    });
+    fixture.place.await_healthy(1);
+    up
+}
+
+/// Returns an export's records with the content of their files, in a fixed order. An import renumbers the messages.
+fn records(fixture: &Extracted, directory: &str) -> Vec<String> {
+    let read = |name: &str| std::fs::read_to_string(fixture.path(directory).join(name)).unwrap();
+    let mut records = Vec::new();
+    for line in read("records.jsonl").lines().skip(1) {
+        let mut record: Value = serde_json::from_str(line).unwrap();
+        record["id"] = Value::Null;
+        if let Some(path) = record.pointer_mut("/file/path") {
+            *path = read(path.as_str().unwrap()).into();
+        }
+        records.push(record.to_string());
+    }
+    records.sort_unstable();
+    records
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn released_tenant_export_imports_whole() {
+    ensure_node_program();
+    for release in fixture::releases_with("tenants-sqlite").unwrap() {
+        let fixture = Extracted::new(&release, "tenants-sqlite");
+        std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+        write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
+        let _up = start(&fixture);
+        fixture.run("bulk-import export/records.jsonl");
+        fixture.run("tenants export shop again");
+        assert_eq!(records(&fixture, "again"), records(&fixture, "export"));
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn released_backup_keeps_its_settings_and_reports() {
+    ensure_node_program();
+    for release in fixture::releases_with("tenants-sqlite").unwrap() {
+        let fixture = Extracted::new(&release, "tenants-sqlite");
+        std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+        let restore = "restore backup chat.yaml --storage-key-file lost/chat/keys/storage.key";
+        write_manifest(&fixture, &json!({}));
+        let refusal = fixture.place.run(&Vec::from_iter(restore.split(' ')));
+        assert!(
+            String::from_utf8_lossy(&refusal.stderr).contains("TIM-S190"),
+            "{refusal:?}"
+        );
+
+        let tenants = json!({"enabled": true, "list": [{"domain": "shop", "registration": "invitation"}]});
+        write_manifest(
+            &fixture,
+            &json!({"accounts": {"self_deletion": false}, "tenants": tenants}),
+        );
+        fixture.run(restore);
+        let _up = start(&fixture);
+        let reports = fixture.run("reports list --output json");
+        assert!(reports.contains("third time today"), "{reports}");
+    }
+}
