@@ -427,8 +427,8 @@ async fn bucket_holds_backups_and_attachments() {
     let s3 = S3 {
         bucket: Seaweed::BUCKET.to_owned(),
         endpoint: server.endpoint(),
-        access_key_id_file: file("id", Seaweed::KEY_ID),
-        secret_access_key_file: file("secret", Seaweed::SECRET_KEY),
+        access_key_id_file: file("id", Seaweed::KEY_ID).into(),
+        secret_access_key_file: file("secret", Seaweed::SECRET_KEY).into(),
         checksum: S3Checksum::Sha256,
         ..S3::default()
     };

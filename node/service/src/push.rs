@@ -1,12 +1,13 @@
 //! Push notifications: the providers, and the tasks that wake devices.
 //!
-//! The node that serves a database's outbox checks its notices and sends the wakes of its registrations. The rules are in
+//! For each database, one node checks its notices and sends the wakes of its registrations. The rules are in
 //! [`tim_core::push`].
 
 mod checker;
 mod health;
 mod obsolete;
 mod positions;
+mod reachability;
 mod ringing;
 mod sender;
 mod silence;
@@ -17,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration, node as causes};
+use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::Provider;
@@ -76,6 +78,9 @@ impl App {
             runtime
                 .health
                 .watch(&setting_of(tenant.as_ref(), "push.fcm.service_account_file"), key);
+        }
+        for (key, check) in providers.key_checks() {
+            runtime.health.watch(&setting_of(tenant.as_ref(), key), check);
         }
         if config.web.has_reserved_subject() {
             let observed = format!("{place}push.web.subject has a reserved domain");
@@ -196,7 +201,8 @@ impl Push {
     fn served(&self, name: &DatabaseName) -> Option<Database> {
         let databases = &self.runtime.databases;
         let is_served = self.is_enabled()
-            && crate::outbox::is_our_turn(&self.runtime, name)
+            && databases.is_open(name)
+            && self.runtime.owns(Duty::Push(name))
             && databases.error_at(name).is_none();
         databases.store().database(name).ok().filter(|_| is_served)
     }

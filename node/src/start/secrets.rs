@@ -2,6 +2,7 @@
 
 use super::build::RETRY;
 use crate::storage_key;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -46,7 +47,13 @@ pub(super) async fn follow(reloader: TrustReloader, interval: Duration, health: 
 /// Waits for the cluster's key if the section `[federation]` is present.
 pub(super) async fn federation_identity(config: &NodeConfig, health: &HealthRegistry) -> Option<Identity> {
     let federation = Some(&config.federation).filter(|federation| federation.is_enabled())?;
-    let load = || Identity::load(&federation.network, &federation.key_file);
+    let read = |file: &Path| Identity::load(&federation.network, file);
+    // The network reloads the file, and reports one that is not this cluster's key.
+    let load = || match (read(&federation.key_file), federation.key_file.read_copy(read)) {
+        (Ok(identity), Some(copy)) if identity.id() == copy.id() => Ok(identity),
+        (_, Some(copy)) => Ok(copy),
+        (identity, None) => identity,
+    };
     Some(wait_for(health, Component::Trust, load).await)
 }
 
@@ -70,13 +77,13 @@ async fn wait_for<T>(
 
 fn trust(config: &NodeConfig, name: &NodeName) -> Result<TrustReloader, Report> {
     let files = TrustFiles {
-        tls_directory: config.trust.tls_directory.clone(),
+        tls_directory: config.trust.tls_directory.to_path_buf(),
         stem: name.as_str().to_owned(),
         identity: PeerIdentity::Node {
             cluster_id: config.node.cluster_id.clone(),
             name: name.clone(),
         },
-        keyring_file: config.trust.keyring_file.clone(),
+        keyring_file: config.trust.keyring_file.to_path_buf(),
     };
     TrustReloader::load(files).map_err(|error| Report::new(error.cause(), error.to_string()))
 }

@@ -8,15 +8,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration, storage};
+use tim_config::secrets::Outbound;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::Component;
 use tim_store::keys::{BadStorageKeys, KeyTag, STORAGE_KEY_BYTES, StorageKey};
 use tim_store::{StorageKeys, Store};
 use zeroize::Zeroizing;
 
-/// Reads the ring at startup.
-pub(crate) fn load(path: &Path, retired: u32) -> Result<StorageKeys, Report> {
-    let keys = StorageKeys::new(&read(path)?).and_then(|keys| keys.retire(retired));
+/// Reads the ring at startup. The last working copy replaces a file that lacks its first or newest key, which
+/// [`follow`] then reports.
+pub(crate) fn load(path: &Outbound, retired: u32) -> Result<StorageKeys, Report> {
+    let ring = match (read(path), path.read_copy(read)) {
+        (Ok(ring), Some(copy))
+            if ring.first() == copy.first() && ring.get(copy.len().saturating_sub(1)) == copy.last() =>
+        {
+            ring
+        }
+        (_, Some(copy)) => copy,
+        (ring, None) => ring?,
+    };
+    let keys = StorageKeys::new(&ring).and_then(|keys| keys.retire(retired));
     keys.map_err(|error| unreadable(path, error))
 }
 

@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use tim_config::secrets::{COPIES_VARIABLE, REVOCATIONS_VARIABLE};
 use tim_environment::transport::Transport;
 use tim_node::{ConfigSource, Environment, Node, SystemLimits};
 use tokio::sync::mpsc;
@@ -38,9 +39,14 @@ impl InProcess {
         let (starting, started) = std::sync::mpsc::channel::<()>();
         let thread = std::thread::spawn(move || {
             let run = || -> anyhow::Result<()> {
+                let beside = |name| config.with_file_name(name).display().to_string();
+                let variables = [
+                    (COPIES_VARIABLE.to_owned(), beside("copies")),
+                    (REVOCATIONS_VARIABLE.to_owned(), beside("revoked")),
+                ];
                 let source = ConfigSource {
                     files: vec![config],
-                    environment: [].into(),
+                    environment: variables.into(),
                 };
                 let config = tim_config::load(&source.files, &source.environment);
                 let config = config.map_err(|error| error.report().clone())?;

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration};
+use tim_config::secrets::Grant;
 use tim_config::{Administrators, FIRST_ADMINISTRATOR, Role};
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use zeroize::Zeroizing;
@@ -20,14 +21,26 @@ const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
 /// Reads all credentials from the configuration and the files. An unusable file contributes none.
 pub fn known(config: &tim_config::Admin) -> Credentials {
-    let configured = Administrators {
+    let is_revoked = |grant: Grant<'_>| config.revocations.contains(grant);
+    let mut configured = Administrators {
         tokens: config.tokens.clone(),
         users: config.users.clone(),
     };
-    let path = &config.tokens_file;
-    let read = match path.as_os_str().is_empty() {
-        true => Ok(Administrators::default()),
-        false => read(path),
+    configured
+        .tokens
+        .retain(|token| !is_revoked(Grant::AdminToken(&token.sha256)));
+    configured
+        .users
+        .retain(|user| !is_revoked(Grant::ConsoleUser(&user.name)));
+    let read = if config.tokens_file.as_os_str().is_empty() {
+        Ok(Administrators::default())
+    } else if is_revoked(Grant::TokensFile) {
+        Err(Report::new(
+            &configuration::INVALID_VALUE,
+            Grant::TokensFile.refusal(),
+        ))
+    } else {
+        read(&config.tokens_file)
     };
     let mut known = match read {
         Ok(read) => Credentials::of([&configured, &read], None),

@@ -148,8 +148,8 @@ impl Aws {
             bucket: bucket.to_owned(),
             prefix: prefix.to_owned(),
             endpoint: self.endpoint.clone(),
-            access_key_id_file: self.directory.path().join("key"),
-            secret_access_key_file: self.directory.path().join("key"),
+            access_key_id_file: self.directory.path().join("key").into(),
+            secret_access_key_file: self.directory.path().join("key").into(),
             ..S3::default()
         }
     }

@@ -37,7 +37,7 @@ impl Databases {
                 continue;
             }
             let manager = Manager {
-                dsn_file: storage.dsn_directory.join(name.as_str()),
+                dsn_file: storage.dsn_directory.file(name.as_str()),
                 name: name.clone(),
                 retry_interval: Duration::from_millis(storage.retry_interval_millis),
                 limits: Limits {

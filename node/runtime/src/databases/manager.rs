@@ -4,11 +4,11 @@
 
 use super::health::Evidence;
 use super::{Databases, stats};
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, storage as causes};
+use tim_config::secrets::{Outbound, files_in_dsn};
 use tim_core::id::DatabaseName;
 use tim_store::connection::within;
 use tim_store::{Content, Database, Limits, Retry, StoreError};
@@ -31,6 +31,8 @@ type Finding = (Report, Evidence);
 struct Opened {
     dsn: String,
     database: Database,
+    /// Whether the DSN is the last working copy, not that of the file.
+    is_fallback: bool,
 }
 
 /// The result of checking a new DSN.
@@ -56,7 +58,7 @@ fn close_later(database: Database) {
 #[derive(Debug)]
 pub(super) struct Manager {
     pub(super) name: DatabaseName,
-    pub(super) dsn_file: PathBuf,
+    pub(super) dsn_file: Outbound,
     pub(super) retry_interval: Duration,
     pub(super) limits: Limits,
     pub(super) databases: Arc<Databases>,
@@ -89,7 +91,11 @@ impl Manager {
             .store()
             .detached(self.name.clone(), &dsn, self.limits)?
             .unchecked();
-        Ok(Opened { dsn, database })
+        Ok(Opened {
+            dsn,
+            database,
+            is_fallback: false,
+        })
     }
 
     /// Migrates a database unless it lacks data that it should hold. Returns `false` while that is unknown.
@@ -207,11 +213,55 @@ impl Manager {
         Err((error.report(), evidence))
     }
 
+    /// Returns the last working DSN, with the copies of its changed files, if it differs from the present one.
+    fn fallback_dsn(&self) -> Option<String> {
+        let text = self.dsn_file.read_copy(|copy| std::fs::read_to_string(copy))?;
+        let mut dsn = text.trim().to_owned();
+        for file in files_in_dsn(&text) {
+            if let Some(copy) = self.dsn_file.file(file).copy()
+                && std::fs::read(file).ok() != std::fs::read(&copy).ok()
+            {
+                dsn = dsn.replace(file, &copy.to_string_lossy());
+            }
+        }
+        (self.read_dsn().ok().as_ref() != Some(&dsn)).then_some(dsn)
+    }
+
+    /// Opens the database with the last working DSN if the node has not had it open yet, and its `attempt` with the file's
+    /// DSN has failed. [`Self::monitor`] then retries the file's DSN like any other replacement.
+    #[crate::boxed]
+    async fn fall_back(&self, attempt: &Result<Option<Opened>, Finding>) -> Option<Opened> {
+        let dsn = self
+            .fallback_dsn()
+            .filter(|_| !self.databases.is_open(&self.name))?;
+        let refusal = match attempt {
+            // Opening does not need the privileges to store a message.
+            Ok(opened) => opened.as_ref()?.database.probe().await.err()?.report(),
+            Err((report, _)) => report.clone(),
+        };
+        let opened = self.handle(dsn, None).ok()?;
+        if self.prepare_again(&opened.database).await.is_err()
+            || self.databases.settle(&opened.database).await.is_err()
+        {
+            close_later(opened.database);
+            return None;
+        }
+        self.databases.observe_dsn(&self.name, Some(refusal));
+        Some(Opened {
+            is_fallback: true,
+            ..opened
+        })
+    }
+
     /// `held` is the handle to try first when the database is opened again.
     async fn open_until_ready(&self, mut held: Option<Opened>) -> Opened {
         let mut is_hidden = self.databases.is_open(&self.name);
         loop {
-            match Box::pin(self.open(&mut held, &mut is_hidden)).await {
+            let mut attempt = Box::pin(self.open(&mut held, &mut is_hidden)).await;
+            if let Some(opened) = self.fall_back(&attempt).await {
+                attempt = Ok(Some(opened));
+            }
+            match attempt {
                 Ok(Some(opened)) => {
                     self.databases.store().insert(opened.database.clone());
                     return opened;
@@ -275,7 +325,9 @@ impl Manager {
         candidate: &mut Option<Opened>,
     ) -> Option<(Replacement, Opened)> {
         let held = candidate.take();
-        let dsn = self.read_dsn().ok().filter(|dsn| *dsn != current.dsn);
+        let dsn = self.read_dsn();
+        let unreadable = dsn.clone().err().filter(|_| current.is_fallback);
+        let dsn = dsn.ok().filter(|dsn| *dsn != current.dsn);
         let checked = match dsn.map(|dsn| self.handle(dsn, held)).transpose() {
             Ok(Some(opened)) => match self.check(&current.database, &opened.database).await {
                 Ok(replacement) => Ok(Some((replacement, opened))),
@@ -295,8 +347,10 @@ impl Manager {
         ) {
             self.databases.set_leaving(&self.name, false);
         }
-        self.databases
-            .observe_dsn(&self.name, checked.as_ref().err().map(StoreError::report));
+        self.databases.observe_dsn(
+            &self.name,
+            checked.as_ref().err().map(StoreError::report).or(unreadable),
+        );
         checked.ok().flatten()
     }
 
@@ -381,7 +435,7 @@ pub(super) async fn keep(manager: Manager) {
     let dsn_files = &manager.databases.agreement.dsn_files;
     dsn_files
         .lock()
-        .insert(manager.name.clone(), manager.dsn_file.clone());
+        .insert(manager.name.clone(), manager.dsn_file.to_path_buf());
     let first = manager.open_until_ready(None).await;
     // Before the database counts as open, so that the status of an open database always has its schema version.
     stats::learn_schema(&manager.databases, &manager.name).await;

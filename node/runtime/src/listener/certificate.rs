@@ -7,11 +7,12 @@ use super::TlsSource;
 use crate::clock;
 use crate::health::{Component, Effect, HealthRegistry};
 use crate::supervisor::Supervisor;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_cluster::tls::{ServerCertificate, ServerCertificateError, Trust};
+use tim_config::secrets::Outbound;
 use tim_config::{CertificateFiles, Listeners};
 use tim_telemetry::{Gauge, attribute, gauge, names};
 use tokio::sync::watch;
@@ -79,7 +80,7 @@ pub struct ListenerTls {
     /// Its section of the configuration, below `listeners`.
     pub section: &'static str,
     /// Paths of the configured certificate and key.
-    files: Option<(PathBuf, PathBuf)>,
+    files: Option<(Outbound, Outbound)>,
     /// The node's own certificate, once it has been read.
     node: OnceLock<Trust>,
     issued: watch::Sender<Option<Issued>>,
@@ -96,7 +97,7 @@ impl ListenerTls {
     fn new(section: &'static str, files: Option<CertificateFiles<'_>>) -> Self {
         Self {
             section,
-            files: files.map(|files| (files.certificate.to_owned(), files.key.to_owned())),
+            files: files.map(|files| (files.certificate.clone(), files.key.clone())),
             node: OnceLock::new(),
             issued: watch::Sender::new(None),
             not_after: gauge(&names::CERTIFICATE_NOT_AFTER),
@@ -133,11 +134,22 @@ impl ListenerTls {
         }
     }
 
-    /// Loads the certificate from its files if it has changed and is valid.
+    /// Loads the certificate from its files if it has changed and is valid. A node without one tries the copy.
     fn look(&self, trust: &Trust) -> Result<(), Report> {
         let Some((certificate, key)) = &self.files else {
             return Ok(());
         };
+        let loaded = self.load(trust, certificate, key);
+        if self.issued.borrow().is_none()
+            && let Some((certificate, key)) = certificate.copy().zip(key.copy())
+        {
+            // The files' error is the one to report.
+            drop(self.load(trust, &certificate, &key));
+        }
+        loaded
+    }
+
+    fn load(&self, trust: &Trust, certificate: &Path, key: &Path) -> Result<(), Report> {
         let unusable = |error: ServerCertificateError| Report::new(error.cause(), error.to_string());
         let found = ServerCertificate::load(certificate, key).map_err(unusable)?;
         found.check_time(clock::wall_ms() / 1_000).map_err(unusable)?;

@@ -74,7 +74,10 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
         vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
     });
     let config = parts.config.clone();
-    let target = Arc::new(Reloaded::new(move || Target::read(&config)));
+    let copy = config.url_file.read_copy(|file| Target::read(&config, file));
+    let target = Arc::new(Reloaded::new(copy, move || {
+        Target::read(&config, &config.url_file)
+    }));
     parts.health.watch("presence.redis", &target);
     let mut task = Task {
         target: Arc::clone(&target),

@@ -42,10 +42,17 @@ impl Apns {
         Ok(Self {
             config: config.clone(),
             client: transport.trusted(Versions::Http2)?,
-            key: p256_key("push.apns.key_file", &config.key_file)?.0,
+            key: config
+                .key_file
+                .read_or_copy(|file| p256_key("push.apns.key_file", file))?
+                .0,
             payload: payload.to_string().into(),
             token: Mutex::default(),
         })
+    }
+
+    pub(crate) fn url(&self) -> &str {
+        &self.config.url
     }
 
     pub(crate) async fn send(

@@ -39,7 +39,10 @@ pub(crate) fn validate(address: &str) -> Result<(), Refusal> {
 
 impl Fcm {
     pub(crate) fn new(config: &tim_config::Fcm, transport: &Transport) -> Result<Self, SetupError> {
-        let project = ServiceAccount::read(&config.service_account_file)?.project_id;
+        let project = config
+            .service_account_file
+            .read_or_copy(ServiceAccount::read)?
+            .project_id;
         let origin = config.url.trim_end_matches('/');
         Ok(Self {
             url: format!("{origin}/v1/projects/{project}/messages:send"),
@@ -54,6 +57,10 @@ impl Fcm {
 
     pub(crate) async fn try_new_key(&self, now: i64) {
         self.tokens.try_replacement(&self.client, now).await;
+    }
+
+    pub(crate) fn url(&self) -> &str {
+        &self.url
     }
 
     pub(crate) async fn send(&self, address: &str, now: i64) -> Result<(), Failure> {

@@ -21,6 +21,7 @@ use crate::fcm::Fcm;
 use crate::http::Transport;
 use crate::web::Web;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use tim_config::reloaded::Reloaded;
 use tim_telemetry::{Kind, Span, names};
@@ -41,12 +42,21 @@ pub enum Refusal {
     Address(String),
 }
 
+/// Where the notifications of one service go.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Destination {
+    pub url: String,
+    /// Whether a connection may only lead to a global address, because a user chose the host.
+    pub is_guarded: bool,
+}
+
 /// The configured providers, with their connections and cached tokens.
 #[derive(Default)]
 pub struct Providers {
     web: Option<Web>,
     apns: Option<Apns>,
     fcm: Option<Fcm>,
+    key_checks: Vec<(&'static str, Arc<Reloaded<()>>)>,
 }
 
 impl Providers {
@@ -62,14 +72,32 @@ impl Providers {
         let transport = Transport::new(config, tim_http::Proxies::from_env())?;
         if config.web.is_enabled() {
             providers.web = Some(Web::new(&config.web, &transport, guard::Resolver::system())?);
+            providers.check_key("push.web.key_file", config.web.key_file.to_path_buf());
         }
         if config.apns.is_enabled() {
             providers.apns = Some(Apns::new(&config.apns, &transport)?);
+            providers.check_key("push.apns.key_file", config.apns.key_file.to_path_buf());
         }
         if config.fcm.is_enabled() {
             providers.fcm = Some(Fcm::new(&config.fcm, &transport)?);
         }
         Ok(providers)
+    }
+
+    fn check_key(&mut self, setting: &'static str, file: PathBuf) {
+        let check = move || {
+            credentials::p256_key(setting, &file)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        };
+        self.key_checks
+            .push((setting, Arc::new(Reloaded::new(Some(()), check))));
+    }
+
+    /// Returns, by setting, a check that the file of a key that is read only at start is valid.
+    #[must_use]
+    pub fn key_checks(&self) -> &[(&'static str, Arc<Reloaded<()>>)] {
+        &self.key_checks
     }
 
     /// Returns the configured ones of `web`, `apns` and `fcm`.
@@ -126,6 +154,20 @@ impl Providers {
                 .ok()
                 .map(|()| provider.to_owned()),
         }
+    }
+
+    /// Returns the destination of `apns`, `fcm` or a Web Push origin, if it is configured and allowed.
+    #[must_use]
+    pub fn destination(&self, service: &str) -> Option<Destination> {
+        let url = match service {
+            "apns" => self.apns.as_ref()?.url(),
+            "fcm" => self.fcm.as_ref()?.url(),
+            origin => return self.web.as_ref()?.destination(origin),
+        };
+        Some(Destination {
+            url: url.to_owned(),
+            is_guarded: false,
+        })
     }
 
     /// Sends one notification, after checking the address against the current configuration.

@@ -4,7 +4,7 @@ use crate::credentials::{Cached, SetupError, p256_key, sign};
 use crate::guard::{Forbidden, Policy, Resolver, Target};
 use crate::http::{Client, Transport, failure};
 use crate::outcome::Failure;
-use crate::{COLLAPSE_KEY, Refusal, TTL_SECONDS};
+use crate::{COLLAPSE_KEY, Destination, Refusal, TTL_SECONDS};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
@@ -47,7 +47,9 @@ impl Web {
         transport: &Transport,
         resolver: Resolver,
     ) -> Result<Self, SetupError> {
-        let (key, public_key) = p256_key("push.web.key_file", &config.key_file)?;
+        let (key, public_key) = config
+            .key_file
+            .read_or_copy(|file| p256_key("push.web.key_file", file))?;
         Ok(Self {
             policy: Policy::new(&config.hosts, &config.exempt_origins),
             guarded: transport.guarded(resolver.clone())?,
@@ -70,6 +72,15 @@ impl Web {
         self.policy.check(endpoint).map_err(|forbidden| match forbidden {
             Forbidden::Host => Refusal::Address(format!("{forbidden} (push.web.hosts)")),
             _ => Refusal::Address(forbidden.to_string()),
+        })
+    }
+
+    pub(crate) fn destination(&self, origin: &str) -> Option<Destination> {
+        let target = self.target(origin).ok()?;
+        let is_proxied = self.proxies.route(&target.uri).is_ok_and(|proxy| proxy.is_some());
+        Some(Destination {
+            url: target.origin,
+            is_guarded: !target.is_exempt && !is_proxied,
         })
     }
 

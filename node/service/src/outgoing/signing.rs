@@ -4,6 +4,7 @@ use aws_lc_rs::hmac;
 use std::path::Path;
 use std::sync::Arc;
 use tim_config::reloaded::Reloaded;
+use tim_config::secrets::Outbound;
 use tim_node_runtime::health::HealthRegistry;
 
 /// Maximum size of a secret.
@@ -27,9 +28,9 @@ pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&
 pub(crate) type Secret = Arc<Reloaded<Vec<u8>>>;
 
 /// Reads the secret of a setting, and has its problems reported.
-pub(crate) fn watch(health: &HealthRegistry, setting: &str, file: &Path) -> Secret {
-    let file = file.to_owned();
-    let secret = Arc::new(Reloaded::new(move || read(&file)));
+pub(crate) fn watch(health: &HealthRegistry, setting: &str, file: &Outbound) -> Secret {
+    let file = file.clone();
+    let secret = Arc::new(Reloaded::new(file.read_copy(read), move || read(&file)));
     health.watch(setting, &secret);
     secret
 }

@@ -108,7 +108,7 @@ causes! {
         reason: "InputRefused",
         what: "A node does not use the new value of a key or credential.",
         why: "The file is unreadable or invalid, or its server refuses the new value and accepts the previous one.",
-        meaning: "The node keeps the previous value in memory, and a restart loses it.",
+        meaning: "The node keeps the previous value. A restart loses it, unless the operator has a copy.",
         remedy: "correct the file or its Secret, or make the server accept the new value; nodes retry it without a restart",
         severity: Stays,
     }

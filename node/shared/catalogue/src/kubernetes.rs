@@ -78,7 +78,7 @@ causes! {
         reason: "StorageKeyMissing",
         what: "The storage key Secret is missing.",
         why: "The Secret was deleted. The operator never regenerates it, because a new key cannot decrypt existing data.",
-        meaning: "Running nodes keep using the loaded key, and pods that restart need the copy in the Secret NAME-last-working. No nodes are added or replaced.",
+        meaning: "Running nodes keep using the loaded key, and pods that restart or are added need the copy in the Secret NAME-last-working. Updates wait.",
         remedy: "restart no pod, and recreate the Secret from that copy, a running pod or a backup; see docs/how-to/rollouts.md",
         severity: Stays,
     }
@@ -138,7 +138,7 @@ causes! {
         reason: "DataCenterSecretUnusable",
         what: "The Secret of spec.dataCenter.secretRef cannot be used.",
         why: "It does not exist, or storage.key or link.key is missing or is not 32 bytes in base64.",
-        meaning: "Running nodes are unaffected. No nodes are added or replaced.",
+        meaning: "Running nodes are unaffected. Updates wait.",
         remedy: "apply the output of tim secret datacenters in every data centre",
         severity: Retried,
     }
@@ -148,7 +148,7 @@ causes! {
         reason: "StorageKeyDiffers",
         what: "The Secret of spec.dataCenter.secretRef has a different storage key than this cluster.",
         why: "The Secret was generated without --cluster, or this cluster was first created without spec.dataCenter.",
-        meaning: "The cluster keeps its key and its data. No nodes are added or replaced.",
+        meaning: "The cluster keeps its key and its data. Updates wait.",
         remedy: "for the first data centre, apply the output of tim secret datacenters --cluster NAME everywhere; any other must be recreated with empty databases and without its Secret NAME-storage",
         severity: Stays,
     }
@@ -178,7 +178,7 @@ causes! {
         reason: "FederationKeyUnusable",
         what: "The Secret NAME-federation does not hold the cluster's key.",
         why: "It was deleted or edited. The operator never regenerates it, because users' host records name the ID that derives from it.",
-        meaning: "Running nodes keep using the loaded key. No nodes are added or replaced.",
+        meaning: "Running nodes keep using the loaded key. Updates wait.",
         remedy: "restore the Secret from a backup; to accept a new ID, remove spec.federation and add it again, after which each user must run tim network join --only",
         severity: Stays,
     }
@@ -198,7 +198,7 @@ causes! {
         reason: "StorageKeyUnusable",
         what: "The Secret of spec.storageKeySecretRef cannot be used.",
         why: "It does not exist yet, lacks the key, or a line is not 32 bytes in base64.",
-        meaning: "Running nodes are unaffected. No nodes are added or replaced, and the operator generates no key.",
+        meaning: "Running nodes are unaffected. Updates wait, and the operator generates no key.",
         remedy: "create the Secret, or check the secret manager that provides it",
         severity: Retried,
     }
@@ -218,7 +218,7 @@ causes! {
         reason: "CanaryFailed",
         what: "The canary of a rolling update has failed.",
         why: "During its soak time the first updated node became unready, restarted or kept reporting a problem that the other nodes do not have, or too many messages, logins or requests failed.",
-        meaning: "The update has stopped, and no nodes are added. The canary keeps the new revision.",
+        meaning: "The update has stopped. On Kubernetes, added nodes get the last working revision. The canary keeps the new revision.",
         remedy: "revert or correct the spec; to continue anyway, set the annotation timcluster.io/promote to status.updateRevision",
         severity: Stays,
     }
@@ -250,6 +250,16 @@ causes! {
         why: "The volume holds a SQLite database or the only copy of the control group, or the request is invalid.",
         meaning: "Nothing was deleted.",
         remedy: "correct what the message names, or remove the annotation timcluster.io/replace",
+        severity: Stays,
+    }
+
+    OTHER_CLUSTER_ID = "TIM-K126" {
+        name: "objects_of_other_cluster_id",
+        reason: "OtherClusterId",
+        what: "The existing StatefulSet or pods have another cluster ID than the TimCluster.",
+        why: "They were restored into another namespace, which changes the default ID, or the TimCluster was recreated with another clusterId.",
+        meaning: "The operator changes nothing. The pods keep their ID, and may be serving from the original databases.",
+        remedy: "to keep the data, delete the TimCluster with --cascade=orphan and create it with the spec.clusterId in the message; for a separate cluster, give it its own databases and delete the StatefulSet and its volume claims",
         severity: Stays,
     }
 }

@@ -28,7 +28,7 @@ causes! {
         reason: "SecretUnusable",
         what: "A Secret that the pods mount is missing, malformed or refused by the nodes.",
         why: "The Secret was deleted or edited, or the spec names the wrong Secret or key.",
-        meaning: "Pods that restart use the copy in the Secret NAME-last-working. Updates wait.",
+        meaning: "Nodes use the last working value of an outbound credential, and retry the new one. Credentials that give access to the cluster have no copy. Updates wait, but scaling continues.",
         remedy: "correct the Secret or the field that the message names",
         severity: Stays,
     }

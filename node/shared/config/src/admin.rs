@@ -1,8 +1,8 @@
 //! Credentials and roles for the admin APIs.
 
 use crate::LoadError;
+use crate::secrets::{Inbound, Revocations};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// Hexadecimal digits of a SHA-256.
 const SHA256_DIGITS: usize = 64;
@@ -83,10 +83,13 @@ pub struct Administrators {
 pub struct Admin {
     /// File with the plaintext token generated at cluster creation. The token has the role `admin` and the caller
     /// name `administrator`. Reloaded on change. A missing or empty file disables the token.
-    pub first_token_file: PathBuf,
+    pub first_token_file: Inbound,
     /// Optional TOML file with `[[tokens]]` and `[[users]]` in the format of `admin.tokens` and `admin.users`.
     /// Reloaded on change. An unreadable or invalid file grants no access.
-    pub tokens_file: PathBuf,
+    pub tokens_file: Inbound,
+    /// The access that a newer configuration has revoked.
+    #[serde(skip)]
+    pub revocations: Revocations,
     /// Enables the tim 2.0 HTTP admin API (`/timToken` and related routes).
     pub tim_2_0_api: bool,
     /// Enables the tim 2.1 admin WebSocket `/tim`, where console users subscribe to presence events and publish to
@@ -114,8 +117,9 @@ pub struct Admin {
 impl Default for Admin {
     fn default() -> Self {
         Self {
-            first_token_file: PathBuf::from("/etc/tim/administrator/token"),
-            tokens_file: PathBuf::new(),
+            first_token_file: Inbound::from("/etc/tim/administrator/token"),
+            tokens_file: Inbound::default(),
+            revocations: Revocations::default(),
             tim_2_0_api: false,
             tim_2_1_websocket: false,
             websockets_max: 64,

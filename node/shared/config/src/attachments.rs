@@ -1,6 +1,7 @@
 //! Storage and limits for attachments.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -53,11 +54,11 @@ pub struct S3 {
     /// Source of the credentials. The node never falls back to another source.
     pub credentials: S3Credentials,
     /// File with the access key ID, for `credentials = "static"`. Read for each request.
-    pub access_key_id_file: PathBuf,
+    pub access_key_id_file: Outbound,
     /// File with the secret access key. Read for each request.
-    pub secret_access_key_file: PathBuf,
+    pub secret_access_key_file: Outbound,
     /// File with the session token of temporary keys. Read for each request. Empty sends no token.
-    pub session_token_file: PathBuf,
+    pub session_token_file: Outbound,
     /// PEM file with the certificate authorities to trust for the endpoint. Empty uses the system's.
     pub ca_file: PathBuf,
     /// Checksum to send with each upload. On AWS, a bucket with a default Object Lock retention requires one.
@@ -118,9 +119,9 @@ impl Default for S3 {
             region: "us-east-1".to_owned(),
             prefix: String::new(),
             credentials: S3Credentials::default(),
-            access_key_id_file: PathBuf::new(),
-            secret_access_key_file: PathBuf::new(),
-            session_token_file: PathBuf::new(),
+            access_key_id_file: Outbound::default(),
+            secret_access_key_file: Outbound::default(),
+            session_token_file: Outbound::default(),
             ca_file: PathBuf::new(),
             checksum: S3Checksum::default(),
         }

@@ -1,9 +1,9 @@
 //! The STUN and TURN servers that clients use for calls.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv6Addr;
-use std::path::PathBuf;
 
 /// Browsers gather candidates from every URL, which slows a call's start.
 const URLS_MAX: usize = 8;
@@ -20,7 +20,7 @@ pub struct Calls {
     pub turn_urls: Vec<String>,
     /// File with the TURN servers' shared secret (coturn's `static-auth-secret`), read for each call. Required if
     /// `turn_urls` is set.
-    pub turn_secret_file: PathBuf,
+    pub turn_secret_file: Outbound,
     /// How long a TURN credential can open new relays, in seconds.
     pub turn_credential_seconds: u32,
     /// Tells clients to send all media through a TURN server, which hides their IP addresses from each other.
@@ -32,7 +32,7 @@ impl Default for Calls {
         Self {
             stun_urls: Vec::new(),
             turn_urls: Vec::new(),
-            turn_secret_file: PathBuf::new(),
+            turn_secret_file: Outbound::default(),
             turn_credential_seconds: 3_600,
             relay_only: false,
         }

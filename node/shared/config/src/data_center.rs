@@ -1,8 +1,8 @@
 //! Replication between data centres.
 
 use crate::LoadError;
+use crate::secrets::{Inbound, Revocations};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// Most members that are not retired.
 pub const DATA_CENTERS_MAX: usize = 8;
@@ -20,7 +20,10 @@ pub struct DataCenter {
     pub resync: u64,
     /// File with the key that authenticates the data centres to each other (32 bytes, base64). With one key per line,
     /// the first is used and all are accepted. Reloaded when it changes.
-    pub link_key_file: PathBuf,
+    pub link_key_file: Inbound,
+    /// The access that a newer configuration has revoked.
+    #[serde(skip)]
+    pub revocations: Revocations,
     /// All data centres, including this one, as tables with `name`, `number` (1 to 255, rising, never reused),
     /// `address` (`HOST:PORT` of its border listener), `client_url` and `retired` (final). Reloaded when it changes.
     pub members: Vec<DataCenterMember>,
@@ -51,7 +54,8 @@ impl Default for DataCenter {
         Self {
             name: String::new(),
             resync: 0,
-            link_key_file: PathBuf::from("/etc/tim/datacenter/link.key"),
+            link_key_file: Inbound::from("/etc/tim/datacenter/link.key"),
+            revocations: Revocations::default(),
             members: Vec::new(),
         }
     }

@@ -2,11 +2,11 @@
 
 use crate::LoadError;
 use crate::data_center::{is_client_url, is_host_and_port};
+use crate::secrets::Outbound;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::PathBuf;
 
 const BOOTSTRAP_PEERS_MAX: u64 = 64;
 /// Keeps the cluster record within its 1 KiB.
@@ -22,7 +22,7 @@ pub struct Federation {
     pub network: String,
     /// File with the seed of the cluster's Ed25519 key (32 bytes, base64), the same on every node. The cluster ID is
     /// derived from its first line, which must not change. `tim rotate federation-key` adds lines, which are reloaded.
-    pub key_file: PathBuf,
+    pub key_file: Outbound,
     /// Directory peers to join through, as `/ip4/IP/tcp/PORT/p2p/CLUSTER_ID`, `/ip6/…` or `/dns/NAME/…`. Empty starts a
     /// network. Reloaded when it changes.
     pub bootstrap: Vec<String>,
@@ -95,7 +95,7 @@ impl Default for Federation {
     fn default() -> Self {
         Self {
             network: String::new(),
-            key_file: PathBuf::from("/etc/tim/federation/cluster.key"),
+            key_file: Outbound::from("/etc/tim/federation/cluster.key"),
             bootstrap: Vec::new(),
             allow: Vec::new(),
             deny: Vec::new(),

@@ -1,8 +1,8 @@
 //! Login with JSON Web Tokens from an external issuer.
 
+use crate::secrets::{Inbound, Revocations};
 use crate::{AccountIds, LoadError, SignOn};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// How a JSON Web Token is signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,9 +54,12 @@ pub struct JsonWebTokens {
     /// URL of the issuer's JWK set. Set exactly one of `jwks_url`, `jwks_file` and `secret_file`.
     pub jwks_url: String,
     /// File that contains a JWK set.
-    pub jwks_file: PathBuf,
+    pub jwks_file: Inbound,
     /// File that contains the shared secret for HMAC (`HS…`) algorithms.
-    pub secret_file: PathBuf,
+    pub secret_file: Inbound,
+    /// The access that a newer configuration has revoked.
+    #[serde(skip)]
+    pub revocations: Revocations,
     /// Claim that contains the account name.
     pub account_claim: String,
     /// Claim that contains the account's domain. If empty, no domain is used.
@@ -86,8 +89,9 @@ impl Default for JsonWebTokens {
             audience: String::new(),
             algorithms: vec![JwtAlgorithm::RS256, JwtAlgorithm::ES256],
             jwks_url: String::new(),
-            jwks_file: PathBuf::new(),
-            secret_file: PathBuf::new(),
+            jwks_file: Inbound::default(),
+            secret_file: Inbound::default(),
+            revocations: Revocations::default(),
             account_claim: String::from("sub"),
             domain_claim: String::new(),
             create_accounts: true,

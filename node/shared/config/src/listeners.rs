@@ -1,9 +1,9 @@
 //! Listen addresses and advertised addresses.
 
+use crate::secrets::Outbound;
 use crate::{ForwardedHeader, ListenerName, LoadError, TrustedProxy};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
 /// A client or admin listener.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,23 +18,23 @@ pub struct Listener {
     pub tls: bool,
     /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
     #[serde(default)]
-    pub certificate_file: PathBuf,
+    pub certificate_file: Outbound,
     /// Unencrypted PEM private key for `certificate_file`.
     #[serde(default)]
-    pub key_file: PathBuf,
+    pub key_file: Outbound,
 }
 
 /// The files of an externally issued certificate for a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CertificateFiles<'a> {
     /// The certificate with its chain.
-    pub certificate: &'a Path,
+    pub certificate: &'a Outbound,
     /// Its key.
-    pub key: &'a Path,
+    pub key: &'a Outbound,
 }
 
 impl<'a> CertificateFiles<'a> {
-    fn of(certificate: &'a Path, key: &'a Path) -> Option<Self> {
+    fn of(certificate: &'a Outbound, key: &'a Outbound) -> Option<Self> {
         (!certificate.as_os_str().is_empty()).then_some(Self { certificate, key })
     }
 }
@@ -45,8 +45,8 @@ impl Listener {
         Self {
             address,
             tls: false,
-            certificate_file: PathBuf::new(),
-            key_file: PathBuf::new(),
+            certificate_file: Outbound::default(),
+            key_file: Outbound::default(),
         }
     }
 
@@ -69,9 +69,9 @@ pub struct ServerApi {
     /// the cluster CA.
     pub tls: bool,
     /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
-    pub certificate_file: PathBuf,
+    pub certificate_file: Outbound,
     /// Unencrypted PEM private key for `certificate_file`.
-    pub key_file: PathBuf,
+    pub key_file: Outbound,
     /// Maximum concurrent connections. Further connections are closed immediately.
     pub connections_max: u32,
     /// Time after which an idle connection is closed, in milliseconds.
@@ -84,8 +84,8 @@ impl Default for ServerApi {
             enabled: false,
             address: SocketAddr::from(([0, 0, 0, 0], 20_001)),
             tls: false,
-            certificate_file: PathBuf::new(),
-            key_file: PathBuf::new(),
+            certificate_file: Outbound::default(),
+            key_file: Outbound::default(),
             connections_max: 256,
             idle_timeout_millis: 10_000,
         }

@@ -1,6 +1,9 @@
 //! Loads the configuration from files and the environment, and reports its errors.
 
+mod salvage;
 mod variables;
+
+pub use salvage::salvage;
 
 use crate::{NodeConfig, Profile, text};
 use figment::Figment;
@@ -154,6 +157,7 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
         let stated = crate::protections::keys().filter(|key| tree.find_ref(key).is_some());
         config.stated.extend(stated.map(str::to_owned));
     }
+    crate::secrets::attach(&mut config, environment);
     Ok(config)
 }
 

@@ -1,6 +1,7 @@
 //! The presence store.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -20,7 +21,7 @@ pub struct Presence {
 pub struct Redis {
     /// File with the `redis://` or `rediss://` URL of a standalone Redis or Valkey primary. Reloaded when it changes.
     /// Empty selects the embedded store.
-    pub url_file: PathBuf,
+    pub url_file: Outbound,
     /// PEM file with the certificate authorities to trust for `rediss://`. Empty uses the system's.
     pub ca_file: PathBuf,
     /// Connection and response timeout, in milliseconds. After a timeout, the node falls back to the embedded store until
@@ -31,7 +32,7 @@ pub struct Redis {
 impl Default for Redis {
     fn default() -> Self {
         Self {
-            url_file: PathBuf::new(),
+            url_file: Outbound::default(),
             ca_file: PathBuf::new(),
             timeout_millis: 2_000,
         }

@@ -1,6 +1,7 @@
 //! Push notifications: providers, credentials and timing.
 
 use crate::attachments::{is_endpoint, is_word};
+use crate::secrets::Outbound;
 use crate::webhooks::is_address;
 use crate::{LoadError, shown_address};
 use serde::{Deserialize, Serialize};
@@ -51,7 +52,7 @@ pub struct Push {
 pub struct WebPush {
     /// PEM file with the P-256 private key (VAPID), read at start. Empty disables Web Push. A new key invalidates all
     /// subscriptions.
-    pub key_file: PathBuf,
+    pub key_file: Outbound,
     /// Contact for the push services: a `mailto:` or `https://` URL. Required if `key_file` is set.
     pub subject: String,
     /// Domains, including their subdomains, that clients may register endpoints on.
@@ -67,7 +68,7 @@ pub struct WebPush {
 #[serde(deny_unknown_fields, default)]
 pub struct Apns {
     /// The signing key (`AuthKey_….p8`), read at start. Empty disables APNs.
-    pub key_file: PathBuf,
+    pub key_file: Outbound,
     /// ID of the signing key. Required if `key_file` is set.
     pub key_id: String,
     /// Apple developer team ID. Required if `key_file` is set.
@@ -86,7 +87,7 @@ pub struct Apns {
 #[serde(deny_unknown_fields, default)]
 pub struct Fcm {
     /// JSON key of a service account, reloaded when it changes. Empty disables FCM.
-    pub service_account_file: PathBuf,
+    pub service_account_file: Outbound,
     /// Origin of the service.
     pub url: String,
 }
@@ -117,7 +118,7 @@ impl Default for WebPush {
             "notify.windows.com",
         ];
         Self {
-            key_file: PathBuf::new(),
+            key_file: Outbound::default(),
             subject: String::new(),
             hosts: hosts.map(str::to_owned).into(),
             exempt_origins: Vec::new(),
@@ -128,7 +129,7 @@ impl Default for WebPush {
 impl Default for Apns {
     fn default() -> Self {
         Self {
-            key_file: PathBuf::new(),
+            key_file: Outbound::default(),
             key_id: String::new(),
             team_id: String::new(),
             topic: String::new(),
@@ -141,7 +142,7 @@ impl Default for Apns {
 impl Default for Fcm {
     fn default() -> Self {
         Self {
-            service_account_file: PathBuf::new(),
+            service_account_file: Outbound::default(),
             url: "https://fcm.googleapis.com".to_owned(),
         }
     }

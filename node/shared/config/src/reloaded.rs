@@ -61,14 +61,14 @@ impl<T: PartialEq> State<T> {
 }
 
 impl<T: Clone + PartialEq> Reloaded<T> {
-    /// Reads the first value.
-    pub fn new(mut reader: impl FnMut() -> Result<T, String> + Send + 'static) -> Self {
+    /// Reads the first value. `copy` has worked before the node started, and is kept until the files' value works.
+    pub fn new(copy: Option<T>, mut reader: impl FnMut() -> Result<T, String> + Send + 'static) -> Self {
         let read = reader();
         let state = State {
-            kept: read.clone().ok(),
+            kept: copy.or_else(|| read.clone().ok()),
             read,
             refusal: None,
-            is_due: false,
+            is_due: true,
         };
         Self {
             reader: Mutex::new(Box::new(reader)),
@@ -222,7 +222,9 @@ mod tests {
     fn value_is_kept_until_its_replacement_has_worked() {
         let file = Arc::new(Mutex::new(None));
         let read = Arc::clone(&file);
-        let input = Reloaded::new(move || read.lock().unwrap().ok_or_else(|| "missing".to_owned()));
+        let input = Reloaded::new(None, move || {
+            read.lock().unwrap().ok_or_else(|| "missing".to_owned())
+        });
         // The file, the values that the server accepts, those that two requests send, and the refusal.
         for step @ (content, accepted, expected, refusal) in [
             (None, "a", ["", ""], Some(("missing", false))),

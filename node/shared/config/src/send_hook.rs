@@ -1,9 +1,9 @@
 //! The endpoint that moderates messages before they are stored.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use crate::webhooks::{is_address, shown_address};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// What happens to a message when the send hook fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct SendHook {
     /// the hook.
     pub url: String,
     /// File with the signing secret, read at most once a second. Required if `url` is set.
-    pub secret_file: PathBuf,
+    pub secret_file: Outbound,
     /// How long a message waits for its result, including the time in the node's queue, in milliseconds.
     pub timeout_millis: u64,
     /// `refuse` or `allow`: what happens to a message if the endpoint fails, responds with anything invalid or is too slow.
@@ -40,7 +40,7 @@ impl Default for SendHook {
     fn default() -> Self {
         Self {
             url: String::new(),
-            secret_file: PathBuf::new(),
+            secret_file: Outbound::default(),
             timeout_millis: 1_000,
             on_failure: HookFailure::Refuse,
             requests_max: 32,

@@ -1,8 +1,8 @@
 //! The databases of the cluster.
 
+use crate::secrets::Outbound;
 use crate::{LoadError, Retention};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// Section `[storage]`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -12,7 +12,7 @@ pub struct Storage {
     /// Database names used in the partition map.
     pub databases: Vec<String>,
     /// Directory with one DSN file per database, named after the database.
-    pub dsn_directory: PathBuf,
+    pub dsn_directory: Outbound,
     /// Maximum number of connections per PostgreSQL or MySQL database, on each node. 0 divides 90 among the nodes,
     /// with at least 4 and at most 16 for each.
     pub connections_max: u32,
@@ -32,7 +32,7 @@ impl Default for Storage {
     fn default() -> Self {
         Self {
             databases: Vec::new(),
-            dsn_directory: PathBuf::from("/etc/tim/databases"),
+            dsn_directory: Outbound::from("/etc/tim/databases"),
             connections_max: 0,
             connect_timeout_millis: 3_000,
             statement_timeout_millis: 5_000,

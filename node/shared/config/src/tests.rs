@@ -193,7 +193,7 @@ fn listener_certificate_needs_a_key_and_tls() {
     let listeners = load(&files, &BTreeMap::new()).unwrap().listeners;
     let own = listeners.client.certificate().unwrap();
     assert_eq!(
-        (own.certificate, own.key),
+        (&**own.certificate, &**own.key),
         (Path::new("/c/tls.crt"), Path::new("/c/tls.key"))
     );
     assert!(listeners.admin.certificate().is_none());

@@ -1,8 +1,8 @@
 //! The source of users: built-in accounts, any name, or an external user database.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// Source of users.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub enum Users {
 pub struct UserDatabase {
     /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a secret.
     /// Reloaded when it changes.
-    pub dsn_file: PathBuf,
+    pub dsn_file: Outbound,
     /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the login.
     /// With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for the node to
     /// verify.
@@ -65,7 +65,7 @@ pub struct UserDatabase {
 impl Default for UserDatabase {
     fn default() -> Self {
         Self {
-            dsn_file: PathBuf::new(),
+            dsn_file: Outbound::default(),
             login: String::new(),
             exists: String::new(),
             may_message: String::new(),
@@ -167,7 +167,7 @@ mod tests {
 
     fn database() -> UserDatabase {
         UserDatabase {
-            dsn_file: PathBuf::from("/etc/tim/users"),
+            dsn_file: Outbound::from("/etc/tim/users"),
             login: "SELECT id FROM people WHERE name = ? AND secret = ?".to_owned(),
             ..UserDatabase::default()
         }

@@ -1,8 +1,8 @@
 //! Event delivery to webhook endpoints.
 
 use crate::LoadError;
+use crate::secrets::Outbound;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 
 /// Webhook event type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ pub struct Webhooks {
     /// level 2 `message.edited`, `message.reacted`, `message.deleted`, and from level 4 `report.created`.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
-    pub secret_file: PathBuf,
+    pub secret_file: Outbound,
     /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
     pub include_content: bool,
     /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty disables
@@ -70,7 +70,7 @@ impl Default for Webhooks {
                 WebhookEvent::AccountOnline,
                 WebhookEvent::AccountOffline,
             ],
-            secret_file: PathBuf::new(),
+            secret_file: Outbound::default(),
             include_content: false,
             login_states_url: String::new(),
             timeout_millis: 5_000,

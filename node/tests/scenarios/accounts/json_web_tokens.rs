@@ -184,6 +184,13 @@ async fn late_and_rotated_keys_are_fetched() {
     gets_in(&cluster, &second, "tim2").await;
     let (_, refused) = login(&cluster, 0, &first.token("tim1", 60), None).await;
     assert_eq!(code(&refused), Some(4115), "{refused:?}");
+    // A key set without a usable key withdraws the cached one. The unknown key ID causes the fetch.
+    *issuer.published.lock().unwrap() = Some(json!({}));
+    cluster.advance(Duration::from_secs(11)).await;
+    for signer in [&first, &second] {
+        let (_, refused) = login(&cluster, 0, &signer.token("tim2", 60), None).await;
+        assert_eq!(code(&refused), Some(5104), "{refused:?}");
+    }
 }
 
 /// Retries a login until it succeeds. Nodes fetch keys at most every ten seconds.

@@ -220,21 +220,32 @@ async fn replication_begins_only_when_every_node_is_configured() {
 }
 
 #[tim_macros::scenario]
-async fn link_key_that_has_worked_is_replaced_only_in_steps() {
+async fn link_key_that_is_replaced_removed_or_revoked_admits_no_link() {
     let mut sites = Deployment::prepare(&[1, 1]);
     sites.run(EAST).await;
     sites.run(WEST).await;
-    let file = sites.link_key_file(WEST);
-    let right = std::fs::read_to_string(&file).unwrap();
-    replace_file(&file, &base64_key(1));
-    sites[WEST].until_text(0, "/status", "TIM-C120").await;
-    sites.kill(EAST);
-    sites.run(EAST).await;
-    sites
-        .until_peer_where(EAST, WEST, "linked", |peer: &Value| peer["state"] == "InSync")
-        .await;
-    replace_file(&file, &format!("{right}\n{}", base64_key(1)));
-    sites[WEST]
-        .until(0, "/status", "no refusal", |_, body| !body.contains("TIM-C120"))
-        .await;
+    let key = sites.link_key_file(WEST);
+    let revoked = sites[WEST].nodes[0].directory.join("revoked");
+    for (file, wrong) in [
+        (&key, base64_key(1).as_str()),
+        (&key, ""),
+        (&revoked, "data_center.link_key_file"),
+    ] {
+        let right = std::fs::read_to_string(file).unwrap_or_default();
+        replace_file(file, wrong);
+        sites[WEST].advance(Duration::from_secs(3)).await;
+        sites.kill(EAST);
+        sites.spawn(EAST);
+        sites
+            .until_peer_where(EAST, WEST, "refused", |peer: &Value| {
+                peer["cause"]["code"].is_string()
+            })
+            .await;
+        sites[WEST].advance(Duration::from_secs(10)).await;
+        assert!(!sites[EAST].status(0).await.to_string().contains("InSync"));
+        replace_file(file, &right);
+        sites
+            .until_peer_where(EAST, WEST, "linked", |peer: &Value| peer["state"] == "InSync")
+            .await;
+    }
 }

@@ -12,7 +12,7 @@ async fn turn_credential_is_short_lived_per_account_and_follows_the_secret_file(
     let (service, _node) = start_with(|config| {
         config.calls.stun_urls = vec!["stun:127.0.0.1".to_owned()];
         config.calls.turn_urls = vec!["turn:127.0.0.1".to_owned()];
-        config.calls.turn_secret_file.clone_from(&file);
+        config.calls.turn_secret_file = file.clone().into();
         config.calls.turn_credential_seconds = 600;
         config.calls.relay_only = true;
     })

@@ -340,3 +340,25 @@ async fn full_latency_of_a_quiet_tenant_beside_a_flood() {
     measure(true, (12, 12)).await;
     measure(false, (2, 4)).await;
 }
+
+#[tim_macros::scenario]
+async fn cached_keys_end_with_their_file_or_the_revocation_of_their_issuer() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.extra = format!(
+        "[accounts.jwt]\n{}domain_claim = 'org'\nrefresh_seconds = 10\n[tenants]\nenabled = true\n\
+         [[tenants.list]]\ndomain = 'shop'\n[tenants.list.jwt]\n{}",
+        issuer(&cluster, "central"),
+        issuer(&cluster, "of-shop"),
+    );
+    cluster.run_all().await;
+    let login = async |issuer, domain| jwt_login(&cluster, (issuer, issuer), "ann", domain).await.1;
+    assert!(login("of-shop", "shop").await.ok);
+    let grant = tim_config::secrets::Grant::Issuer(Some("shop"));
+    std::fs::write(cluster.nodes[0].directory.join("revoked"), grant.to_string()).unwrap();
+    assert_refused(login("of-shop", "shop").await, "keys are unavailable");
+
+    assert!(login("central", "bank").await.ok);
+    std::fs::remove_file(cluster.directory.path().join("central")).unwrap();
+    cluster.advance(Duration::from_secs(11)).await;
+    assert_refused(login("central", "bank").await, "keys are unavailable");
+}

@@ -9,8 +9,8 @@ use super::tls::Tls;
 use super::{BorderLink, waiting};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::{Report, Severity, configuration, node as causes};
-use tim_node_runtime::datacenters::{Link, Member, Phase, Topology};
+use tim_catalogue::{Report, Severity, node as causes};
+use tim_node_runtime::datacenters::{Member, Phase, Topology};
 use tim_node_runtime::health::{Component, Effect};
 use tokio::time::sleep;
 
@@ -48,10 +48,9 @@ impl BorderLink {
 
     /// Returns only if the node must stop.
     pub(super) async fn follow(&self) -> Report {
-        let (mut logged, mut has_linked) = (None, false);
+        let mut logged = None;
         loop {
-            has_linked = has_linked || self.has_link();
-            self.reload_key(has_linked);
+            self.reload_key();
             // Before the record is read: rows that a join has copied must not count as the cluster's own.
             let holds_data = match self.data_centers().phase() {
                 Phase::Inactive => storage::holds_data(&self.border.runtime.databases).await,
@@ -211,38 +210,24 @@ impl BorderLink {
         topology.peer(by).map(|_| report)
     }
 
-    fn has_link(&self) -> bool {
-        let topology = self.data_centers().topology();
-        topology
-            .peers
-            .iter()
-            .any(|peer| matches!(self.data_centers().link(peer.number), Link::Up(_)))
-    }
-
-    /// Keeps the previous keys if the file has become unusable, or has lost all keys after they have worked.
-    fn reload_key(&self, has_linked: bool) {
+    /// An unusable file admits no new links: the edit that broke it may also have revoked a key.
+    fn reload_key(&self) {
         let previous = self.tls.load_full();
-        let mut loaded = Tls::load(&self.config.load().link_key_file, Result::as_ref(&previous).ok());
-        if has_linked && matches!((&loaded, &*previous), (Ok(new), Ok(old)) if !new.shares_key_with(old)) {
-            let observed = "data_center.link_key_file has none of the keys that the other data centres accept; the previous keys stay in use";
-            let remedy = "restore the key and rotate it in steps, or restart the nodes of all data centres";
-            loaded = Err(Report::new(&configuration::INPUT_REFUSED, observed).with_remedy(remedy));
-        }
-        let (health, error) = (&self.border.runtime.health, loaded.as_ref().err().cloned());
-        match previous.is_ok() {
-            true => health.observe_refusal(Component::LinkKey, error),
-            false => health.observe(Component::LinkKey, Effect::Told, error),
-        }
-        if loaded.is_ok() || previous.is_err() {
-            self.tls.store(Arc::new(loaded));
-            self.share_tickets();
-        }
+        let loaded = Tls::load(&self.config.load(), Result::as_ref(&previous).ok());
+        let error = loaded.as_ref().err().cloned();
+        self.border
+            .runtime
+            .health
+            .observe(Component::LinkKey, Effect::Told, error);
+        self.tls.store(Arc::new(loaded));
+        self.share_tickets();
     }
 
     pub(super) fn share_tickets(&self) {
-        if let Ok(tls) = &**self.tls.load() {
-            self.data_centers().tickets.store(Arc::clone(&tls.tickets));
-        }
+        let tickets = Result::as_ref(&self.tls.load_full())
+            .map(|tls| Arc::clone(&tls.tickets))
+            .unwrap_or_default();
+        self.data_centers().tickets.store(tickets);
     }
 
     pub(super) fn refuse_clients(&self, report: Report) {

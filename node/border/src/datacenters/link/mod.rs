@@ -67,7 +67,7 @@ impl BorderLink {
     pub fn new(border: Border, control: watch::Receiver<Arc<ControlStatus>>) -> Arc<Self> {
         let config = border.runtime.config.data_center.clone();
         let link = Self {
-            tls: ArcSwap::from_pointee(Tls::load(&config.link_key_file, None)),
+            tls: ArcSwap::from_pointee(Tls::load(&config, None)),
             config: ArcSwap::from_pointee(config),
             record: Mutex::default(),
             loaded: watch::Sender::new(false),

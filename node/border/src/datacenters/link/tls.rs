@@ -10,9 +10,10 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use std::path::Path;
 use std::sync::Arc;
 use tim_catalogue::{Report, configuration};
+use tim_config::DataCenter;
+use tim_config::secrets::Grant;
 use tim_node_runtime::datacenters::SharedTickets;
 use zeroize::Zeroizing;
 
@@ -40,7 +41,14 @@ impl std::fmt::Debug for Tls {
 
 impl Tls {
     /// Reads the key file. Returns `previous` if that was made from the same keys.
-    pub(super) fn load(file: &Path, previous: Option<&Self>) -> Result<Self, Report> {
+    pub(super) fn load(config: &DataCenter, previous: Option<&Self>) -> Result<Self, Report> {
+        if config.revocations.contains(Grant::LinkKey) {
+            return Err(Report::new(
+                &configuration::INVALID_VALUE,
+                Grant::LinkKey.refusal(),
+            ));
+        }
+        let file = &config.link_key_file;
         let load = || -> Result<Self, Error> {
             let text = Zeroizing::new(std::fs::read_to_string(file)?);
             match previous.filter(|previous| previous.source == text) {
@@ -55,12 +63,6 @@ impl Tls {
             )
             .with_remedy("put the link key of the other data centres in this file (32 bytes, base64)")
         })
-    }
-
-    /// Returns whether both files have a key in common, as consecutive steps of a rotation do.
-    pub(super) fn shares_key_with(&self, other: &Self) -> bool {
-        let mut keys = self.source.split_whitespace();
-        keys.any(|key| other.source.split_whitespace().any(|other| other == key))
     }
 
     fn derive(source: Zeroizing<String>) -> Result<Self, Error> {

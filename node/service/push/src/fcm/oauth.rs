@@ -6,9 +6,10 @@ use crate::outcome::Failure;
 use hyper::{Request, Uri};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use tim_config::reloaded::{Reloaded, Trial};
+use tim_config::secrets::Outbound;
 use tokio::sync::Mutex;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
@@ -75,11 +76,11 @@ pub(super) struct AccessTokens {
 }
 
 impl AccessTokens {
-    pub(super) fn new(file: PathBuf, project: String) -> Self {
+    pub(super) fn new(file: Outbound, project: String) -> Self {
         // Parsing makes a signature, which is too slow for every poll.
         let mut valid = None;
-        let key = Reloaded::new(move || {
-            let bytes = read(&file)?;
+        let mut read_key = move |file: &Path| {
+            let bytes = read(file)?;
             if valid.as_ref() != Some(&bytes) {
                 if ServiceAccount::parse(&bytes)?.project_id != project {
                     return Err(format!(
@@ -89,7 +90,8 @@ impl AccessTokens {
                 valid = Some(bytes.clone());
             }
             Ok(bytes)
-        });
+        };
+        let key = Reloaded::new(file.read_copy(&mut read_key), move || read_key(&file));
         Self {
             key: Arc::new(key),
             cached: Mutex::default(),

@@ -48,7 +48,7 @@ async fn full_py_vapid_accepts_web_push() {
             .output()
             .await
             .unwrap();
-        fixture.config.web.key_file = fixture.receiver.file("openssl.pem");
+        fixture.config.web.key_file = fixture.receiver.file("openssl.pem").into();
         std::fs::write(&fixture.config.web.key_file, key.stdout).unwrap();
         let push = fixture.deliver(&fixture.providers(), "web", "a1").await;
         let mut input = json!({
@@ -136,7 +136,7 @@ async fn full_pushy_accepts_apns() {
         );
     }
 
-    fixture.config.apns.key_file = fixture.receiver.file("vapid.pem");
+    fixture.config.apns.key_file = fixture.receiver.file("vapid.pem").into();
     let outcome = fixture.providers().send("apns", &valid, 0, 0).await;
     let cause = "returned 403 InvalidProviderToken".to_owned();
     assert_eq!(outcome, Outcome::Denied { cause });

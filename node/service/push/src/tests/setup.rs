@@ -25,7 +25,7 @@ async fn addresses_are_validated_per_provider() {
     }
     assert_eq!(providers.validate("sms", "a1"), Err(Refusal::NotConfigured));
 
-    fixture.config.web.key_file.clear();
+    fixture.config.web.key_file = "".into();
     let providers = fixture.providers();
     assert_eq!(
         (providers.names(), providers.vapid_key()),

@@ -161,6 +161,10 @@ impl Store {
         self.again_at = Some(now.plus_ms(READ_INTERVAL_MS));
     }
 
+    pub(super) fn clear(&mut self) {
+        self.known = None;
+    }
+
     pub(super) fn failed(&mut self, now: Moment) {
         self.again_at = Some(now.plus_ms(RETRY_INTERVAL_MS));
     }

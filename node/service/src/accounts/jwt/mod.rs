@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::JsonWebTokens;
+use tim_config::secrets::Grant;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
@@ -80,6 +81,14 @@ impl Tokens {
 
     /// Returns the cached keys, after a fetch if one is due or `key_id` is unknown.
     async fn keys(&self, key_id: Option<&str>) -> Result<Arc<Known>, Denied> {
+        let grant = Grant::Issuer(self.tenant.as_ref().map(Tenant::as_str));
+        if self.config.revocations.contains(grant) {
+            self.store.lock().clear();
+            let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, grant.refusal());
+            self.health
+                .raise(Component::Issuer.of(self.tenant.as_ref()), Effect::Told, report);
+            return Err(Denied::NoKeys);
+        }
         let need = self.store.lock().need(key_id, clock::now());
         match need {
             Need::Nothing(keys) => return Ok(keys),
@@ -104,6 +113,10 @@ impl Tokens {
                 self.store.lock().read(keys, now);
             }
             Err(reason) => {
+                // Cached keys bridge only an outage of the issuer. A file may have been removed to revoke them.
+                if self.config.jwks_url.is_empty() {
+                    self.store.lock().clear();
+                }
                 let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason);
                 self.health.raise(component, Effect::Told, report);
                 self.store.lock().failed(now);
@@ -135,8 +148,14 @@ impl Tokens {
         };
         let set: KeySet =
             serde_json::from_slice(&text).map_err(|error| format!("{place}: invalid key set: {error}"))?;
-        Known::published(&set)
-            .ok_or_else(|| format!("{place}: the key set has no usable verification key, or too many keys"))
+        let Some(keys) = Known::published(&set) else {
+            // The issuer has withdrawn the cached keys.
+            self.store.lock().clear();
+            return Err(format!(
+                "{place}: the key set has no usable verification key, or too many keys"
+            ));
+        };
+        Ok(keys)
     }
 }
 

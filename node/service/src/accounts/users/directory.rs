@@ -80,10 +80,11 @@ fn trial<T>(result: &Result<Result<T, ForeignError>, String>) -> Trial {
 impl Directory {
     pub(super) fn new(config: &UserDatabase, health: Arc<HealthRegistry>) -> Self {
         let file = config.dsn_file.clone();
-        let dsn = Arc::new(Reloaded::new(move || match std::fs::read_to_string(&file) {
+        let read = |file: &std::path::Path| match std::fs::read_to_string(file) {
             Ok(text) => Ok(text.trim().to_owned()),
             Err(error) => Err(format!("{}: {error}", file.display())),
-        }));
+        };
+        let dsn = Arc::new(Reloaded::new(file.read_copy(read), move || read(&file)));
         health.watch("accounts.database.dsn_file", &dsn);
         Self {
             dsn,

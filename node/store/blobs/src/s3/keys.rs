@@ -6,6 +6,7 @@ use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, Ht
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tim_config::reloaded::{Reloaded, Trial};
+use tim_config::secrets::Outbound;
 use tim_config::{S3, S3Credentials};
 
 /// The access keys of one bucket.
@@ -30,12 +31,21 @@ pub fn static_keys(config: &S3) -> Option<Arc<StaticKeys>> {
         return Some(keys);
     }
     let files = bucket.clone();
-    let keys = Arc::new(Reloaded::new(move || read(&files)));
+    // A file that is not in a Secret, such as the key's ID, has no copy.
+    let copy = read(&files, |file| {
+        file.read_copy(read_key).map_or_else(|| read_key(file), Ok)
+    });
+    let keys = Arc::new(Reloaded::new(copy.ok(), move || {
+        read(&files, |file| read_key(file))
+    }));
     shared.push((bucket, Arc::downgrade(&keys)));
     Some(keys)
 }
 
-fn read(config: &S3) -> Result<Arc<AwsCredential>, String> {
+fn read(
+    config: &S3,
+    read_key: fn(&Outbound) -> Result<String, String>,
+) -> Result<Arc<AwsCredential>, String> {
     let has_token = !config.session_token_file.as_os_str().is_empty();
     Ok(Arc::new(AwsCredential {
         key_id: read_key(&config.access_key_id_file)?,

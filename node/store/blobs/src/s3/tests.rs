@@ -59,8 +59,8 @@ impl Mock {
         S3 {
             bucket: "chat".to_owned(),
             endpoint: self.url.clone(),
-            access_key_id_file: self.file("static-id"),
-            secret_access_key_file: self.file("secret"),
+            access_key_id_file: self.file("static-id").into(),
+            secret_access_key_file: self.file("secret").into(),
             ..S3::default()
         }
     }
@@ -105,7 +105,7 @@ async fn virtual_hosted_request_goes_through_the_proxy_with_the_current_session_
     let config = S3 {
         endpoint: "http://s3.test/".to_owned(),
         virtual_hosted_style: true,
-        session_token_file: proxy.file("first"),
+        session_token_file: proxy.file("first").into(),
         ..proxy.config()
     };
     let client = client_with(

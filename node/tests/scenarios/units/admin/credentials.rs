@@ -69,7 +69,7 @@ fn unusable_file_contributes_no_credentials() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("tokens.toml");
     let mut config = tim_config::Admin {
-        tokens_file: path.clone(),
+        tokens_file: path.clone().into(),
         ..tim_config::Admin::default()
     };
     let missing = known(&config);
@@ -86,7 +86,7 @@ fn unusable_file_contributes_no_credentials() {
         told.contains("tokens.toml:5") && told.contains("surplus"),
         "{told}"
     );
-    config.tokens_file = std::path::PathBuf::new();
+    config.tokens_file = "".into();
     assert_eq!(known(&config), Credentials::default());
 }
 
@@ -95,7 +95,7 @@ fn bootstrap_token_has_the_admin_role() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("token");
     let config = tim_config::Admin {
-        first_token_file: path.clone(),
+        first_token_file: path.clone().into(),
         ..tim_config::Admin::default()
     };
     assert_eq!(known(&config), Credentials::default(), "missing");

@@ -1,0 +1,71 @@
+//! Access that a node's configuration grants, and that a newer configuration has revoked. The operator lists it for the
+//! nodes that it cannot update.
+
+use std::fmt;
+use std::path::PathBuf;
+
+/// A part of the configuration that gives access. It is displayed as its line in the list of revocations.
+#[derive(Debug, Clone, Copy)]
+pub enum Grant<'a> {
+    /// An entry of `admin.tokens`, by its hash.
+    AdminToken(&'a str),
+    /// An entry of `admin.users`, by its name.
+    ConsoleUser(&'a str),
+    /// All entries of `admin.tokens_file`.
+    TokensFile,
+    /// The JWT issuer of a tenant's domain, or with `None` the cluster's.
+    Issuer(Option<&'a str>),
+    /// All keys of `data_center.link_key_file`.
+    LinkKey,
+}
+
+impl fmt::Display for Grant<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AdminToken(hash) => write!(formatter, "admin.tokens {hash:?}"),
+            Self::ConsoleUser(name) => write!(formatter, "admin.users {name:?}"),
+            Self::TokensFile => formatter.write_str("admin.tokens_file"),
+            Self::Issuer(None) => formatter.write_str("accounts.jwt"),
+            Self::Issuer(Some(domain)) => {
+                write!(formatter, "tenants.list.jwt \"{}\"", domain.escape_default())
+            }
+            Self::LinkKey => formatter.write_str("data_center.link_key_file"),
+        }
+    }
+}
+
+impl Grant<'_> {
+    /// Explains why a revoked grant is not in effect.
+    pub fn refusal(self) -> String {
+        format!(
+            "{self} is disabled, because the TimCluster has changed it and a fault holds up the update; correct the fault that its status names"
+        )
+    }
+}
+
+/// A file with one revoked [`Grant`] per line. It exists only while there are any.
+#[derive(Debug, Clone, Default, Eq)]
+pub struct Revocations(Option<PathBuf>);
+
+/// It is no setting, so it does not make two configurations differ.
+impl PartialEq for Revocations {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Revocations {
+    pub(super) fn new(file: Option<PathBuf>) -> Self {
+        Self(file)
+    }
+
+    /// Reads the file, and returns whether it lists `grant`.
+    pub fn contains(&self, grant: Grant<'_>) -> bool {
+        let Some(file) = self.0.as_ref().filter(|file| file.exists()) else {
+            return false;
+        };
+        let grant = grant.to_string();
+        // A failed read, as at the limit of open files, must not restore access.
+        std::fs::read_to_string(file).map_or(true, |list| list.lines().any(|line| line == grant))
+    }
+}
