@@ -1740,6 +1740,11 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
+                  copySecrets:
+                    description: Whether the Secret `NAME-last-working` keeps copies
+                      of the storage key and outbound credentials, for pods that start
+                      while one is wrong. Defaults to true; false deletes the copies.
+                    type: boolean
                   maintenanceWindows:
                     description: Periods in which a drain for an update may begin.
                       If empty, at any time.

@@ -20,6 +20,9 @@ pub struct Rollout {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub maintenance_windows: Vec<MaintenanceWindow>,
+    /// Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for pods that start while one is wrong. Defaults to true; false deletes the copies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_secrets: Option<bool>,
 }
 
 impl Rollout {

@@ -24,7 +24,7 @@ mod workload;
 use std::time::Duration;
 
 use tim_catalogue::Report;
-use tim_crds::{TimClusterStatus, labels};
+use tim_crds::TimClusterStatus;
 
 use crate::{
     action::{Action, SecretKind},
@@ -34,9 +34,9 @@ use crate::{
 };
 pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
-pub(crate) use facts::{is_failing, is_healthy};
+pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
-pub(crate) use trial::{is_rolled_out, needs_fallback};
+pub(crate) use trial::{is_held_up, is_rolled_out, needs_fallback};
 
 /// Requeue interval while a change is in progress.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);
@@ -96,8 +96,8 @@ pub fn plan(observed: &Observed) -> Plan {
         Err(refusal) => problems.insert(0, stalling(refusal)),
     }
     let actions = if intent.deleting {
-        deletion::plan(observed, &intent)
-    } else if intent.paused {
+        deletion::plan(observed)
+    } else if intent.paused || crate::adoption::other_cluster_id(observed).is_some() {
         Vec::new()
     } else {
         wanted(observed, &intent, &problems, &mut work)
@@ -128,10 +128,7 @@ pub fn plan(observed: &Observed) -> Plan {
 }
 
 fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut Work) -> Vec<Action> {
-    let mut actions = Vec::new();
-    if !has_finalizer(observed) {
-        actions.push(Action::AddFinalizer);
-    }
+    let mut actions = Vec::from_iter(deletion::finalizer(observed));
     secrets(observed, &mut actions);
     storage_key::plan(observed, &mut actions);
     actions.extend(data_intact::acknowledgement(observed));
@@ -165,16 +162,6 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     actions.append(&mut work.layout.actions);
     actions.extend(work.backup.actions.drain(..).map(Action::Backup));
     actions
-}
-
-fn has_finalizer(observed: &Observed) -> bool {
-    observed
-        .cluster
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .any(|name| name == labels::FINALIZER)
 }
 
 fn secrets(observed: &Observed, actions: &mut Vec<Action>) {

@@ -1,35 +1,38 @@
-//! Keeps the pod template and the mounted Secrets that last worked, for the pods that start while a change is wrong.
+//! Keeps the pod template and the outbound secrets that last worked, for the pods that start while a change is wrong.
 //!
-//! Both are in the Secret `NAME-last-working`. Only Kubernetes has it, because only there do others create nodes.
+//! Both are in the Secret `NAME-last-working`, which every pod mounts beside the present values. Nodes choose between the
+//! two for each setting. Only Kubernetes has it, because only there do others create nodes.
 
+mod copies;
+mod inputs;
+mod legacy;
 mod mounts;
 mod proof;
+mod revocations;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tim_catalogue::{Report, kubernetes_rollout::SECRET_UNUSABLE};
 use tim_crds::{TimCluster, labels};
 
 use crate::{
-    action::ObjectId,
+    action::{ObjectId, SecretKind},
     backup::unfinished_restore,
     cluster, fields,
     intent::{Intent, hash},
     names,
     objects::{self, Desired, SecretData},
-    observed::{Fallback, Observed, SecretFault},
+    observed::{Fallback, Node, Observed},
 };
-use mounts::Mount;
-use proof::{COPY_MARK, Candidate, Verdict};
+use copies::Copies;
+pub(crate) use inputs::Inputs;
+use proof::Candidate;
+use revocations::Access;
 
-/// Key of the [`Record`]. All other keys are copies.
+/// Key of the [`Record`]. The other keys are copies and lists of revocations.
 const RECORD_KEY: &str = "record.json";
-/// Limit for all copies together; half of what a Secret holds.
-const COPIED_BYTES_MAX: usize = 512 << 10;
-/// Kubernetes' limit for a key of a Secret.
-const KEY_LENGTH_MAX: usize = 253;
 
 /// The Secrets that [`apply`] reads. Not `Debug`, because they hold keys and passwords.
 #[derive(Clone, Default)]
@@ -49,9 +52,12 @@ struct Record {
     template: Value,
     /// As [`fields::of_pods`].
     spec: Value,
-    /// The [origin](Mount::origin) of each copy, by the ID of its mount.
-    origins: BTreeMap<String, String>,
+    /// Present if release 0.5.0 wrote the Secret.
+    #[serde(skip_serializing)]
+    origins: Option<Value>,
+    /// By the key of the copy.
     candidates: BTreeMap<String, Candidate>,
+    access: Access,
 }
 
 impl Record {
@@ -82,7 +88,8 @@ impl Record {
             });
         }
         let mut record = stored?;
-        if cluster.spec.replicas == 0 && observed.nodes.is_empty()
+        // A cluster may be stopped for a change that must not run beside the previous revision.
+        if is_stopped(observed) && record.revision != Some(Intent::of(observed).revision)
             || record.cluster_uid != cluster.metadata.uid
         {
             record.revision = None;
@@ -90,92 +97,138 @@ impl Record {
         Some(record)
     }
 
-    fn copy(&self, mount: &Mount, current: &SecretData) -> SecretData {
-        if self
-            .origins
-            .get(&mount.id)
-            .is_some_and(|origin| *origin != mount.origin())
-        {
-            return SecretData::new();
+    fn inputs<'a>(&self, cluster: &str, desired: &'a Desired, sources: &Sources) -> Cow<'a, Inputs> {
+        if self.template == *desired.template() {
+            return Cow::Borrowed(desired.inputs());
         }
-        let prefix = mount.copy_key("");
-        current
-            .iter()
-            .filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?.to_owned(), value.clone())))
-            .collect()
+        let files = self
+            .config_secret(cluster)
+            .and_then(|name| sources.mounted.get(&name));
+        Cow::Owned(Inputs::of(
+            &self.template,
+            &files.map(objects::config_texts).unwrap_or_default(),
+        ))
     }
 
-    /// Returns the content of the Secret.
-    fn write(mut self, verdicts: &[(Mount, Verdict)]) -> SecretData {
-        let mut data = SecretData::new();
-        self.origins.clear();
-        self.candidates.clear();
-        for (mount, verdict) in verdicts {
-            data.extend(
-                verdict
-                    .copy
-                    .iter()
-                    .map(|(key, value)| (mount.copy_key(key), value.clone())),
-            );
-            self.origins.insert(mount.id.clone(), mount.origin());
-            self.candidates.extend(
-                verdict
-                    .candidate
-                    .clone()
-                    .map(|candidate| (mount.id.clone(), candidate)),
-            );
-        }
-        data.insert(
-            RECORD_KEY.to_owned(),
-            serde_json::to_vec(&self).unwrap_or_default(),
-        );
-        data
+    fn config_secret(&self, cluster: &str) -> Option<String> {
+        let mut secrets = mounts::all(&self.template).into_iter().map(|mount| mount.secret);
+        secrets.find(|secret| names::is_config_secret(cluster, secret))
     }
+
+    /// Returns the template with which pods can start now, and their revision.
+    ///
+    /// A Secret is optional only while it is missing, and those pods are replaced afterwards. Otherwise deleting the storage
+    /// key and its copy would also erase it from all running pods.
+    fn startable(&self, copies: &Copies<'_>) -> (Value, String) {
+        let mut template = self.template.clone();
+        let mut revision = self.revision.clone().unwrap_or_default();
+        let missing = copies.missing_mounts(&template);
+        for mount in &missing {
+            mount.make_optional(&mut template);
+        }
+        if !missing.is_empty() {
+            revision = format!(
+                "{revision}-without-{}",
+                hash(&Vec::from_iter(missing.iter().map(|mount| &mount.id)))
+            );
+            template["metadata"]["labels"][labels::LABEL_REVISION] = revision.as_str().into();
+        }
+        (template, revision)
+    }
+}
+
+fn is_stopped(observed: &Observed) -> bool {
+    observed.nodes.is_empty()
+        && (observed.cluster.spec.replicas == 0
+            || observed.workload.iter().any(|workload| workload.replicas == 0))
+}
+
+/// Returns whether users provide or may edit a mounted Secret. The operator rewrites the others.
+fn is_provided(cluster: &TimCluster, secret: &String) -> bool {
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let generated = [
+        names::secret(name, SecretKind::NodeTls),
+        names::secret(name, SecretKind::Administrator),
+        names::federation_settings_secret(name),
+        names::databases_secret(name),
+        names::last_working_secret(name),
+    ];
+    !generated.contains(secret) && !names::is_config_secret(name, secret)
 }
 
 /// Returns the names of the Secrets for [`Sources::mounted`].
 pub fn secret_names(cluster: &TimCluster, current: &SecretData) -> BTreeSet<String> {
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
     let desired = objects::desired(cluster, "", &BTreeMap::new());
     let record = Record::read(current).unwrap_or_default();
-    let templates = [desired.template(), &record.template].into_iter();
-    let all = templates.flat_map(|template| mounts::guarded(template, name, &[]));
-    all.map(|mount| mount.secret).collect()
+    let all = mounts::all(&record.template)
+        .into_iter()
+        .chain(desired.inputs().mounts.clone());
+    all.map(|mount| mount.secret)
+        .filter(|secret| is_provided(cluster, secret))
+        .chain(record.config_secret(cluster.metadata.name.as_deref().unwrap_or_default()))
+        .collect()
 }
 
 /// Completes an observation and its desired objects: adds the Secret, and gives the workload the last working template if
 /// new pods need it.
 pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) {
-    let store = names::last_working_secret(observed.cluster.metadata.name.as_deref().unwrap_or_default());
+    let Intent { name, revision, .. } = Intent::of(observed);
+    let store = names::last_working_secret(&name);
     // Even without a readable record, it may hold the only copy of a key.
     observed
         .kubernetes
         .mounted
         .insert(ObjectId::new("Secret", &store));
-    let Some(record) = Record::next(observed, desired, &sources.current) else {
+    let Some(mut record) = Record::next(observed, desired, &sources.current) else {
         return;
     };
-    let needed = mounts::all(&record.template).into_iter();
-    observed
-        .kubernetes
+    let inputs = record.inputs(&name, desired, sources);
+    inputs.add_to_template(&mut record.template, &name);
+    let needed = inputs
+        .mounts
+        .iter()
+        .map(|mount| ObjectId::new("Secret", &mount.secret));
+    observed.kubernetes.mounted.extend(needed);
+    let mut sources = sources.clone();
+    let databases = names::databases_secret(&name);
+    sources
         .mounted
-        .extend(needed.map(|mount| ObjectId::new("Secret", mount.secret)));
-    let verdicts = verdicts(observed, desired, sources, &record);
-    let (template, pod_revision) = with_copies(&record, &store, &verdicts);
+        .extend(desired.secret_data(&databases).map(|data| (databases, data)));
+
+    let copies = Copies::assess(observed, &sources, &record, &inputs);
+    let (template, pod_revision) = record.startable(&copies);
     let changed = fields::changed("spec", &record.spec, &fields::of_pods(observed));
-    let mut faults = faults(observed, desired, sources, &verdicts, &changed);
+    let mut faults = copies.faults(observed, desired.inputs(), &changed);
     faults.retain(|fault| fault.is_storage_key || record.revision.is_some());
     let mut fallback = Fallback {
         revision: record.revision.clone(),
-        has_storage_key: verdicts
-            .iter()
-            .any(|(mount, verdict)| mount.is_storage_key() && !verdict.copy.is_empty()),
+        has_storage_key: copies.has_storage_key(),
+        has_sqlite: copies.has_sqlite(),
         pod_revision,
         changed,
         faults,
         active: false,
     };
-    desired.add_secret(&observed.cluster, &store, &record.write(&verdicts));
+
+    let mut data = record.access.update(
+        &observed.nodes,
+        (&revision, &desired.inputs().grants),
+        record
+            .revision
+            .as_deref()
+            .map(|working| (working, &inputs.grants)),
+        cluster::is_held_up(observed, &fallback),
+    );
+    if observed.nodes.iter().any(legacy::mounts_copy) {
+        data.extend(legacy::mounted(&inputs, &sources));
+    }
+    data.extend(copies.data());
+    record.candidates = copies.candidates();
+    data.insert(
+        RECORD_KEY.to_owned(),
+        serde_json::to_vec(&record).unwrap_or_default(),
+    );
+    desired.add_secret(&observed.cluster, &store, &data);
     observed.desired = desired.hashes();
     fallback.active = cluster::needs_fallback(observed, &fallback);
     if fallback.active {
@@ -185,92 +238,19 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     observed.kubernetes.fallback = Some(fallback);
 }
 
-fn guarded(observed: &Observed, template: &Value) -> Vec<Mount> {
-    let name = observed.cluster.metadata.name.as_deref().unwrap_or_default();
-    mounts::guarded(template, name, &Vec::from_iter(observed.databases.keys()))
-}
-
-fn verdicts(
-    observed: &Observed,
-    desired: &Desired,
-    sources: &Sources,
-    record: &Record,
-) -> Vec<(Mount, Verdict)> {
-    let (mut verdicts, mut room) = (Vec::new(), COPIED_BYTES_MAX);
-    for mount in guarded(observed, &record.template) {
-        let generated = desired.secret_data(&mount.secret);
-        let value = mount.value(generated.as_ref().or_else(|| sources.mounted.get(&mount.secret)));
-        let copy = record.copy(&mount, &sources.current);
-        let verdict = proof::assess(observed, &mount, value, copy, record.candidates.get(&mount.id));
-        let bytes: usize = verdict.copy.values().map(Vec::len).sum();
-        if bytes <= room
-            && verdict
-                .copy
-                .keys()
-                .all(|key| mount.copy_key(key).len() <= KEY_LENGTH_MAX)
-        {
-            room -= bytes;
-            verdicts.push((mount, verdict));
-        }
-    }
-    verdicts
-}
-
-/// Returns the recorded template with copies in the place of faulty Secrets, and the revision of its pods.
-fn with_copies(record: &Record, store: &str, verdicts: &[(Mount, Verdict)]) -> (Value, String) {
-    let (mut template, mut copied) = (record.template.clone(), Vec::new());
-    for (mount, verdict) in verdicts.iter().filter(|(_, verdict)| verdict.fault.is_some()) {
-        mount.redirect(&mut template, store, &verdict.copy);
-        copied.push(&mount.id);
-    }
-    let mut revision = record.revision.clone().unwrap_or_default();
-    if !copied.is_empty() {
-        revision = format!("{revision}{COPY_MARK}{}", hash(&copied));
-        template["metadata"]["labels"][labels::LABEL_REVISION] = revision.as_str().into();
-    }
-    (template, revision)
-}
-
-/// Returns the faults of the Secrets that the spec's template mounts.
-fn faults(
-    observed: &Observed,
-    desired: &Desired,
-    sources: &Sources,
-    verdicts: &[(Mount, Verdict)],
-    changed: &[String],
-) -> Vec<SecretFault> {
-    let has_changed = |field: &str| changed.iter().any(|path| path.starts_with(field));
-    let fault = |mount: Mount| {
-        let known = verdicts.iter().find(|(old, _)| old.id == mount.id);
-        let is_of_overlay = mount.field() == fields::OVERLAY;
-        let reason = match known {
-            Some((old, verdict)) if old.origin() == mount.origin() => {
-                // Outdated nodes refuse the credentials for a server that only the new revision names.
-                let may_fit = has_changed(mount.field()) || is_of_overlay && has_changed("spec.config");
-                verdict
-                    .fault
-                    .clone()
-                    .filter(|_| !may_fit || verdict.candidate.is_none())?
-            }
-            // The other mandatory Secrets have checks of their own, and a new optional one may appear later.
-            _ if is_of_overlay || mount.optional && known.is_some_and(|(_, old)| !old.copy.is_empty()) => {
-                mount.value(sources.mounted.get(&mount.secret)).err()?
-            }
-            _ => return None,
-        };
-        let mut databases = observed.cluster.spec.databases.iter();
-        let database = databases.find(|database| Some(&database.name) == mount.database.as_ref());
-        let secret = database.map_or(&mount.secret, |database| &database.dsn_secret_ref.name);
-        Some(SecretFault {
-            report: Report::new(
-                &SECRET_UNUSABLE,
-                format!("{}: Secret {secret} {reason}", mount.field()),
-            ),
-            is_storage_key: mount.is_storage_key(),
-        })
+/// Counts the nodes that use the previous value of a setting, or that a fault keeps on an earlier revision.
+pub fn nodes_on_fallback(observed: &Observed) -> usize {
+    let revision = Intent::of(observed).revision;
+    let is_held_up = observed
+        .kubernetes
+        .fallback
+        .iter()
+        .any(|fallback| fallback.active && cluster::is_held_up(observed, fallback));
+    let falls_back = |node: &&Node| {
+        let mut inputs = node.report.iter().flat_map(|report| &report.inputs);
+        inputs.any(|input| input.previous_in_use)
+            || legacy::mounts_copy(node)
+            || is_held_up && !node.revision.starts_with(&revision)
     };
-    guarded(observed, desired.template())
-        .into_iter()
-        .filter_map(fault)
-        .collect()
+    observed.nodes.iter().filter(falls_back).count()
 }

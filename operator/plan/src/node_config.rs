@@ -443,7 +443,8 @@ fn table<const N: usize>(entries: [(&str, Value); N]) -> Table {
         .collect()
 }
 
-fn inline(cluster: &TimCluster) -> Result<Table, Report> {
+/// Returns `config.inline` as TOML.
+pub(crate) fn inline(cluster: &TimCluster) -> Result<Table, Report> {
     let mut table = Table::new();
     for (key, value) in &cluster.spec.config.inline {
         if let Some(value) = to_toml(value).map_err(|reason| invalid(&format!("{key}: {reason}")))? {

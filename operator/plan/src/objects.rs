@@ -37,10 +37,15 @@ use crate::{
     databases::Usage,
     federation::{Resolved, directory_ordinal, resolve},
     intent::{Intent, config_hashes, hash},
+    last_working::Inputs,
     names,
     observed::{Dsn, Node},
 };
+pub(crate) use config::NODE_TOML;
+pub(crate) use config::texts as config_texts;
+pub(crate) use databases::state as dsn_state;
 pub use databases::{DatabaseSecrets, SecretData};
+pub(crate) use pod::SECRET_MODE;
 
 /// Name of the node's container.
 pub const CONTAINER: &str = "node";
@@ -81,6 +86,8 @@ pub mod paths {
     pub const LINK: &str = "/etc/tim/link";
     /// Directory of the federation key and settings.
     pub const FEDERATION: &str = "/etc/tim/federation";
+    /// Directory of the last working copies and the revocations.
+    pub const LAST_WORKING: &str = "/etc/tim/last-working";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The node binary.
@@ -101,6 +108,7 @@ struct Source<'a> {
 pub struct Desired {
     objects: BTreeMap<ObjectId, Value>,
     workload: Value,
+    inputs: Inputs,
     problem: Option<Report>,
 }
 
@@ -128,6 +136,10 @@ pub fn desired(
         services::client(&source),
         services::admin(&source),
     ];
+    let texts = match &files {
+        Ok(Some(files)) => config::texts(files),
+        _ => config::unchecked_texts(cluster, config_secrets),
+    };
     match files {
         Ok(files) => made.extend(files.map(|files| config::secret(&source, &files))),
         Err(report) => problem = Some(report),
@@ -137,16 +149,24 @@ pub fn desired(
     made.extend(policy::network_policy(&source));
     made.extend(routes::ingress(&source));
     made.extend(routes::http_route(&source));
-    let template = pod::template(&source).unwrap_or_else(|report| {
-        problem.get_or_insert(report);
-        Value::Null
-    });
+    let (template, inputs) = match pod::template(&source) {
+        Ok(mut template) => {
+            let inputs = Inputs::of(&template, &texts);
+            inputs.add_to_template(&mut template, &intent.name);
+            (template, inputs)
+        }
+        Err(report) => {
+            problem.get_or_insert(report);
+            (Value::Null, Inputs::of(&pod::with_overlay(&source), &texts))
+        }
+    };
     Desired {
         objects: made
             .into_iter()
             .map(|object| (id_of(&object), sealed(cluster, object)))
             .collect(),
         workload: sealed(cluster, stateful_set::stateful_set(&source, &template)),
+        inputs,
         problem,
     }
 }
@@ -199,6 +219,10 @@ impl Desired {
     /// Returns the pod template, or null if it cannot be built.
     pub fn template(&self) -> &Value {
         &self.workload["spec"]["template"]
+    }
+
+    pub(crate) fn inputs(&self) -> &Inputs {
+        &self.inputs
     }
 
     /// Replaces the pod template, and with it the workload's hash.

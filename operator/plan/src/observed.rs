@@ -15,7 +15,7 @@ use tim_crds::{
 
 use crate::action::{Action, ObjectId, SecretKind};
 
-/// Appended to the revision of a node for which `kubectl rollout restart` was run.
+/// Appended to the revision of a node that must be replaced although the spec is unchanged, as after `kubectl rollout restart`.
 pub const RESTART_SUFFIX: &str = "-restart";
 
 /// A running node that has not responded for this long counts as broken. Drivers do not report a node that is only slow
@@ -74,6 +74,7 @@ pub struct Kubernetes {
     pub mounted: BTreeSet<ObjectId>,
     /// Names of the cluster's Secrets that have lost their owner reference.
     pub orphaned_secrets: BTreeSet<String>,
+    pub adoption: crate::adoption::Adoption,
     /// The retained keys and volume claims that lack protection from pruning.
     pub unprotected: BTreeSet<ObjectId>,
     /// The pods, volume claims and generated keys whose `spec.commonMetadata` is out of date.
@@ -93,15 +94,17 @@ pub struct Kubernetes {
 /// The pod template and the Secrets that last worked.
 #[derive(Debug, Clone, Default)]
 pub struct Fallback {
-    /// The template's revision; `None` if the cluster has been stopped since, so that nothing runs that could be kept.
+    /// The template's revision; `None` if the cluster has been stopped and changed since, so that nothing runs that could be kept.
     pub revision: Option<String>,
-    /// The revision of pods that are created from it. It has a suffix if they mount copies of Secrets.
+    /// The revision of pods that are created from it. It has a suffix if they start without a mandatory Secret.
     pub pod_revision: String,
     /// The fields of the spec that have changed since.
     pub changed: Vec<String>,
     /// The Secrets that the spec needs and that cannot be used.
     pub faults: Vec<SecretFault>,
     pub has_storage_key: bool,
+    /// Whether a database is on a node's volume, so that no second node may start.
+    pub has_sqlite: bool,
     /// Whether the desired workload has this template instead of the spec's.
     pub active: bool,
 }
@@ -121,7 +124,7 @@ pub struct ReportedInput {
     pub setting: String,
     /// The error code and details.
     pub cause: (String, String),
-    /// Whether the node has refused the value, and uses the previous one until it restarts.
+    /// Whether the node has refused the value, and uses the previous one.
     pub previous_in_use: bool,
 }
 
@@ -479,7 +482,8 @@ impl Awaits {
 impl RepartitionSummary {
     /// Returns `None` if the repartition has finished.
     pub fn of(repartition: &TimRepartition) -> Option<Self> {
-        let status = repartition.status.as_ref();
+        let status = crate::repartition::last_status(repartition);
+        let status = status.as_ref();
         if status.is_some_and(|status| status.phase.is_final()) {
             return None;
         }
@@ -493,11 +497,7 @@ impl RepartitionSummary {
         targets.dedup();
         Some(Self {
             name: repartition.metadata.name.clone().unwrap_or_default(),
-            created: repartition
-                .metadata
-                .creation_timestamp
-                .as_ref()
-                .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
+            created: crate::repartition::first_created(repartition).unwrap_or(Timestamp::UNIX_EPOCH),
             started: status.is_some_and(|status| status.operation_id.is_some()),
             blocked: status.is_some_and(crate::repartition::is_blocked),
             defers_rollout: crate::repartition::defers_rollout(repartition),

@@ -53,13 +53,7 @@ pub(super) async fn apply(
         .any(|workload| replicas < workload.replicas)
     {
         // Scale-in continues while the desired template is invalid or refused, so it must not write the template.
-        let patch =
-            json!({"metadata": {"resourceVersion": resource_version}, "spec": {"replicas": replicas}});
-        api.patch(&name, &PatchParams::default(), &Patch::Merge(patch))
-            .await
-            .map_err(Failure::api(format!("scale StatefulSet {name}")))?;
-        announce_scaling(context, seen, replicas).await;
-        return Ok(());
+        return scale(context, seen, replicas, resource_version).await;
     }
     let desired = seen.desired.workload(replicas);
     let mut wanted = desired.clone();
@@ -69,8 +63,39 @@ pub(super) async fn apply(
     // Applied from the first write on, so that a field that is dropped later is pruned.
     let parameters = PatchParams::apply(labels::MANAGER).force();
     let written = api.patch(&name, &parameters, &Patch::Apply(&wanted)).await;
+    let is_refused =
+        matches!(&written, Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422));
+    if is_refused
+        && seen
+            .observed
+            .workload
+            .iter()
+            .any(|workload| replicas > workload.replicas)
+    {
+        // The added pods get the template that the StatefulSet has.
+        context.api_writes.add(1, &[]);
+        scale(context, seen, replicas, resource_version).await?;
+    }
     let written = written.map_err(Failure::api(format!("write StatefulSet {name}")))?;
     remember(context, &written, &desired);
+    announce_scaling(context, seen, replicas).await;
+    Ok(())
+}
+
+/// Changes only the number of replicas.
+async fn scale(
+    context: &Context,
+    seen: &ObservedCluster,
+    replicas: u32,
+    resource_version: Option<&str>,
+) -> Result<(), Failure> {
+    let cluster = &seen.observed.cluster;
+    let name = names::workload(&cluster.name_any());
+    let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"replicas": replicas}});
+    namespaced::<StatefulSet>(context, cluster)
+        .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+        .await
+        .map_err(Failure::api(format!("scale StatefulSet {name}")))?;
     announce_scaling(context, seen, replicas).await;
     Ok(())
 }

@@ -47,7 +47,7 @@ fn listeners(service: &Value) -> Value {
     json!({"listeners": [{"name": "admin", "port": 5082, "tls": true, "certificateSecretRef": certificate, "service": service}]})
 }
 
-async fn write(sandbox: &Sandbox, name: &str, data: Value) -> anyhow::Result<()> {
+pub(super) async fn write(sandbox: &Sandbox, name: &str, data: Value) -> anyhow::Result<()> {
     let secret =
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data});
     sandbox.apply(&secret.to_string()).await
@@ -92,7 +92,7 @@ async fn start_with_a_misspelt_class(sandbox: &Sandbox) -> anyhow::Result<Cluste
 }
 
 /// Waits until a condition and an Event have the text, and checks that `tim status` has it too.
-async fn until_named(sandbox: &Sandbox, cluster: &Cluster, text: &str) -> anyhow::Result<()> {
+pub(super) async fn until_named(sandbox: &Sandbox, cluster: &Cluster, text: &str) -> anyhow::Result<()> {
     until_there(&cluster.api, "chat", text, |object| {
         condition(object, "Degraded").is_some_and(|degraded| degraded.message.contains(text))
     })

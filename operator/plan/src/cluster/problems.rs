@@ -30,7 +30,7 @@ pub(super) const NODES_CREATED: &str = "NodesCreated";
 pub(super) struct Problem {
     pub(super) report: Report,
     pub(super) area: Area,
-    /// Whether no node may be added or replaced while it lasts.
+    /// Whether no node may get the spec's revision while it lasts.
     pub(super) blocks: bool,
     /// Whether part of the spec is unlikely to be reached without an administrator.
     pub(super) stalls: bool,
@@ -83,6 +83,9 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     let mut problems = Vec::new();
     if intent.deleting {
         return problems;
+    }
+    if let Some(report) = crate::adoption::other_cluster_id(observed) {
+        return vec![Problem::blocking(Area::Objects, report)];
     }
     spec(observed, intent, &mut problems);
     secrets(observed, intent, &mut problems);
@@ -457,7 +460,16 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
         });
     };
     if let Some((code, details)) = report.database_causes.first() {
-        return Some(Problem::noted(Area::Databases, relayed(code, details)));
+        // A timeout's remedy concerns the server, which is not at fault if another node reaches it.
+        let cutoff = report
+            .causes
+            .iter()
+            .find(|(other, _)| other == node::CUT_OFF.code && code == storage::TIMEOUT.code);
+        let cause = match cutoff {
+            Some((code, details)) => relayed(code, &format!("{} is {details}", node.name)),
+            None => relayed(code, details),
+        };
+        return Some(Problem::noted(Area::Databases, cause));
     }
     let is_missing = |(code, _): &&(String, String)| code == storage::RANGE_MISSING.code;
     if let Some((code, details)) = report.causes.iter().find(is_missing) {

@@ -5,6 +5,7 @@ use tim_catalogue::kubernetes::POD_REFUSED;
 use super::{facts, problems, rollout};
 use crate::{
     action::{Action, DeleteReason},
+    condition::is_true,
     intent::{Intent, with_current_revisions},
     observed::{Fallback, Node, NodePhase, Observed, RESTART_SUFFIX},
 };
@@ -63,6 +64,28 @@ pub(crate) fn needs_fallback(observed: &Observed, fallback: &Fallback) -> bool {
         .iter()
         .any(|node| !facts::is_failing(observed, node));
     !fallback.faults.is_empty() && any_works || is_on_trial(observed, &intent, working)
+}
+
+/// Returns whether a fault keeps the spec's revision from reaching all nodes.
+pub(crate) fn is_held_up(observed: &Observed, fallback: &Fallback) -> bool {
+    let intent = Intent::of(observed);
+    let (updated, outdated): (Vec<&Node>, Vec<&Node>) = observed
+        .nodes
+        .iter()
+        .partition(|node| node.revision == intent.revision);
+    !fallback.faults.is_empty()
+        || observed
+            .cluster
+            .status
+            .iter()
+            .any(|status| is_true(&status.conditions, "Stalled"))
+        || problems::find(observed, &intent)
+            .iter()
+            .any(|problem| problem.blocks)
+        || updated.iter().any(|node| {
+            facts::is_failing(observed, node)
+                || facts::is_healthy(node) && has_new_input_problem(node, &outdated)
+        })
 }
 
 /// Returns whether no further pod may get the spec's revision yet.

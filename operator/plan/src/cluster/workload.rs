@@ -33,19 +33,22 @@ pub(super) fn shape(
         return true;
     }
     let changed = workload.hash.as_deref() != Some(observed.desired_workload.as_str()) || workload.drifted;
-    if blocked {
-        let falls_back = changed && trial::active(observed).is_some();
-        if falls_back {
-            apply(workload, workload.replicas, actions);
-        }
-        return falls_back;
-    }
-    // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
-    let mut replicas = if work.deferred.is_some() || work.rollout.failure.is_some() {
-        workload.replicas
-    } else {
-        workload.replicas.max(intent.replicas)
+    let fallback = trial::active(observed);
+    let may_add = match fallback {
+        Some(fallback) => !blocked || !fallback.has_sqlite,
+        // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
+        None => work.deferred.is_none() && work.rollout.failure.is_none(),
     };
+    // SQLite permits the first node.
+    let limit = if may_add { u32::MAX } else { 1 };
+    let mut replicas = workload.replicas.max(intent.replicas.min(limit));
+    if blocked {
+        let is_written = fallback.is_some() && (changed || replicas != workload.replicas);
+        if is_written {
+            apply(workload, replicas, actions);
+        }
+        return is_written;
+    }
     if volumes::template_is_outdated(observed, workload) {
         let orphan = Action::OrphanWorkload {
             uid: workload.uid.clone(),

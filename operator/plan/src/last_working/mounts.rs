@@ -1,20 +1,24 @@
-//! The Secrets that a pod template mounts, and how a pod mounts their copies instead.
+//! The Secrets that a pod template mounts, and the keys behind a path in the node's container.
 
-use serde_json::{Value, json};
+use std::path::Path;
 
-use crate::{action::SecretKind, fields, intent::hash, names, objects::SecretData};
+use serde_json::Value;
 
-/// A Secret in a volume, or one database's part of the nodes' database Secret.
+use crate::{
+    fields,
+    objects::{CONTAINER, SecretData},
+};
+
+/// A Secret in a volume.
 #[derive(Debug, Clone)]
 pub(super) struct Mount {
-    /// `VOLUME`, `VOLUME.INDEX` in a projected volume, or `VOLUME.DATABASE`.
+    /// `VOLUME`, or `VOLUME.INDEX` in a projected volume.
     pub(super) id: String,
     pub(super) volume: String,
     pub(super) secret: String,
-    pub(super) database: Option<String>,
     pub(super) optional: bool,
-    /// The mounted keys; empty for all.
-    pub(super) keys: Vec<String>,
+    /// The mounted keys with their paths; empty for all.
+    items: Vec<(String, String)>,
     /// Index of the volume, and of the source in a projected one.
     place: (usize, Option<usize>),
 }
@@ -27,17 +31,19 @@ pub(super) fn all(template: &Value) -> Vec<Mount> {
         let projected = items(&volume["projected"]["sources"]).enumerate();
         let projected = projected.map(|(position, source)| (Some(position), &source["secret"]));
         for (position, source) in projected.chain([(None, &volume["secret"])]) {
-            let Some(secret) = source[name_field(position)].as_str() else {
+            let Some(secret) = source[position.map_or("secretName", |_| "name")].as_str() else {
                 continue;
             };
-            let keys = items(&source["items"]).filter_map(|item| item["key"].as_str());
+            let keys =
+                items(&source["items"]).filter_map(|item| item["key"].as_str().zip(item["path"].as_str()));
             mounts.push(Mount {
                 id: position.map_or_else(|| name.to_owned(), |position| format!("{name}.{position}")),
                 volume: name.to_owned(),
                 secret: secret.to_owned(),
-                database: None,
                 optional: source["optional"] == true,
-                keys: keys.map(str::to_owned).collect(),
+                items: keys
+                    .map(|(key, path)| (key.to_owned(), path.to_owned()))
+                    .collect(),
                 place: (index, position),
             });
         }
@@ -45,29 +51,26 @@ pub(super) fn all(template: &Value) -> Vec<Mount> {
     mounts
 }
 
-/// Returns the mounts that are worth a copy, with one for each of `databases`.
-pub(super) fn guarded(template: &Value, cluster: &str, databases: &[&String]) -> Vec<Mount> {
-    let regenerated = [
-        names::secret(cluster, SecretKind::NodeTls),
-        names::secret(cluster, SecretKind::Administrator),
-        names::federation_settings_secret(cluster),
-    ];
-    let mut guarded = Vec::new();
-    for mount in all(template) {
-        let is_dispensable = regenerated.contains(&mount.secret)
-            || names::is_config_secret(cluster, &mount.secret)
-            || mount.optional && mount.field() == fields::OVERLAY;
-        if mount.secret == names::databases_secret(cluster) {
-            guarded.extend(databases.iter().map(|database| Mount {
-                id: format!("{}.{database}", mount.volume),
-                database: Some((*database).clone()),
-                ..mount.clone()
-            }));
-        } else if !is_dispensable {
-            guarded.push(mount);
-        }
-    }
-    guarded
+/// Returns a list of the node's container.
+pub(super) fn of_node<'a>(template: &'a Value, list: &'a str) -> impl Iterator<Item = &'a Value> {
+    items(&template["spec"]["containers"])
+        .filter(|container| container["name"] == CONTAINER)
+        .flat_map(move |container| items(&container[list]))
+}
+
+/// Returns the volume behind a path of the node's container, and the path within that volume.
+pub(super) fn locate<'a>(template: &'a Value, path: &Path) -> Option<(&'a Value, String)> {
+    let (mount, rest) = of_node(template, "volumeMounts")
+        .filter_map(|mount| {
+            Some((
+                mount,
+                path.strip_prefix(mount["mountPath"].as_str()?).ok()?.to_str()?,
+            ))
+        })
+        .min_by_key(|(_, rest)| rest.len())?;
+    let volume = items(&template["spec"]["volumes"]).find(|volume| volume["name"] == mount["name"])?;
+    let inner = format!("{}/{rest}", mount["subPath"].as_str().unwrap_or_default());
+    Some((volume, inner.trim_matches('/').to_owned()))
 }
 
 impl Mount {
@@ -75,76 +78,36 @@ impl Mount {
         fields::of_volume(&self.volume)
     }
 
-    pub(super) fn is_storage_key(&self) -> bool {
-        self.id == "storage"
-    }
-
-    /// Identifies the mount together with the origin of its value.
-    pub(super) fn origin(&self) -> String {
-        hash(&(&self.id, &self.secret, &self.keys))
-    }
-
-    /// Returns whether a node may read that setting from this mount.
-    pub(super) fn provides(&self, setting: &str) -> bool {
-        match &self.database {
-            Some(database) => setting.strip_prefix("storage.databases.") == Some(database.as_str()),
-            None => fields::of_setting(setting).unwrap_or(fields::OVERLAY) == self.field(),
+    /// Returns the key that would provide a path within the volume.
+    pub(super) fn key_of(&self, path: &str) -> Option<String> {
+        if self.items.is_empty() {
+            return Some(path.to_owned());
         }
+        self.items
+            .iter()
+            .find(|item| item.1 == path)
+            .map(|item| item.0.clone())
     }
 
-    /// Returns the mounted part of its Secret, or what is missing.
-    pub(super) fn value(&self, secret: Option<&SecretData>) -> Result<SecretData, String> {
-        let mut data = secret.ok_or("does not exist")?.clone();
-        let mut needed = self.keys.iter().chain(&self.database);
-        if let Some(key) = needed.find(|key| !data.contains_key(*key)) {
-            return Err(format!("has no {key}"));
-        }
-        data.retain(|key, _| match &self.database {
-            Some(database) => key.split('.').next() == Some(database.as_str()),
-            None => self.keys.is_empty() || self.keys.contains(key),
-        });
-        Ok(data)
+    /// Returns what its Secret lacks, to follow the Secret's name.
+    pub(super) fn missing(&self, secret: Option<&SecretData>) -> Option<String> {
+        let Some(data) = secret else {
+            return Some("does not exist".to_owned());
+        };
+        let (key, _) = self.items.iter().find(|(key, _)| !data.contains_key(key))?;
+        Some(format!("has no {key}"))
     }
 
-    /// Returns the name of a key's copy. No ID contains an underscore.
-    pub(super) fn copy_key(&self, key: &str) -> String {
-        format!("{}_{key}", self.id)
-    }
-
-    /// Makes the template mount `copy` from the Secret `store`, at the same paths.
-    pub(super) fn redirect(&self, template: &mut Value, store: &str, copy: &SecretData) {
-        let whole: Value = copy
-            .keys()
-            .map(|key| json!({"key": self.copy_key(key), "path": key}))
-            .collect();
+    /// Lets pods start without the Secret. The kubelet then also removes a deleted Secret's files from running pods.
+    pub(super) fn make_optional(&self, template: &mut Value) {
         let (index, position) = self.place;
         let volume = &mut template["spec"]["volumes"][index];
-        if self.database.is_some() {
-            // A later source overrides the files of an earlier one, so the other databases stay current.
-            if let Some(sources) = volume
-                .pointer_mut("/projected/sources")
-                .and_then(Value::as_array_mut)
-            {
-                sources.push(json!({"secret": {"name": store, "items": whole}}));
-            }
-            return;
-        }
         let source = match position {
-            Some(position) => &mut volume["projected"]["sources"][position]["secret"],
-            None => &mut volume["secret"],
+            Some(position) => &mut volume["projected"]["sources"][position],
+            None => volume,
         };
-        source[name_field(position)] = store.into();
-        if self.keys.is_empty() {
-            source["items"] = whole;
-        }
-        for (index, key) in self.keys.iter().enumerate() {
-            source["items"][index]["key"] = self.copy_key(key).into();
-        }
+        source["secret"]["optional"] = true.into();
     }
-}
-
-fn name_field(position: Option<usize>) -> &'static str {
-    position.map_or("secretName", |_| "name")
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

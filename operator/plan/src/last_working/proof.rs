@@ -1,20 +1,20 @@
-//! Decides when the new value of a Secret has worked, and when pods need the copy of the previous one.
+//! Decides when the new value of a file has worked, and when it is at fault.
 
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
-use super::mounts::Mount;
+use super::{inputs::File, legacy};
 use crate::{
-    cluster::{is_failing, is_healthy},
+    cluster::is_healthy,
     federation,
     intent::hash,
-    objects::SecretData,
-    observed::{Dsn, ListenerCertificate, Node, Observed, ReportedInput},
+    objects::dsn_state,
+    observed::{ListenerCertificate, Observed, ReportedInput},
     trust::decode_keys,
 };
 
-/// Part of the revision of a pod that mounts a copy, so that it is replaced once the Secret works again.
-pub(super) const COPY_MARK: &str = "-copy-";
+/// The start of a fault that only nodes can find.
+pub(super) const REFUSED: &str = "is refused by the nodes";
 /// Time for the kubelet to deliver a value, which takes up to two minutes, and for the nodes to try it.
 const PROBATION: SignedDuration = SignedDuration::from_mins(3);
 
@@ -24,119 +24,113 @@ pub(super) struct Candidate {
     hash: String,
     /// Since when it has worked, in Unix seconds; `None` while it fails.
     since: Option<i64>,
-    /// Why a node refused it. This outlives the node, whose successor mounts the copy and cannot know.
+    /// Why a node refuses it. This is kept while no node serves, so that the last one can restart.
     refusal: Option<String>,
 }
 
-/// The state of one mount.
+/// The state of one file.
 #[derive(Default)]
 pub(super) struct Verdict {
-    /// The last value that worked; empty if there is none.
-    pub(super) copy: SecretData,
+    /// The last value that worked.
+    pub(super) copy: Option<Vec<u8>>,
     pub(super) candidate: Option<Candidate>,
-    /// Why pods must mount the copy, to follow the Secret's name.
+    /// Why the present value is unusable, to follow the Secret's name.
     pub(super) fault: Option<String>,
 }
 
-/// Compares the present value of a mount with its copy.
+/// Compares the present value of a file with its copy. This is the only place that makes a copy.
 pub(super) fn assess(
     observed: &Observed,
-    mount: &Mount,
-    value: Result<SecretData, String>,
-    copy: SecretData,
+    file: &File,
+    value: Result<&[u8], String>,
+    copy: Option<&[u8]>,
     before: Option<&Candidate>,
 ) -> Verdict {
-    let settled = |copy| Verdict {
-        copy,
-        ..Verdict::default()
+    let may_copy = !file.is_inbound && observed.cluster.spec.rollout.copy_secrets != Some(false);
+    let verdict = |copy: Option<&[u8]>, fault| Verdict {
+        copy: copy.filter(|_| may_copy).map(<[u8]>::to_vec),
+        candidate: None,
+        fault,
     };
-    if value.as_ref() == Ok(&copy) {
-        return settled(copy);
-    }
-    let value = match value.and_then(|value| check(observed, mount, &value, &copy).map(|()| value)) {
-        Ok(value) => value,
-        Err(fault) => {
-            return Verdict {
-                fault: (!copy.is_empty()).then_some(fault),
-                ..settled(copy)
-            };
-        }
-    };
-    let direct = || {
-        observed
-            .nodes
-            .iter()
-            .filter(|node| !node.revision.contains(COPY_MARK))
-    };
-    let reported = || direct().flat_map(|node| inputs(node, mount));
-    let works = direct().any(is_healthy) && reported().next().is_none();
-    if copy.is_empty() {
-        return settled(if works { value } else { copy });
-    }
-    // Nodes encrypt with an appended key as soon as all of them have it.
-    if mount.is_storage_key() && appends_keys(&value, &copy) {
-        return settled(value);
-    }
-    let (hash, now) = (hash(&value), observed.now.as_second());
+    let hash = hash(&value.as_ref().ok());
     // The nodes may have followed the previous value to another server, so the copy could lead a pod to an abandoned one.
-    if mount.database.is_some()
-        && before.is_some_and(|before| before.hash != hash && before.refusal.is_none())
-    {
-        return settled(value);
+    let is_abandoned =
+        file.is_dsn() && before.is_some_and(|before| before.hash != hash && before.refusal.is_none());
+    if copy.is_some() && value.as_ref().ok() == copy.as_ref() {
+        return verdict(copy, None);
     }
+    let copy = copy.filter(|_| may_copy && !is_abandoned);
+    let refused = reported(observed, file).find(|input| input.previous_in_use && !file.is_inbound);
+    let refused = refused.map(|input| format!("{REFUSED}: {} {}", input.cause.0, input.cause.1));
+    let value = match value {
+        Ok(value) => value,
+        // A new DSN need not refer to the files of the previous one.
+        Err(_) if file.database().is_some() && !file.is_dsn() => return verdict(copy, None),
+        Err(missing) => return verdict(copy, (copy.is_some() || refused.is_some()).then_some(missing)),
+    };
+    if let Err(fault) = check(observed, file, value, copy) {
+        return verdict(copy, Some(fault));
+    }
+    let any_serves = observed
+        .nodes
+        .iter()
+        .any(|node| is_healthy(node) && !legacy::mounts_copy(node));
+    let works = any_serves && reported(observed, file).next().is_none();
+    let Some(copy) = copy else {
+        return verdict(works.then_some(value), refused.filter(|_| !may_copy));
+    };
+    let now = observed.now.as_second();
     let before = before.filter(|before| before.hash == hash);
     let since = works.then(|| before.and_then(|before| before.since).unwrap_or(now));
-    if since.is_some_and(|since| now.saturating_sub(since) >= PROBATION.as_secs()) {
-        return settled(value);
+    // Nodes encrypt with an appended key as soon as all of them have it.
+    if file.is_storage_key() && appends_keys(value, copy)
+        || since.is_some_and(|since| now.saturating_sub(since) >= PROBATION.as_secs())
+    {
+        return verdict(Some(value), None);
     }
-    let refused = reported().find(|input| input.previous_in_use);
-    let refused = refused.map(|input| format!("{} {}", input.cause.0, input.cause.1));
-    let copy_fails = observed.nodes.iter().any(|node| {
-        node.revision.contains(COPY_MARK)
-            && (is_healthy(node) || is_failing(observed, node))
-            && inputs(node, mount).next().is_some()
-    });
-    let stands = refused.is_some() || !works && !copy_fails;
+    // An administrator may stop a cluster to move it to the server that it has refused.
+    let stands = refused.is_some() || !any_serves && !super::is_stopped(observed);
     let refusal = before
         .and_then(|before| before.refusal.clone())
         .filter(|_| stands)
         .or(refused);
     Verdict {
-        fault: refusal
-            .as_ref()
-            .map(|cause| format!("is refused by the nodes: {cause}")),
+        fault: refusal.clone(),
         candidate: Some(Candidate { hash, since, refusal }),
-        copy,
+        copy: Some(copy.to_vec()),
     }
 }
 
-fn inputs<'a>(node: &'a Node, mount: &'a Mount) -> impl Iterator<Item = &'a ReportedInput> {
-    let all = node.report.iter().flat_map(|report| &report.inputs);
-    all.filter(move |input| mount.provides(&input.setting))
+fn reported<'a>(observed: &'a Observed, file: &'a File) -> impl Iterator<Item = &'a ReportedInput> {
+    let reports = observed.nodes.iter().flat_map(|node| &node.report);
+    reports
+        .flat_map(|report| &report.inputs)
+        .filter(|input| file.is_part_of(&input.setting))
 }
 
 /// Makes the checks that need no node.
-fn check(observed: &Observed, mount: &Mount, value: &SecretData, copy: &SecretData) -> Result<(), String> {
-    let is_valid = match (mount.volume.as_str(), &mount.database) {
-        (_, Some(database)) => observed.databases.get(database).is_some_and(Dsn::is_supported),
-        // The overlay has changed the volume.
-        ("storage" | "cluster" | "tim-link" | "tim-federation", _) if value.len() != 1 => true,
-        ("storage", _) => return check_storage_keys(file(value), file(copy)),
-        ("cluster", _) => {
-            toml::from_slice::<toml::Table>(file(value)).is_ok_and(|ring| ring.contains_key("key"))
+fn check(observed: &Observed, file: &File, value: &[u8], copy: Option<&[u8]>) -> Result<(), String> {
+    let is_valid = match file.settings.first().map_or("", String::as_str) {
+        _ if file.database().is_some() => !file.is_dsn() || dsn_state(Some(&value.to_vec())).is_supported(),
+        "trust.storage_key_file" => return check_storage_keys(value, copy.unwrap_or_default()),
+        "trust.keyring_file" => {
+            toml::from_slice::<toml::Table>(value).is_ok_and(|ring| ring.contains_key("key"))
         }
-        ("tim-link", _) => decode_keys(file(value)).is_some(),
-        ("tim-federation", _) => {
+        "data_center.link_key_file" => decode_keys(value).is_some(),
+        "federation.key_file" => {
             let mut published = observed
                 .cluster
                 .status
                 .iter()
                 .flat_map(|status| &status.federation);
-            federation::cluster_id(file(value)).is_some_and(|id| published.all(|status| status.id == id))
+            federation::cluster_id(value).is_some_and(|id| published.all(|status| status.id == id))
         }
         _ => {
             let listeners = observed.cluster.spec.certificate_secrets();
-            listeners.filter(|(_, secret)| *secret == mount.secret).all(|(listener, _)| {
+            let is_own = |secret: &str| {
+                file.is_part_of("listeners") && file.sources.iter().any(|(mount, _)| mount.secret == secret)
+            };
+            listeners.filter(|(_, secret)| is_own(secret)).all(|(listener, _)| {
                 matches!(
                     observed.listener_certificates.get(&listener),
                     Some(ListenerCertificate::Found(found)) if (found.not_before..found.not_after).contains(&observed.now)
@@ -162,12 +156,7 @@ fn check_storage_keys(ring: &[u8], used: &[u8]) -> Result<(), String> {
     }
 }
 
-fn appends_keys(value: &SecretData, copy: &SecretData) -> bool {
-    let rings = decode_keys(file(value)).zip(decode_keys(file(copy)));
+fn appends_keys(value: &[u8], copy: &[u8]) -> bool {
+    let rings = decode_keys(value).zip(decode_keys(copy));
     rings.is_some_and(|(ring, used)| ring.starts_with(&used))
-}
-
-/// Returns the content of a mount with one file.
-fn file(data: &SecretData) -> &[u8] {
-    data.values().next().map(Vec::as_slice).unwrap_or_default()
 }

@@ -26,11 +26,14 @@ struct Bucket {
     file: &'static str,
 }
 
+/// The configuration file with the backup destination.
+pub(super) const BACKUP_TOML: &str = "backup.toml";
+
 const DESTINATION: Bucket = Bucket {
     field: "spec.backup.s3",
     volume: "tim-backup",
     directory: "/etc/tim/backup",
-    file: "backup.toml",
+    file: BACKUP_TOML,
 };
 const ORIGIN: Bucket = Bucket {
     field: "spec.restore.s3",

@@ -16,12 +16,12 @@ use tim_crds::{
 use super::{CONFIG_COMPONENT, Source, meta::metadata, paths};
 use crate::{
     names,
-    node_config::{DriverSettings, check_secrets, render},
+    node_config::{DriverSettings, check_secrets, inline, render},
     trust,
 };
 
 /// Secret key and file name of the configuration.
-pub(super) const NODE_TOML: &str = "node.toml";
+pub(crate) const NODE_TOML: &str = "node.toml";
 
 /// Returns the key and file name of the copy of `config.secretRefs[index]`.
 pub(super) fn extra_file(index: usize) -> String {
@@ -49,6 +49,37 @@ pub(super) fn files(
     }
     files.extend(super::backup::files(cluster, &node_toml)?);
     Ok(Some(files))
+}
+
+/// Returns the files of a configuration Secret in the order in which a node reads them.
+pub(crate) fn texts(files: &BTreeMap<String, impl AsRef<[u8]>>) -> Vec<String> {
+    let extra = (0..files.len()).map_while(|index| files.get(&extra_file(index)));
+    let ordered = files
+        .get(NODE_TOML)
+        .into_iter()
+        .chain(extra)
+        .chain(files.get(super::backup::BACKUP_TOML));
+    ordered
+        .map(|text| String::from_utf8_lossy(text.as_ref()).into_owned())
+        .collect()
+}
+
+/// Returns what the user has written, for a configuration from which no [`files`] can be made.
+pub(super) fn unchecked_texts(
+    cluster: &TimCluster,
+    config_secrets: &BTreeMap<String, Option<String>>,
+) -> Vec<String> {
+    let references = cluster.spec.config.secret_refs.iter();
+    let secrets = references.filter_map(|reference| {
+        config_secrets
+            .get(&format!("{}/{}", reference.name, reference.key))?
+            .clone()
+    });
+    inline(cluster)
+        .into_iter()
+        .map(|table| table.to_string())
+        .chain(secrets)
+        .collect()
 }
 
 /// Removes the keys that nodes read from [`crate::databases::LIST_FILE`], which must not change this Secret's name.

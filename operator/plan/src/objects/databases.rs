@@ -78,14 +78,14 @@ fn files(cluster: &TimCluster, name: &str, secrets: &DatabaseSecrets) -> (Dsn, O
         .map(|(key, value)| (format!("{name}.{key}"), value.clone()));
     let is_used = |file: &str| {
         let path = format!("{}/{file}", paths::DATABASES);
-        text.trim().split(['=', '&']).any(|value| value == path)
+        tim_config::secrets::files_in_dsn(&text).any(|value| value == path)
     };
     let mut files: SecretData = others.filter(|(file, _)| is_used(file)).collect();
     files.insert(name.to_owned(), dsn.clone());
     (found, Some(files))
 }
 
-fn state(dsn: Option<&Vec<u8>>) -> Dsn {
+pub(crate) fn state(dsn: Option<&Vec<u8>>) -> Dsn {
     let text = dsn.and_then(|dsn| std::str::from_utf8(dsn).ok());
     match text.map(str::trim).filter(|text| !text.is_empty()) {
         Some(text) => Dsn::Found {

@@ -21,15 +21,15 @@ const ZONE_FILE: &str = "zone";
 /// Group of the volume and of mounted files.
 const FS_GROUP: u32 = 65532;
 /// Mode of files with secrets: owner and group may read.
-pub(super) const SECRET_MODE: u32 = 0o440;
+pub(crate) const SECRET_MODE: u32 = 0o440;
 
-/// Returns the pod template with the user's overlay.
-///
-/// # Errors
-/// The result is not a valid pod template (`TIM-C102`).
-pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
+/// Returns the pod template with the user's overlay, which may be invalid.
+pub(super) fn with_overlay(source: &Source<'_>) -> Value {
     let mut own = json!({
-        "metadata": {"labels": pod_labels(source)},
+        "metadata": {
+            "labels": pod_labels(source),
+            "annotations": {labels::ANNOTATION_DEFAULT_CONTAINER: CONTAINER},
+        },
         "spec": {
             "serviceAccountName": names::node_objects(&source.intent.name),
             "automountServiceAccountToken": false,
@@ -47,7 +47,15 @@ pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
         json!(source.cluster.spec.image_pull_secrets),
     );
     let above = Value::Object(source.cluster.spec.pod.overlay.clone());
-    let mut merged = overlay::merged(own, &above);
+    overlay::merged(own, &above)
+}
+
+/// Completes the result of [`with_overlay`].
+///
+/// # Errors
+/// It is not a valid pod template (`TIM-C102`).
+pub(super) fn template(source: &Source<'_>) -> Result<Value, Report> {
+    let mut merged = with_overlay(source);
     if let Err(error) = serde_json::from_value::<PodTemplateSpec>(merged.clone()) {
         let report = Report::new(
             &configuration::INVALID_VALUE,

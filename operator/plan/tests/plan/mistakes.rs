@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 
+mod pairs;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ struct Table {
     alternative: BTreeMap<String, Value>,
     fields: BTreeMap<String, Vec<Value>>,
     secrets: BTreeMap<String, (BTreeMap<String, String>, String, String)>,
+    pairs: BTreeMap<String, Vec<String>>,
 }
 
 impl Table {
@@ -69,7 +71,18 @@ fn set(spec: &mut Value, path: &str, value: Value) {
         }
         &mut parent[list][0]
     });
-    *field = value;
+    merge(field, value);
+}
+
+fn merge(field: &mut Value, value: Value) {
+    match value {
+        Value::Object(entries) if field.is_object() => {
+            for (key, entry) in entries {
+                merge(&mut field[key], entry);
+            }
+        }
+        value => *field = value,
+    }
 }
 
 fn edit(world: &mut World, path: &str, value: Value) {
@@ -85,8 +98,9 @@ fn overwrite(world: &mut World, secret: &str, text: &str) {
         .secrets
         .get_mut(secret)
         .unwrap()
-        .values_mut()
-        .for_each(|value| *value = text.into());
+        .iter_mut()
+        .filter(|(key, _)| *key != "administrators.toml")
+        .for_each(|(_, value)| *value = text.into());
 }
 
 fn admit(spec: &Value) -> Result<document::Documents, document::Problems> {
@@ -108,10 +122,15 @@ fn survive(mut world: World, before: &World, objector: &str, named: &str) {
     delete_pod(&mut world, 0);
     let (status, log) = (world.status(), world.model.log.join("\n"));
     let serving = world.model.nodes.iter().filter(|node| serves(node)).count();
-    let lost = usize::from(["kubelet", "quota"].contains(&objector));
+    // The key ring admits peers, so it has no copy.
+    let waits = named == "Secret chat-cluster";
+    let lost = usize::from(waits || ["kubelet", "quota"].contains(&objector));
     assert_eq!(serving, 3 - lost, "{status:#?}\n{log}");
     if objector != "nobody" {
-        assert!(world.is_intact(&world.model.nodes[0]), "{status:#?}\n{log}");
+        assert!(
+            waits || world.is_intact(&world.model.nodes[0]),
+            "{status:#?}\n{log}"
+        );
         // `kubectl tim status` prints these first.
         let degraded = status
             .conditions
@@ -243,7 +262,7 @@ fn pods_that_start_before_the_mistake_is_known_are_recreated() {
     for ordinal in 0..3 {
         delete_pod(&mut world, ordinal);
     }
-    // No node is left that has seen the wrong value.
+    // No node is left that has the right value in memory.
     world.model.now += SignedDuration::from_hours(1);
     world.rest();
     assert!(world.model.nodes.iter().all(|node| world.is_intact(node)));
@@ -266,6 +285,9 @@ fn a_revision_reaches_other_pods_only_after_its_canary() {
     world.model.nodes[2].restarts += 1;
     delete_pod(&mut world, 0);
     assert_eq!(world.model.nodes[0].revision, second);
+    edit(&mut world, "replicas", json!(4));
+    world.rest();
+    assert_eq!(world.model.nodes[3].revision, second);
 }
 
 #[test]
@@ -281,9 +303,10 @@ fn a_value_replaces_its_copy_once_it_has_worked() {
     overwrite(&mut world, "s0", "postgres://new");
     world.converge();
     assert_eq!(copy(&world, "storage_storage.key"), ring);
-    assert!(copy(&world, "databases.d0_d0").contains("right"));
+    assert!(copy(&world, "withheld--databases_d0").contains("right"));
+    assert!(!world.secrets["chat-last-working"].contains_key("databases_d0"));
     world.model.now += SignedDuration::from_mins(3);
     world.converge();
-    assert_eq!(copy(&world, "databases.d0_d0"), "postgres://new");
+    assert_eq!(copy(&world, "databases_d0"), "postgres://new");
     assert_eq!(world.model.lives, 3, "a pod was replaced");
 }

@@ -6,7 +6,13 @@ spec:
   databases: [{name: d0, dsnSecretRef: {name: s0}}, {name: d1, dsnSecretRef: {name: s1}}]
   drain: {timeoutSeconds: 20}
   storage: {storageClassName: standard}
-  config: {secretRefs: [{name: settings}]}
+  config:
+    secretRefs: [{name: settings}]
+    inline:
+      admin: {tokens_file: /files/administrators.toml, users: [{name: carol, password_hash: $argon2id$1}, {name: dave, password_hash: $argon2id$2}]}
+      accounts: {jwt: {issuer: idp, audience: chat, jwks_url: "https://idp.example/keys"}}
+      webhooks: {url: "https://hook.example", secret_file: /files/webhook.secret}
+      push: {fcm: {service_account_file: /push/fcm.json}}
   listeners: [{name: client, port: 5080, tls: true, certificateSecretRef: {name: certificate}, service: {type: LoadBalancer}}]
   attachments: {s3: {bucket: files, credentialsSecretRef: {name: files}}}
   backup: {s3: {bucket: backups, credentialsSecretRef: {name: backups}}}
@@ -15,7 +21,11 @@ spec:
   ingress: {host: chat.example}
   httpRoute: {parentRefs: [{name: gateway}], hostnames: [chat.example]}
   networkPolicy: {enabled: true, adminFrom: [{ipBlock: {cidr: 10.0.0.0/8}}], clientFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]}
-  pod: {overlay: {spec: {volumes: [{name: push, secret: {secretName: push}}, {name: hook, projected: {sources: [{secret: {name: hook}}]}}]}}}
+  pod:
+    overlay:
+      spec:
+        volumes: [{name: push, projected: {sources: [{secret: {name: push}}]}}, {name: hook, secret: {secretName: hook}}]
+        containers: [{name: node, volumeMounts: [{name: push, mountPath: /push}, {name: hook, mountPath: /files}]}]
   federation: {network: example}
 alternative:
   federation: null
@@ -147,6 +157,7 @@ fields:
   rollout.canary.maxErrorPercent: [101, schema]
   rollout.canary.minMessages: [0, schema]
   rollout.canary.soakSeconds: [0, schema]
+  rollout.copySecrets: [never, schema]
   rollout.maintenanceWindows[0].days: [[Sat], schema]
   rollout.maintenanceWindows[0].durationMinutes: [0, schema]
   rollout.maintenanceWindows[0].start: [2am, schema]
@@ -160,7 +171,7 @@ fields:
   telemetry.otlpEndpoint: ["collector:4317", schema]
   tls.mode: [CertManager, schema]
 
-# SECRET: [content, wrong value of its keys, who notices it]. Each Secret is also deleted.
+# SECRET: [content, wrong value of its keys except administrators.toml, who notices it]. Each Secret is also deleted.
 secrets:
   s0: [{dsn: "postgres://tim:right@db/d0"}, "postgres://tim:wrong@db/d0", node storage.databases.d0]
   s1: [{dsn: "postgres://tim:right@db/d1"}, "postgre://tim:right@db/d1", operator]
@@ -170,10 +181,15 @@ secrets:
   backups: [{AWS_ACCESS_KEY_ID: right, AWS_SECRET_ACCESS_KEY: right}, wrong, node backup]
   redis: [{url: "redis://:right@cache"}, "redis://:wrong@cache", node presence.redis]
   turn: [{secret: right}, "", node calls]
-  push: [{apns.p8: right}, wrong, node push]
-  hook: [{secret: right}, "", node webhooks]
+  push: [{fcm.json: right}, wrong, node push]
+  hook: [{webhook.secret: right, administrators.toml: alice bob}, "", node webhooks.secret_file]
   chat-cluster: [{keyring.toml: "[[key]]"}, wrong, operator]
   chat-storage: [{storage.key: &key AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=}, &other AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=, operator]
   chat-federation: [{cluster.key: *key}, *other, operator]
   vault: [{storage.key: *key}, wrong, operator]
   link: [{storage.key: *key, link.key: *key}, wrong, operator]
+
+# Each of these rows is also wrong while access is revoked, while another input is corrected, and while the cluster is scaled.
+pairs:
+  fields: [config.inline, image, attachments.s3.bucket, pod.resources.requests, "databases[0].dsnSecretRef.name"]
+  secrets: [s0, settings, certificate, hook, chat-storage]

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde_json::Value;
 use tim_catalogue::{Report, kubernetes::REFUSED};
+use tim_config::secrets::{REVOCATIONS_VARIABLE, copy_name};
 use tim_crds::{TimClusterStatus, labels::LABEL_REVISION};
 use tim_plan::{
     Action, Observed, SecretKind,
@@ -16,15 +17,24 @@ use tim_plan::{
     intent::config_hashes,
     last_working::{self, Sources},
     names,
-    objects::{self, DatabaseSecrets, Desired, SecretData},
+    objects::{self, DatabaseSecrets, Desired, SecretData, paths::LAST_WORKING},
     observed::{FailedAction, ListenerCertificate, Present, ReportedInput, UnboundClaim, Warning},
     plan, provided_key, steps,
 };
 
 use crate::model::{BAD_IMAGE, Model, ModelNode, name, serves};
 
-/// The content of mounted files, by `VOLUME/PATH`.
+/// The content of mounted files, by their path in the node's container.
 type Files = BTreeMap<String, Vec<u8>>;
+
+pub(super) const ADMINISTRATORS: &str = "/files/administrators.toml";
+const KEY_RING: &str = "/etc/tim/cluster/keyring.toml";
+/// The files that give access.
+const INBOUND: [&str; 3] = [ADMINISTRATORS, KEY_RING, "/etc/tim/link/link.key"];
+
+fn copy_of(path: &str) -> String {
+    format!("{LAST_WORKING}/{}", copy_name(path.as_ref()))
+}
 
 #[derive(Clone)]
 pub(super) struct World {
@@ -64,6 +74,18 @@ impl World {
             world.model.nodes[0].revision.clone(),
             world.files(&world.template).unwrap(),
         );
+        let store = &world.secrets["chat-last-working"];
+        for path in INBOUND {
+            assert!(
+                !store.contains_key(&copy_name(path.as_ref())),
+                "{path} has a copy"
+            );
+        }
+        world.working.1.retain(|path, _| {
+            !path.starts_with(LAST_WORKING)
+                && !path.ends_with("databases.toml")
+                && !INBOUND.contains(&path.as_str())
+        });
         world.warnings.clear();
         world
     }
@@ -72,17 +94,54 @@ impl World {
         self.model.cluster.status.clone().unwrap_or_default()
     }
 
-    /// Returns whether a node serves with the first revision and all of its files.
+    /// Returns whether a node serves with the first revision, and has each of its outbound files or their copy.
     pub(super) fn is_intact(&self, node: &ModelNode) -> bool {
-        let files = self.files(&self.pods[&node.uid]);
-        let mut needed = self
-            .working
-            .1
-            .iter()
-            .filter(|(path, _)| !path.ends_with("databases.toml"));
         serves(node)
             && node.revision.starts_with(&self.working.0)
-            && files.is_some_and(|files| needed.all(|(path, content)| files.get(path) == Some(content)))
+            && self
+                .files(&self.pods[&node.uid])
+                .is_some_and(|files| self.has_working(&files, "/"))
+    }
+
+    fn has_working(&self, files: &Files, prefix: &str) -> bool {
+        let mut needed = self.working.1.iter().filter(|(path, _)| path.starts_with(prefix));
+        needed.all(|(path, content)| [files.get(path), files.get(&copy_of(path))].contains(&Some(content)))
+    }
+
+    /// Returns a file of a pod; empty if it is missing. The kubelet updates each volume on its own.
+    pub(super) fn read(&self, node: &ModelNode, volume: &str, path: &str) -> String {
+        let mut template = self.pods[&node.uid].clone();
+        template["spec"]["volumes"]
+            .as_array_mut()
+            .unwrap()
+            .retain(|other| other["name"] == volume);
+        let mut files = self
+            .files(&template)
+            .unwrap_or_else(|| panic!("{volume} keeps its old files"));
+        String::from_utf8(files.remove(path).unwrap_or_default()).unwrap()
+    }
+
+    pub(super) fn revocations(&self, node: &ModelNode) -> String {
+        let variables = self.pods[&node.uid]["spec"]["containers"][0]["env"]
+            .as_array()
+            .unwrap();
+        let file = variables
+            .iter()
+            .find(|variable| variable["name"] == REVOCATIONS_VARIABLE)
+            .unwrap();
+        self.read(node, "tim-last-working", file["value"].as_str().unwrap())
+    }
+
+    fn fails(&self, template: &Value) -> bool {
+        let revision = template["metadata"]["labels"][LABEL_REVISION]
+            .as_str()
+            .unwrap_or_default();
+        self.files(template).is_none_or(|files| {
+            !revision.starts_with(&self.working.0) && self.objector == "kubelet"
+                || files[KEY_RING] == b"wrong"
+                || self.objector.starts_with("node storage")
+                    && !self.has_working(&files, "/etc/tim/databases")
+        })
     }
 
     /// Runs until the operator has nothing to do and no node is starting or stopping.
@@ -101,6 +160,8 @@ impl World {
     }
 
     pub(super) fn converge(&mut self) {
+        // A pod that has waited for a correction starts by itself.
+        self.tick();
         self.rest();
         let status = self.status();
         assert!(
@@ -188,10 +249,12 @@ impl World {
             .as_str()
             .unwrap_or_default();
         let is_new = !revision.starts_with(&self.working.0);
-        let fails = self.files(&self.template).is_none_or(|files| {
-            is_new && self.objector == "kubelet"
-                || self.objector.starts_with("node storage") && self.has_other_secret(&files)
-        });
+        let fails = self.fails(&self.template);
+        let waiting = self.model.nodes.iter().filter(|node| node.image == BAD_IMAGE);
+        let startable: Vec<String> = waiting
+            .map(|node| node.uid.clone())
+            .filter(|uid| !self.fails(&self.pods[uid]))
+            .collect();
         self.model.template = (
             revision.to_owned(),
             if fails { BAD_IMAGE } else { "tim:1" }.to_owned(),
@@ -230,14 +293,17 @@ impl World {
             }
             if volume.unbound.is_some() {
                 node.image = BAD_IMAGE.into();
+            } else if startable.contains(&node.uid) {
+                node.image = "tim:1".into();
             }
         }
     }
 
     fn has_other_secret(&self, files: &Files) -> bool {
-        files
+        self.working
+            .1
             .iter()
-            .any(|(path, content)| !path.ends_with(".toml") && self.working.1.get(path) != Some(content))
+            .any(|(path, content)| !path.ends_with(".toml") && files.get(path) != Some(content))
     }
 
     /// Returns the files that the kubelet provides, or `None` if a mandatory one is missing.
@@ -248,6 +314,10 @@ impl World {
             .iter()
             .filter(|volume| volume["name"] != "tls")
         {
+            let mut mounts = template["spec"]["containers"][0]["volumeMounts"]
+                .as_array()?
+                .iter();
+            let directory = mounts.find(|mount| mount["name"] == volume["name"])?["mountPath"].as_str()?;
             let projected = volume["projected"]["sources"].as_array().into_iter().flatten();
             for source in projected
                 .chain([volume])
@@ -261,13 +331,12 @@ impl World {
                         .iter()
                         .filter_map(|item| item["key"].as_str().zip(item["path"].as_str()))
                         .collect(),
+                    None if data.is_none() && source["optional"] == true => Vec::new(),
                     None => data?.keys().map(|key| (key.as_str(), key.as_str())).collect(),
                 };
                 for (key, path) in items {
                     match data.and_then(|data| data.get(key)) {
-                        Some(content) => {
-                            drop(files.insert(format!("{}/{path}", volume["name"]), content.clone()))
-                        }
+                        Some(content) => drop(files.insert(format!("{directory}/{path}"), content.clone())),
                         None if source["optional"] == true => {}
                         None => return None,
                     }
@@ -278,7 +347,7 @@ impl World {
     }
 
     /// Does what the Kubernetes driver does.
-    fn observe(&mut self) -> (Observed, Desired) {
+    pub(super) fn observe(&mut self) -> (Observed, Desired) {
         let mut observed = self.model.observed();
         let cluster = &self.model.cluster;
         let secret = |name: &str| self.secrets.get(name).cloned();
