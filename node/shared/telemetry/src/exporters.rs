@@ -9,8 +9,11 @@ use opentelemetry_otlp::{
 };
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::logs::SdkLoggerProvider;
-use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::metrics::{Instrument, SdkMeterProvider, Stream};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+
+/// Six conditions for each of 2,000 clusters. The SDK limits every other metric to 2,000 series.
+const CONDITION_SERIES_MAX: usize = 12_000;
 
 /// Builds a signal's exporter. Evaluates to `None` if the signal is not exported or its settings are unusable.
 macro_rules! exporter {
@@ -79,9 +82,18 @@ pub(crate) fn meter(
         })?;
     let mut builder = SdkMeterProvider::builder()
         .with_resource(resource)
+        .with_view(condition_view)
         .with_reader(scrape);
     if let Some(exporter) = exporter!(MetricExporter, Signal::Metrics, settings, environment) {
         builder = builder.with_periodic_exporter(exporter);
     }
     Ok(builder.build())
+}
+
+fn condition_view(instrument: &Instrument) -> Option<Stream> {
+    if instrument.name() != crate::names::OPERATOR_CLUSTER_CONDITION.name {
+        return None;
+    }
+    let stream = Stream::builder().with_cardinality_limit(CONDITION_SERIES_MAX);
+    stream.build().ok()
 }

@@ -118,6 +118,10 @@ attributes! {
         description: "`joining`, `serving`, `draining`",
     }
 
+    DEPENDENCY_KIND = "tim.dependency.kind" {
+        description: "`database`, `attachment_store`, `webhook`, `bot_webhook`, `push_service`, `data_center`, `federated_cluster`, `peer`",
+    }
+
     QUEUE_NAME = "tim.queue.name" {
         description: "name of the bounded queue",
     }
@@ -244,6 +248,18 @@ attributes! {
 
     CLUSTER_NAME = "tim.cluster.name" {
         description: "cluster name",
+    }
+
+    CONDITION_TYPE = "tim.condition.type" {
+        description: "`Ready`, `Available`, `Degraded`, `Stalled`, `Reconciled`, `Paused`",
+    }
+
+    CONDITION_STATUS = "tim.condition.status" {
+        description: "`True`, `False`, `Unknown`",
+    }
+
+    CONDITION_REASON = "tim.condition.reason" {
+        description: "reason of the condition, as in the object's status",
     }
 
     RECONCILE_OUTCOME = "tim.reconcile.outcome" {

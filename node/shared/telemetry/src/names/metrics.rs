@@ -578,6 +578,12 @@ metrics! {
         attributes: [MEMBER_STATE],
     }
 
+    UNREACHABLE_COUNT: Gauge = "tim.unreachable.count" {
+        unit: "{dependency}",
+        description: "databases, services and peers that this node does not reach although another node does",
+        attributes: [DEPENDENCY_KIND],
+    }
+
     GOSSIP_REJECTED: Counter = "tim.gossip.rejected" {
         unit: "{datagram}",
         description: "gossip datagrams rejected",
@@ -892,6 +898,30 @@ metrics! {
     OPERATOR_BACKUP_LAST_SUCCESS: Gauge = "tim.operator.backup.last_success" {
         unit: "s",
         description: "Unix time of the data in the cluster's latest completed backup that lacks no data",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
+    }
+
+    OPERATOR_CLUSTER_CONDITION: Gauge = "tim.operator.cluster.condition" {
+        unit: "{condition}",
+        description: "1 for the current status and reason of a cluster's condition",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, CONDITION_TYPE, CONDITION_STATUS, CONDITION_REASON],
+    }
+
+    OPERATOR_CLUSTER_NODE_DESIRED: Gauge = "tim.operator.cluster.node.desired" {
+        unit: "{node}",
+        description: "the cluster's `spec.replicas`",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
+    }
+
+    OPERATOR_CLUSTER_NODE_READY: Gauge = "tim.operator.cluster.node.ready" {
+        unit: "{node}",
+        description: "the cluster's `status.readyReplicas`",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
+    }
+
+    OPERATOR_CLUSTER_NODE_FALLBACK: Gauge = "tim.operator.cluster.node.fallback" {
+        unit: "{node}",
+        description: "nodes that use the last working revision or value because the current one does not work",
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
     }
 
