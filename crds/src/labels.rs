@@ -33,6 +33,12 @@ pub const ANNOTATION_COMMON_KEYS: &str = "timcluster.io/common-metadata";
 pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 /// On TimBackups: the name in the bucket, so that an object that is recreated without its status finds its backup.
 pub const ANNOTATION_BACKUP_NAME: &str = "timcluster.io/backup-name";
+/// On TimRepartitions: the operation's ID and result, so that an object that is recreated without its status does not run again.
+pub const ANNOTATION_OPERATION: &str = "timcluster.io/operation";
+/// On the StatefulSet: `status.restoredFrom`, so that a TimCluster that adopts it does not restore again.
+pub const ANNOTATION_RESTORED_FROM: &str = "timcluster.io/restored-from";
+/// On pods: the container that `kubectl logs` and `kubectl exec` select.
+pub const ANNOTATION_DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// Set by the user: `"true"` stops all of the operator's writes except to the status.
 pub const ANNOTATION_PAUSE: &str = "timcluster.io/pause";
 /// Set by the user: changing the value triggers a rolling restart.

@@ -85,6 +85,19 @@ pub(crate) async fn action(
     }
 }
 
+/// Sets an annotation, unless the object has been deleted or replaced.
+pub(crate) async fn annotate<K>(context: &Context, object: &K, key: &str, value: &str) -> Result<(), Failure>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let api = Api::<K>::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
+    let patch = Patch::Merge(json!({"metadata": {"uid": object.uid(), "annotations": {key: value}}}));
+    let name = object.name_any();
+    context.api_writes.add(1, &[]);
+    let patched = api.patch(&name, &PatchParams::default(), &patch).await;
+    metadata::unless_deleted(patched, format!("annotate {} {name}", K::kind(&())))
+}
+
 /// Adds or removes the finalizer. The resource version ensures that other controllers' finalizers are not lost.
 pub(crate) async fn write_finalizer<K>(context: &Context, object: &K, wanted: bool) -> Result<(), Failure>
 where

@@ -2,6 +2,7 @@
 
 use crate::controllers::backoff::{ClusterRetries, Failures, objects_in_backoff};
 use crate::events::Events;
+use crate::gauges::FallbackNodes;
 use crate::node_links::NodeLinks;
 use crate::observe::Cache;
 use crate::settings::Settings;
@@ -25,6 +26,7 @@ pub(crate) struct Context {
     pub(crate) failures: Arc<Failures>,
     /// Actions that failed, by cluster.
     pub(crate) retries: Arc<ClusterRetries>,
+    pub(crate) fallback_nodes: Arc<FallbackNodes>,
     /// Kubernetes objects as they were last read.
     pub(crate) cache: Cache,
     /// Writes to the API server.
@@ -47,6 +49,7 @@ impl Context {
             applied_versions: Mutex::default(),
             failures,
             retries,
+            fallback_nodes: Arc::default(),
             cache: Cache::default(),
             api_writes: tim_telemetry::counter(&names::OPERATOR_API_WRITES),
             reconcile_duration: tim_telemetry::histogram(&names::OPERATOR_RECONCILE_DURATION),

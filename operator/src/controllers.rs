@@ -142,6 +142,7 @@ fn clusters(
         .modify(|cluster| cluster.metadata.managed_fields = None)
         .reflect(writer)
         .applied_objects();
+    crate::gauges::register(&store, Arc::clone(&context.fallback_nodes));
     let mut controller = Controller::for_stream(changes, store);
     controller = watch_labelled::<StatefulSet>(controller, scope, &context);
     controller = watch_labelled::<Pod>(controller, scope, &context);

@@ -7,6 +7,7 @@ mod controllers;
 mod drift;
 mod events;
 mod failure;
+mod gauges;
 mod health;
 mod kinds;
 mod leadership;

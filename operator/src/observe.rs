@@ -1,6 +1,7 @@
 //! Observes a TimCluster: its Kubernetes objects, from the cache or the API server, and the nodes themselves.
 
 mod cache;
+mod origins;
 mod packed;
 mod pods;
 mod present;
@@ -50,6 +51,7 @@ pub(crate) struct ObservedCluster {
 pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<ObservedCluster, Failure> {
     let (snapshot, cached) = read(context, cluster).await?;
     let set = snapshot.stateful_set.as_ref();
+    let cluster = &*tim_plan::adoption::with_finished_restore(cluster, set.map(|set| &set.metadata));
     let on_workload = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
     let default_image = intent::pinned_image(cluster, on_workload.map(String::as_str))
         .unwrap_or(&context.default_image)
@@ -57,7 +59,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
     let mut desired = objects::desired(cluster, &default_image, &snapshot.config_secrets);
     let claim = set.and_then(present::claim_template);
     let claim_differs = claim.is_some_and(|claim| desired.keep_claim_template(cluster, claim));
-    let (nodes, addresses) = nodes(context, &cluster.name_any(), &snapshot).await;
+    let (nodes, addresses) = nodes(context, cluster, &snapshot).await;
     let volumes = snapshot.claims.iter();
     let repartitions = snapshot.repartitions.iter();
     let unfinished: Vec<_> = repartitions.clone().filter_map(RepartitionSummary::of).collect();
@@ -143,6 +145,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     Kubernetes {
         failed: Vec::new(),
         fallback: None,
+        adoption: origins::adoption(cluster, snapshot),
         backups: snapshot.backups.clone(),
         orphaned_secrets: earlier
             .map(|(id, _)| id.name.clone())
@@ -180,7 +183,7 @@ pub(crate) fn selector(cluster: &str) -> ListParams {
 
 async fn nodes(
     context: &Context,
-    cluster: &str,
+    cluster: &TimCluster,
     snapshot: &Snapshot,
 ) -> (Vec<Node>, BTreeMap<String, NodeAddress>) {
     let addresses: Vec<NodeAddress> = snapshot.pods.values().filter_map(address).collect();
@@ -199,9 +202,17 @@ async fn nodes(
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
             let reply = replies.remove(uid);
             let silent_since = context.links.silence(uid, reply.is_some());
-            let mut node = pods::node(cluster, pod, reply.map(control_api::node_report), silent_since)?;
+            let mut node = pods::node(
+                &cluster.name_any(),
+                pod,
+                reply.map(control_api::node_report),
+                silent_since,
+            )?;
             let mut set = snapshot.stateful_set.iter();
-            if set.any(|set| pods::restart_is_requested(pod, set, configured_since)) {
+            if set.any(|set| {
+                pods::restart_is_requested(pod, set, configured_since) || pods::reload_is_requested(pod, set)
+            }) || origins::is_of_other_namespace(cluster, snapshot, pod)
+            {
                 // The planner replaces every node whose revision differs from the desired one.
                 node.revision.push_str(RESTART_SUFFIX);
             }

@@ -87,6 +87,21 @@ impl Sandbox {
         Ok(())
     }
 
+    /// Deletes the namespace and waits until it is gone. Kubernetes takes half of the pods' longest grace period for
+    /// that, however soon they stop, so the default one would look like a stall.
+    ///
+    /// # Errors
+    /// The API server refuses, or the deletion stalls.
+    pub async fn delete_and_wait(&self) -> anyhow::Result<()> {
+        self.delete().await?;
+        let namespaces: Api<Namespace> = Api::all(self.surroundings.client.clone());
+        super::wait::until(&namespaces, &self.namespace, "it is gone", |found| {
+            found.is_none()
+        })
+        .await?;
+        Ok(())
+    }
+
     /// Returns the API of a kind in this namespace.
     pub fn api<K>(&self) -> Api<K>
     where

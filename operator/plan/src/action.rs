@@ -117,7 +117,7 @@ pub enum Action {
     },
     /// Delete a Secret of the cluster.
     DeleteSecret(SecretKind),
-    /// Remove the finalizer, once only retained objects are left.
+    /// Remove the finalizer, once it has no keys to delete.
     RemoveFinalizer,
 }
 

@@ -13,6 +13,7 @@
 #![allow(missing_docs, reason = "internal crate")]
 
 pub mod action;
+pub mod adoption;
 pub mod attachments;
 pub mod backup;
 pub mod cluster;

@@ -1,10 +1,11 @@
 //! Plans one TimRepartition: validates it, waits for its turn, starts it on the nodes and reports their progress.
 //!
-//! The nodes run the operation and persist its state. Its ID is the object's UID, so starting is idempotent, and an
+//! The nodes run the operation and persist its state. Its ID is fixed beforehand, so starting is idempotent, and an
 //! operator that was killed before recording the start finds the operation again.
 
 mod checks;
 mod movement;
+mod record;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,8 @@ use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
 pub use movement::{Kind, Movement, Request, describe};
+pub(crate) use record::{first_created, last_status};
+pub use record::{missing_annotation, operation_id};
 
 /// Requeue interval until the repartition has finished.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
@@ -206,14 +209,9 @@ pub struct Plan {
     pub requeue: Duration,
 }
 
-/// Returns the ID of the object's operation on the nodes.
-pub fn operation_id(repartition: &TimRepartition) -> String {
-    repartition.metadata.uid.clone().unwrap_or_default()
-}
-
 /// Plans one reconciliation.
 pub fn plan(observed: &Observed) -> Plan {
-    let before = observed.repartition.status.clone().unwrap_or_default();
+    let before = last_status(&observed.repartition).unwrap_or_default();
     let deleting = observed.repartition.metadata.deletion_timestamp.is_some();
     let ended = before.phase.is_final();
     let obstacle = if ended || deleting {
@@ -224,13 +222,16 @@ pub fn plan(observed: &Observed) -> Plan {
     let mut actions = Vec::new();
     if deleting {
         deletion(observed, &before, &mut actions);
+    } else if ended {
+        // Nothing is left to cancel, so a deletion must not depend on the operator.
+        if has_finalizer(observed) {
+            actions.push(Action::RemoveFinalizer);
+        }
     } else {
         if !has_finalizer(observed) {
             actions.push(Action::AddFinalizer);
         }
-        if !ended {
-            actions.extend(next(observed, obstacle.is_some()));
-        }
+        actions.extend(next(observed, obstacle.is_some()));
     }
     // A refusal is reported and the start is retried, because its cause may be transient.
     let waiting = obstacle.or_else(|| {

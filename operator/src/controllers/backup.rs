@@ -1,7 +1,8 @@
-//! The controller of TimBackups, and the backup metrics of clusters. [`tim_plan::backup`] makes every decision.
+//! The controller of TimBackups. [`tim_plan::backup`] makes every decision.
 
 use super::queue::Queue;
 use super::{Scope, changed, on_failure};
+use crate::carry_out::annotate;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
@@ -12,16 +13,15 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, watcher};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_crds::{API_VERSION, TimBackup, TimBackupStatus, TimCluster, TimClusterStatus, labels};
-use tim_plan::backup::{self as planner, Call, Observed, ReadyNode, Request, Response, schedule};
+use tim_crds::{API_VERSION, TimBackup, TimBackupStatus, TimCluster, labels};
+use tim_plan::backup::{self as planner, Call, Observed, ReadyNode, Request, Response};
 use tim_proto::control::v1::BackupRequest;
-use tim_telemetry::names::{self, Metric};
 use tokio_util::sync::CancellationToken;
 
 /// A node retries an unreachable bucket for about 20 s before it replies with the cause.
@@ -45,25 +45,12 @@ pub(super) fn run(
         .for_each(|_| futures::future::ready(()))
 }
 
-/// Reconciles a cluster when one of its TimBackups changes, and exports the clusters' backup status as metrics.
+/// Reconciles a cluster when one of its TimBackups changes.
 pub(super) fn watch(
     controller: Controller<TimCluster>,
     scope: &Scope,
     context: &Arc<Context>,
 ) -> Controller<TimCluster> {
-    export(&names::OPERATOR_BACKUP_HEALTHY, controller.store(), |status| {
-        let mut conditions = status.conditions.iter();
-        let healthy = conditions.find(|condition| condition.type_ == schedule::HEALTHY)?;
-        Some((healthy.status == "True").into())
-    });
-    export(
-        &names::OPERATOR_BACKUP_LAST_SUCCESS,
-        controller.store(),
-        |status| {
-            let time = status.backup.as_ref()?.last_successful_time.as_ref()?;
-            time.0.as_second().try_into().ok()
-        },
-    );
     let context = Arc::clone(context);
     controller.watches(
         scope.api::<TimBackup>(),
@@ -75,20 +62,6 @@ pub(super) fn watch(
     )
 }
 
-fn export(metric: &Metric, clusters: Store<TimCluster>, read: fn(&TimClusterStatus) -> Option<u64>) {
-    tim_telemetry::observe_u64(metric, move || {
-        let samples = clusters.state().into_iter().filter_map(|cluster| {
-            let value = read(cluster.status.as_ref()?)?;
-            let attributes = vec![
-                tim_telemetry::attribute(&names::K8S_NAMESPACE_NAME, cluster.namespace()?),
-                tim_telemetry::attribute(&names::CLUSTER_NAME, cluster.name_any()),
-            ];
-            Some((value, attributes))
-        });
-        samples.collect()
-    });
-}
-
 /// The ready nodes of a cluster.
 #[derive(Default)]
 struct Nodes {
@@ -98,7 +71,7 @@ struct Nodes {
 
 async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, Failure> {
     if let Some(name) = planner::missing_annotation(&backup) {
-        Box::pin(annotate(&context, &backup, &name)).await?;
+        annotate(&context, &*backup, labels::ANNOTATION_BACKUP_NAME, &name).await?;
         return Ok(Action::await_change());
     }
     if planner::is_settled(&backup) {
@@ -148,19 +121,6 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
 }
 
 /// Records the name in the bucket. The UID keeps it off a new object of the same name.
-async fn annotate(context: &Context, backup: &TimBackup, backup_name: &str) -> Result<(), Failure> {
-    let api = Api::<TimBackup>::namespaced(context.client.clone(), &backup.namespace().unwrap_or_default());
-    let annotations = json!({labels::ANNOTATION_BACKUP_NAME: backup_name});
-    let patch = Patch::Merge(json!({"metadata": {"uid": backup.uid(), "annotations": annotations}}));
-    let name = backup.name_any();
-    context.api_writes.add(1, &[]);
-    match api.patch(&name, &PatchParams::default(), &patch).await {
-        Ok(_) => Ok(()),
-        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
-        Err(error) => Err(Failure::api(format!("annotate TimBackup {name}"))(error)),
-    }
-}
-
 async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure> {
     let name = cluster.name_any();
     let api = Api::<Pod>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());

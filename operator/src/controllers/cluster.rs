@@ -6,9 +6,9 @@ use crate::carry_out;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::observe::{self, ObservedCluster};
-use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
+use kube::{Api, ResourceExt as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tim_crds::TimCluster;
@@ -72,10 +72,17 @@ async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Acti
     let (mut seen, mut plan) = observe_and_plan(cluster, context, &retries).await?;
     // The cache only decides that there is nothing to do. Actions are always planned from a fresh read.
     let now = Instant::now();
-    if seen.cached && (0..plan.actions.len()).any(|index| is_runnable(&seen, &plan, index, &retries, now)) {
-        context.cache.invalidate(&key);
-        (seen, plan) = observe_and_plan(cluster, context, &retries).await?;
+    if (0..plan.actions.len()).any(|index| is_runnable(&seen, &plan, index, &retries, now)) {
+        if seen.cached {
+            context.cache.invalidate(&key);
+            (seen, plan) = observe_and_plan(cluster, context, &retries).await?;
+        }
+        if was_deleted_meanwhile(cluster, context).await? {
+            return Ok((Progress::default(), Action::requeue(plan.requeue)));
+        }
     }
+    let on_fallback = tim_plan::last_working::nodes_on_fallback(&seen.observed);
+    context.fallback_nodes.set(&uid, on_fallback);
     let had_failures = !seen.observed.kubernetes.failed.is_empty();
     let progress = carry_out_plan(context, &mut seen, &plan, &mut retries, now).await;
     if progress.attempted > 0 {
@@ -93,6 +100,19 @@ async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Acti
         plan.requeue = plan.requeue.max(WAITING_INTERVAL);
     }
     Ok((progress, Action::requeue(plan.requeue)))
+}
+
+/// The watched TimCluster can be older than the objects that were just read. Acting on it would adopt the objects that
+/// an orphan deletion has released, and the garbage collector would then delete them.
+async fn was_deleted_meanwhile(cluster: &TimCluster, context: &Context) -> Result<bool, Failure> {
+    let name = cluster.name_any();
+    let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    let live = api.get_metadata_opt(&name).await;
+    let live = live.map_err(Failure::api(format!("read TimCluster {name}")))?;
+    Ok(live.is_none_or(|live| {
+        live.metadata.uid != cluster.metadata.uid
+            || live.metadata.deletion_timestamp != cluster.metadata.deletion_timestamp
+    }))
 }
 
 async fn observe_and_plan(

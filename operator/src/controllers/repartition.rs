@@ -1,7 +1,7 @@
 //! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their progress.
 
 use super::status;
-use crate::carry_out::write_finalizer;
+use crate::carry_out::{annotate, write_finalizer};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
@@ -13,7 +13,7 @@ use kube::ResourceExt as _;
 use kube::api::Api;
 use kube::runtime::controller::Action;
 use std::sync::Arc;
-use tim_crds::{TimCluster, TimRepartition};
+use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_plan::control_api;
 use tim_plan::observed::{NodeReport, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Observed, OperationLookup};
@@ -32,6 +32,10 @@ pub(crate) async fn reconcile(
     repartition: Arc<TimRepartition>,
     context: Arc<Context>,
 ) -> Result<Action, Failure> {
+    if let Some(record) = planner::missing_annotation(&repartition) {
+        annotate(&context, &*repartition, labels::ANNOTATION_OPERATION, &record).await?;
+        return Ok(Action::await_change());
+    }
     let cluster = cluster_of(&context, &repartition).await?;
     let nodes = match &cluster {
         Some(cluster) => nodes(&context, cluster).await?,

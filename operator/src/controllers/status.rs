@@ -39,7 +39,7 @@ pub(crate) async fn write_cluster(
         return Ok(());
     }
     let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-    match write(context, &api, "TimCluster", &cluster.name_any(), status).await {
+    match write(context, &api, cluster, status).await {
         // The CRD of an earlier release lacks `waits`, which needs no new field in the spec to appear.
         Err(failure)
             if failure
@@ -50,7 +50,7 @@ pub(crate) async fn write_cluster(
                 waits: Vec::new(),
                 ..status.clone()
             };
-            write(context, &api, "TimCluster", &cluster.name_any(), &known).await?;
+            write(context, &api, cluster, &known).await?;
         }
         written => written?,
     }
@@ -88,7 +88,7 @@ pub(crate) async fn write_repartition(
         context.client.clone(),
         &repartition.namespace().unwrap_or_default(),
     );
-    write(context, &api, "TimRepartition", &repartition.name_any(), status).await?;
+    write(context, &api, repartition, status).await?;
     let conditions = before
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
@@ -103,33 +103,30 @@ pub(crate) async fn write_repartition(
     Ok(())
 }
 
-async fn write<K>(
-    context: &Context,
-    api: &Api<K>,
-    kind: &str,
-    name: &str,
-    status: &impl Serialize,
-) -> Result<(), Failure>
+async fn write<K>(context: &Context, api: &Api<K>, object: &K, status: &impl Serialize) -> Result<(), Failure>
 where
-    K: Resource + Clone + serde::de::DeserializeOwned + std::fmt::Debug,
+    K: Resource<DynamicType = ()> + Clone + serde::de::DeserializeOwned + std::fmt::Debug,
 {
+    let kind = K::kind(&());
+    let name = object.name_any();
+    // The UID keeps the status from reaching a new object of the same name.
     let patch: Value = json!({
         "apiVersion": API_VERSION,
         "kind": kind,
-        "metadata": {"name": name},
+        "metadata": {"name": name, "uid": object.uid()},
         "status": serde_json::to_value(status)?,
     });
     context.api_writes.add(1, &[]);
     match api
         .patch_status(
-            name,
+            &name,
             &PatchParams::apply(labels::STATUS_MANAGER).force(),
             &Patch::Apply(&patch),
         )
         .await
     {
         Ok(_) => Ok(()),
-        // The object was deleted after its finalizer was removed.
+        // The object has been deleted.
         Err(kube::Error::Api(answer)) if answer.is_not_found() => Ok(()),
         Err(error) => Err(Failure::api(format!("write the status of {kind} {name}"))(error)),
     }

@@ -5,6 +5,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodSpec};
 use kube::ResourceExt as _;
+use kube::api::ObjectMeta;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use tim_catalogue::kubernetes;
 use tim_crds::cluster::PEER_PORT;
@@ -30,6 +32,10 @@ const CREATION_TROUBLE: [&str; 3] = [
 ];
 /// Annotation that `kubectl rollout restart` puts on the pod template.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Prefix of the variables that Reloader's default strategy puts on the pod template.
+const RELOADER_VARIABLE: &str = "STAKATER_";
+/// Annotation that its other strategy puts there.
+const RELOADED_FROM: &str = "reloader.stakater.com/last-reloaded-from";
 /// Waiting reason of a container in a crash loop.
 const CRASHING: &str = "CrashLoopBackOff";
 
@@ -184,6 +190,35 @@ pub(super) fn restart_is_requested(
         .zip(configured_since)
         .is_some_and(|(requested, since)| requested >= since);
     pod.annotations().get(RESTARTED_AT) != Some(request) && (has_zone_volume(pod) || is_recent)
+}
+
+/// Returns whether Reloader has changed the template since the pod was created.
+///
+/// Releases up to 0.5.0 ignored Reloader, and an upgrade must not act on an old request. Their pods name no default container.
+pub(super) fn reload_is_requested(pod: &Pod, set: &StatefulSet) -> bool {
+    let Some(template) = set.spec.as_ref().map(|spec| &spec.template) else {
+        return false;
+    };
+    let requested = reloader_marks(template.metadata.as_ref(), template.spec.as_ref());
+    pod.annotations()
+        .contains_key(labels::ANNOTATION_DEFAULT_CONTAINER)
+        && !requested.is_subset(&reloader_marks(Some(&pod.metadata), pod.spec.as_ref()))
+}
+
+/// Returns the names and values that Reloader has set.
+fn reloader_marks<'a>(
+    metadata: Option<&'a ObjectMeta>,
+    spec: Option<&'a PodSpec>,
+) -> BTreeSet<(&'a String, &'a String)> {
+    let annotation =
+        metadata.and_then(|metadata| metadata.annotations.as_ref()?.get_key_value(RELOADED_FROM));
+    spec.into_iter()
+        .flat_map(|spec| &spec.containers)
+        .flat_map(|container| container.env.iter().flatten())
+        .filter(|variable| variable.name.starts_with(RELOADER_VARIABLE))
+        .filter_map(|variable| Some((&variable.name, variable.value.as_ref()?)))
+        .chain(annotation)
+        .collect()
 }
 
 fn trouble(pod: &Pod) -> Option<StartFailure> {
@@ -375,6 +410,39 @@ mod tests {
         assert!(restart_is_requested(&pod, &set, None));
         pod.annotations_mut().insert(RESTARTED_AT.into(), request.into());
         assert!(!restart_is_requested(&pod, &set, None));
+    }
+
+    #[test]
+    fn both_strategies_of_reloader_restart_a_pod_once() {
+        let plain = json!({
+            "metadata": {"annotations": {labels::ANNOTATION_DEFAULT_CONTAINER: CONTAINER}},
+            "spec": {"containers": [{"name": CONTAINER}]},
+        });
+        let variable = |name: &str, value: &str| {
+            let mut template = plain.clone();
+            template["spec"]["containers"][0]["env"] = json!([{"name": name, "value": value}]);
+            template
+        };
+        let first = variable("STAKATER_OTLP_SECRET", "1");
+        let mut annotated = plain.clone();
+        annotated["metadata"]["annotations"][RELOADED_FROM] = "otlp".into();
+        let of_earlier_release = json!({"spec": plain["spec"]});
+        for (pod, template, restarts) in [
+            (&plain, &first, true),
+            (&first, &first, false),
+            (&first, &variable("STAKATER_OTLP_SECRET", "2"), true),
+            (&plain, &annotated, true),
+            (&annotated, &annotated, false),
+            // The StatefulSet was recreated for larger volumes.
+            (&first, &plain, false),
+            (&plain, &variable("ADDED_BY_A_NEW_OPERATOR", "1"), false),
+            (&of_earlier_release, &first, false),
+        ] {
+            let set =
+                serde_json::from_value(json!({"spec": {"selector": {}, "template": template}})).unwrap();
+            let requested = reload_is_requested(&serde_json::from_value(pod.clone()).unwrap(), &set);
+            assert_eq!(requested, restarts, "{pod} {template}");
+        }
     }
 
     #[test]

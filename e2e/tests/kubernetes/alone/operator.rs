@@ -80,7 +80,13 @@ async fn full_an_operator_killed_at_random_points_reaches_the_spec() -> anyhow::
         let tally = chat.end().await?;
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         sandbox
-            .kubectl(&["delete", "timcluster", "chat", "--wait=false"])
+            .kubectl(&[
+                "delete",
+                "timcluster",
+                "chat",
+                "--cascade=foreground",
+                "--wait=false",
+            ])
             .await?;
         disturb(sandbox, &mut random).await?;
         let gone = |object: Option<&tim_crds::TimCluster>| object.is_none();

@@ -222,7 +222,7 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
         .await?;
     let mut spec = serde_json::from_str::<Value>(&manifest)?["spec"].take();
 
-    follow(sandbox, "kubectl delete timcluster chat").await?;
+    follow(sandbox, "kubectl delete timcluster chat --cascade=foreground").await?;
     let volumes = format!("kubectl delete pvc --selector {}", cluster.labels());
     follow(sandbox, &volumes).await?;
     psql(sandbox, "CREATE DATABASE d1_restored").await?;

@@ -1,11 +1,15 @@
-//! Two installations in two namespaces, each with permissions for its own only.
+//! Installations in a cluster's namespace, with permissions for that namespace only.
 
 use anyhow::Context as _;
+use kube::ResourceExt as _;
+use serde_json::json;
+use tim_crds::TimRepartition;
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::command::{helm, kubectl};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
 use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, node_image, operator_image_values};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
+use tim_e2e::kubernetes::wait::until_there;
 
 async fn install(sandbox: &Sandbox, release: &str) -> anyhow::Result<()> {
     let (image, node_image) = (operator_image_values(), format!("nodeImage={}", node_image()));
@@ -113,4 +117,36 @@ async fn side_by_side(one: &Sandbox, two: &Sandbox) -> anyhow::Result<()> {
         .await
         .context("the definitions are gone")?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_a_namespace_is_deleted_together_with_its_operator() -> anyhow::Result<()> {
+    Sandbox::run("outside", async |outside| {
+        let sandbox = Sandbox::create(outside.surroundings.clone(), "with-operator").await?;
+        scale_first_installation(0).await?;
+        let outcome = delete_with_operator(&sandbox).await;
+        scale_first_installation(2).await?;
+        outcome
+    })
+    .await
+}
+
+async fn delete_with_operator(sandbox: &Sandbox) -> anyhow::Result<()> {
+    install(sandbox, "own").await?;
+    // Earlier releases left a finalizer on both objects.
+    let object = |kind: &str, spec| {
+        let metadata = json!({"name": "chat", "finalizers": [tim_crds::labels::FINALIZER]});
+        json!({"apiVersion": tim_crds::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
+            .to_string()
+    };
+    let spec = json!({"drain": {"timeoutSeconds": 10}, "pod": {"terminationGracePeriodSeconds": 45}});
+    sandbox.apply(&object("TimCluster", spec)).await?;
+    let cancelled =
+        json!({"clusterRef": {"name": "chat"}, "operation": {"merge": {"from": 1}}, "cancel": true});
+    sandbox.apply(&object("TimRepartition", cancelled)).await?;
+    Cluster::of(sandbox, "chat").until_serving(1).await?;
+    let is_released = |object: &TimRepartition| object.finalizers().is_empty();
+    until_there(&sandbox.api(), "chat", "it has no finalizer", is_released).await?;
+    sandbox.delete_and_wait().await
 }

@@ -84,7 +84,7 @@ fn ensure_protected(object: &impl kube::Resource) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_a_node_knows_its_zone_and_follows_rollout_restart() -> anyhow::Result<()> {
+async fn full_a_node_knows_its_zone_and_follows_rollout_restart_and_reloader() -> anyhow::Result<()> {
     Sandbox::run("habits", async |sandbox| {
         let cluster = Cluster::apply(sandbox, json!({"drain": {"settleSeconds": 0}})).await?;
         cluster.until_serving(1).await?;
@@ -111,16 +111,25 @@ async fn full_a_node_knows_its_zone_and_follows_rollout_restart() -> anyhow::Res
             "not in {zone}: {status}"
         );
 
-        let before = uids(&cluster).await?;
-        sandbox
-            .kubectl(&["rollout", "restart", "statefulset/chat"])
-            .await?;
-        cluster
-            .until_pods("a new pod", |pods| {
-                pods.values().any(|pod| pod.uid().as_ref() != before.first())
-            })
-            .await?;
-        cluster.until_serving(1).await?;
+        let annotations = &pod["metadata"]["annotations"];
+        anyhow::ensure!(
+            annotations["kubectl.kubernetes.io/default-container"] == "node",
+            "{annotations}"
+        );
+
+        for request in [
+            "rollout restart statefulset/chat",
+            "set env statefulset/chat STAKATER_OTLP_SECRET=1",
+        ] {
+            let before = uids(&cluster).await?;
+            sandbox.kubectl(&Vec::from_iter(request.split(' '))).await?;
+            cluster
+                .until_pods("a new pod", |pods| {
+                    pods.values().any(|pod| pod.uid().as_ref() != before.first())
+                })
+                .await?;
+            cluster.until_serving(1).await?;
+        }
         Ok(())
     })
     .await

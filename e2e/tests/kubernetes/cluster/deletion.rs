@@ -4,10 +4,15 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use kube::ResourceExt as _;
+use serde_json::json;
+use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until;
 use tim_test_support::Progress;
+
+use super::life::uids;
 
 /// The kinds that the operator creates, directly or through Kubernetes.
 const KINDS: &str = "timclusters,timrepartitions,statefulsets,controllerrevisions,pods,services,endpointslices,configmaps,secrets,\
@@ -86,6 +91,41 @@ async fn full_deletion_leaves_nothing_where_the_spec_retains_nothing() -> anyhow
     Sandbox::run("delete", async |sandbox| {
         let left = left_by(sandbox, "Delete").await?;
         anyhow::ensure!(left.is_empty(), "{left:?}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_orphaned_pods_keep_serving_and_are_adopted() -> anyhow::Result<()> {
+    Sandbox::run("orphan", async |sandbox| {
+        let spec = |retain: &str| json!({"storage": {"retain": {"whenDeleted": retain}}});
+        let cluster = Cluster::apply(sandbox, spec("Retain")).await?;
+        cluster.until_serving(1).await?;
+        let before = uids(&cluster).await?;
+        let server = cluster.service().await?;
+        let plan = Plan {
+            pairs: 1,
+            ..Plan::named("orphan")
+        };
+        let mut chat = Chat::start(&plan, |_| server.clone()).await?;
+        for finalizers in [0, 1] {
+            anyhow::ensure!(cluster.get().await?.finalizers().len() == finalizers);
+            sandbox
+                .kubectl(&["delete", "timcluster", "chat", "--cascade=orphan"])
+                .await?;
+            chat.until_all_chat(3).await?;
+            Cluster::apply(sandbox, spec("Delete")).await?;
+            cluster.until_condition("Reconciled", "True", "").await?;
+            anyhow::ensure!(uids(&cluster).await? == before, "the pod was replaced");
+        }
+        let tally = chat.end().await?;
+        anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
+
+        sandbox.kubectl(&["delete", "timcluster", "chat"]).await?;
+        let left = objects_at_rest(sandbox).await?;
+        anyhow::ensure!(left.is_empty(), "not adopted: {left:?}");
         Ok(())
     })
     .await

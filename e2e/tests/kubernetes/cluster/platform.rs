@@ -188,7 +188,9 @@ async fn uninstall_beside_a_database(sandbox: &Sandbox) -> anyhow::Result<()> {
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
     });
     sandbox.apply(&claim.to_string()).await?;
-    sandbox.kubectl(&["delete", "timcluster", "chat"]).await?;
+    sandbox
+        .kubectl(&["delete", "timcluster", "chat", "--cascade=foreground"])
+        .await?;
     let page = std::fs::read_to_string(repository_root().join("docs/how-to/uninstall.md"))?;
     let command = page
         .split('`')

@@ -67,20 +67,7 @@ async fn full_exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Res
     Sandbox::run("leader", async |sandbox| {
         let cluster = Cluster::apply(sandbox, serde_json::json!({"replicas": 0})).await?;
         cluster.until_condition("Reconciled", "True", "").await?;
-        let selector = format!("--selector=app.kubernetes.io/name={OPERATOR}");
-        let list = [
-            "--namespace",
-            OPERATOR_NAMESPACE,
-            "get",
-            "pods",
-            &selector,
-            "--output=jsonpath={.items[*].status.podIP}",
-        ];
-        let mut metrics = String::new();
-        for address in kubectl(&list).await?.split_whitespace() {
-            let url = format!("http://{address}:8080/metrics");
-            metrics += &expect("curl", &["--silent", "--fail", &url], None).await?;
-        }
+        let metrics = operator_metrics().await?;
         let samples = |name: &'static str| metrics.lines().filter(move |line| line.starts_with(name));
         let leaders = samples("tim_operator_leader").filter(|line| line.ends_with(" 1"));
         anyhow::ensure!(leaders.count() == 1, "{metrics}");
@@ -91,4 +78,23 @@ async fn full_exactly_one_replica_reports_that_it_is_the_leader() -> anyhow::Res
         Ok(())
     })
     .await
+}
+
+/// Returns the metrics of all of the operator's replicas.
+pub(super) async fn operator_metrics() -> anyhow::Result<String> {
+    let selector = format!("--selector=app.kubernetes.io/name={OPERATOR}");
+    let list = [
+        "--namespace",
+        OPERATOR_NAMESPACE,
+        "get",
+        "pods",
+        &selector,
+        "--output=jsonpath={.items[*].status.podIP}",
+    ];
+    let mut metrics = String::new();
+    for address in kubectl(&list).await?.split_whitespace() {
+        let url = format!("http://{address}:8080/metrics");
+        metrics += &expect("curl", &["--silent", "--fail", &url], None).await?;
+    }
+    Ok(metrics)
 }

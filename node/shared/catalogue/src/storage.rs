@@ -49,7 +49,7 @@ causes! {
         what: "A database belongs to another cluster.",
         why: "It was bound to a different clusterId on first use.",
         meaning: "The node does not use or modify the database.",
-        remedy: "use a separate database for this cluster, or set clusterId to the one the database is bound to",
+        remedy: "use a separate database for this cluster, or delete the TimCluster and create it again with the clusterId that the database is bound to",
         severity: Stays,
     }
 

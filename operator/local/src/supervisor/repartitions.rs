@@ -75,8 +75,8 @@ impl Supervisor {
         let mut busy = false;
         for repartition in own {
             let unfinished = !is_over(&repartition);
-            // A finished repartition is reconciled only until it has its finalizer.
-            if unfinished || !has_finalizer(&repartition) {
+            // A finished repartition is reconciled only until its finalizer is removed.
+            if unfinished || has_finalizer(&repartition) {
                 Box::pin(self.drive(repartition, observed)).await?;
             }
             busy |= unfinished;

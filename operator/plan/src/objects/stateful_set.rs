@@ -17,6 +17,10 @@ pub(super) fn stateful_set(source: &Source<'_>, template: &Value) -> Value {
     let name = &source.intent.name;
     let mut metadata = metadata(source, &names::workload(name));
     metadata["annotations"] = json!({labels::ANNOTATION_DEFAULT_IMAGE: source.default_image});
+    let status = source.cluster.status.as_ref();
+    if let Some(backup) = status.and_then(|status| status.restored_from.as_deref()) {
+        metadata["annotations"][labels::ANNOTATION_RESTORED_FROM] = backup.into();
+    }
     let retain = &source.cluster.spec.storage.retain;
     json!({
         "apiVersion": "apps/v1",

@@ -137,7 +137,7 @@ fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
         .status
         .as_ref()
         .is_some_and(|status| status.operation_id.is_some());
-    let created = own.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    let created = super::first_created(own);
     let name = own.metadata.name.as_deref().unwrap_or_default();
     let own_turn = (!begun, created, name);
     fn turn(other: &RepartitionSummary) -> (bool, Option<Timestamp>, &str) {

@@ -73,6 +73,21 @@ pub(super) fn build(
     limit_writes(before, status, observed.now)
 }
 
+/// Adds the conditions to the recorded status of a finished repartition.
+pub(super) fn restored(
+    mut status: TimRepartitionStatus,
+    cut_over: bool,
+    generation: Option<i64>,
+) -> TimRepartitionStatus {
+    let finished = status
+        .completion_time
+        .as_ref()
+        .map_or(Timestamp::UNIX_EPOCH, |time| time.0);
+    status.observed_generation = generation;
+    status.conditions = merge(&[], judge(&status, cut_over, None, None), generation, finished);
+    status
+}
+
 /// Returns whether a cutover is in effect.
 fn is_cut_over(observed: &Observed, status: &TimRepartitionStatus) -> bool {
     match &observed.known {

@@ -671,3 +671,93 @@ fn status_names_the_serving_database_and_a_lost_window_after_a_rewind() {
         assert_eq!(status.phase_reason.unwrap().contains("TIM-R129"), is_lost);
     }
 }
+
+/// Writes the annotation, as the operator does before it plans.
+fn annotate(object: &mut TimRepartition) {
+    if let Some(record) = missing_annotation(object) {
+        object.metadata.annotations = Some([(labels::ANNOTATION_OPERATION.to_owned(), record)].into());
+    }
+    assert_eq!(missing_annotation(object), None, "it is written once");
+}
+
+/// Recreates the object as a backup tool does.
+fn restore(object: &mut TimRepartition) {
+    annotate(object);
+    object.status = None;
+    object.metadata.uid = Some("restored".into());
+    object.metadata.creation_timestamp = Some(Time(now() + SignedDuration::from_hours(24)));
+}
+
+#[test]
+fn finished_repartition_has_no_finalizer_and_stays_finished_after_a_restore() {
+    use RepartitionPhase::{Canceled, Completed, Failed, RolledBack};
+    for phase in [Completed, Canceled, Failed, RolledBack] {
+        let mut observed = observed();
+        step(&mut observed);
+        observed.known = report(phase, 200);
+        let finished = step(&mut observed).status;
+        assert_eq!(step(&mut observed).actions, [Action::RemoveFinalizer]);
+        for known in [OperationLookup::Nothing, OperationLookup::Silence] {
+            restore(&mut observed.repartition);
+            observed.known = known;
+            assert_eq!(missing_annotation(&observed.repartition), None);
+            assert_eq!(RepartitionSummary::of(&observed.repartition), None);
+            let plan = step(&mut observed);
+            assert_eq!(plan.actions, []);
+            assert_eq!(plan.status, finished);
+        }
+    }
+}
+
+#[test]
+fn running_repartition_keeps_its_operation_through_an_upgrade_and_a_restore() {
+    // Earlier releases started it without the annotation.
+    let mut observed = started(json!({}), RepartitionPhase::Copying);
+    let changes: [fn(&mut TimRepartition); 4] = [
+        annotate,
+        restore,
+        |object| object.metadata.annotations = None,
+        restore,
+    ];
+    for change in changes {
+        change(&mut observed.repartition);
+        assert_eq!(operation_id(&observed.repartition), "op-1");
+        assert_eq!(step(&mut observed).actions, []);
+    }
+}
+
+#[test]
+fn restored_repartitions_keep_their_order() {
+    let mut first = observed();
+    let mut second = observed();
+    second.repartition.metadata.name = Some("a-later-one".into());
+    second.repartition.metadata.creation_timestamp = Some(Time(now() + SignedDuration::from_secs(1)));
+    restore(&mut first.repartition);
+    restore(&mut second.repartition);
+    first.others.extend(RepartitionSummary::of(&second.repartition));
+    second.others.extend(RepartitionSummary::of(&first.repartition));
+    assert_eq!(plan(&first).actions, [Action::AddFinalizer, start()]);
+    assert_eq!(plan(&second).actions, [Action::AddFinalizer]);
+}
+
+#[test]
+fn stored_annotation_applies_only_to_its_own_request() {
+    let stored = json!({"id": "first", "subject": "9aa99173bc2a", "result": {"status": {"phase": "Completed"}, "cutOver": true}});
+    let mut original = observed().repartition;
+    original.metadata.annotations =
+        Some([(labels::ANNOTATION_OPERATION.to_owned(), stored.to_string())].into());
+    assert_eq!(operation_id(&original), "first");
+    assert_eq!(RepartitionSummary::of(&original), None);
+    let edits: [fn(&mut TimRepartition); 3] = [
+        |copy| copy.metadata.name = Some("again".into()),
+        |copy| copy.spec.cluster_ref.name = "other".into(),
+        |copy| copy.spec.operation = Operation::merge(524_288),
+    ];
+    for edit in edits {
+        let mut copy = original.clone();
+        edit(&mut copy);
+        annotate(&mut copy);
+        assert_eq!(operation_id(&copy), "op-1");
+        assert_eq!(last_status(&copy), None);
+    }
+}

@@ -244,6 +244,7 @@ fn key_is_deleted_only_with_the_data() {
         observed.databases.clear();
         observed.cluster.spec.databases.clear();
         observed.cluster.spec.storage.retain.when_deleted = policy;
+        observed.cluster.metadata.finalizers = Some(vec![tim_crds::labels::FINALIZER.into()]);
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
         (observed.workload, observed.nodes) = (None, Vec::new());
         let actions = plan(&observed).actions;

@@ -1,9 +1,11 @@
 //! The planner against a model of Kubernetes.
 
+mod adoption;
 mod argo_cd;
 mod backups;
 mod data_centers;
 mod databases;
+mod deletion;
 mod events;
 mod failures;
 mod federation;

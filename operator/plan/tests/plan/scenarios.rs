@@ -1,10 +1,7 @@
 //! Lifecycle scenarios of a cluster, against the model.
 
 use crate::model::{BAD_IMAGE, Model, name};
-use tim_crds::{
-    Time,
-    cluster::{CertificateSecret, ClusterPhase, ListenerName, RetainPolicy},
-};
+use tim_crds::cluster::{CertificateSecret, ClusterPhase, ListenerName};
 use tim_plan::{
     Action, SecretKind,
     action::DeleteReason,
@@ -39,7 +36,6 @@ fn creation_plans_secrets_then_certificates_then_nodes() {
         .actions
         .iter()
         .map(|action| match action {
-            Action::AddFinalizer => "finalizer",
             Action::CreateSecret(_) => "secret",
             Action::IssueCertificates { .. } => "certificates",
             Action::ApplyObject(_) => "object",
@@ -50,7 +46,7 @@ fn creation_plans_secrets_then_certificates_then_nodes() {
             other => panic!("unexpected {other:?}"),
         })
         .collect();
-    let expected = "finalizer secret secret secret secret certificates object object workload";
+    let expected = "secret secret secret secret certificates object object workload";
     assert_eq!(order.join(" "), expected);
     model.settle();
     model.tick(usize::MAX);
@@ -421,44 +417,6 @@ fn foreign_object_is_reported_and_not_modified() {
     assert_eq!(
         condition(&model, "Stalled").2,
         "TIM-K104 Service/chat-nodes exists and is not controlled by this TimCluster"
-    );
-}
-
-#[test]
-fn deletion_keeps_storage_key_while_data_remains() {
-    let on_its_volume = || Model::new(serde_json::json!({"replicas": 1}));
-    for (mut model, retain, kept) in [
-        (Model::chat(), RetainPolicy::Retain, true),
-        // The operator never deletes declared databases.
-        (Model::chat(), RetainPolicy::Delete, true),
-        (on_its_volume(), RetainPolicy::Retain, true),
-        (on_its_volume(), RetainPolicy::Delete, false),
-    ] {
-        model.edit(|spec| spec.storage.retain.when_deleted = retain);
-        model.settle();
-        model.cluster.metadata.deletion_timestamp = Some(Time(model.now));
-        for _ in 0..10 {
-            model.tick(usize::MAX);
-        }
-        assert!(model.deleted && model.nodes.is_empty());
-        assert_eq!(model.secrets.present.contains(&SecretKind::Storage), kept);
-        assert!(model.tick(usize::MAX).actions.is_empty());
-    }
-}
-
-#[test]
-fn finalizer_is_removed_at_deadline_despite_remaining_node() {
-    let mut model = Model::chat();
-    model.settle();
-    model.cluster.metadata.deletion_timestamp = Some(Time(model.now));
-    let mut observed = model.observed();
-    let before = tim_plan::plan(&observed);
-    assert!(!before.actions.contains(&Action::RemoveFinalizer));
-    observed.now += jiff::SignedDuration::from_secs(360 + 60);
-    assert!(
-        tim_plan::plan(&observed)
-            .actions
-            .contains(&Action::RemoveFinalizer)
     );
 }
 

@@ -105,7 +105,7 @@ fn a_provided_key_is_awaited_and_never_created_extended_or_deleted() {
     rotation.cluster.spec.storage_key_secret_ref = Some(reference);
     assert_eq!(outcome(&rotation).1, Some(Phase::Refused));
 
-    model.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(model.now));
+    model.delete();
     (0..5).for_each(|_| drop(model.tick(usize::MAX)));
     assert!(model.deleted && model.secrets.present.contains(&SecretKind::Storage));
     assert_eq!(model.storage_keys_made, 0);

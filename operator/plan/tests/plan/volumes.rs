@@ -130,6 +130,7 @@ fn the_storage_key_stays_while_a_volume_does() {
         observed.cluster.spec.storage.retain.when_deleted = tim_crds::cluster::RetainPolicy::Delete;
         observed.cluster.spec.databases.clear();
         observed.databases.clear();
+        observed.cluster.metadata.finalizers = Some(vec![tim_crds::labels::FINALIZER.into()]);
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
         observed.workload = None;
         observed.nodes.clear();

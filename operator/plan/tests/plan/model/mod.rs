@@ -140,6 +140,15 @@ impl Model {
             .insert(key.into(), value);
     }
 
+    /// Does what `kubectl delete` and the garbage collector do.
+    pub(crate) fn delete(&mut self) {
+        self.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(self.now));
+        if self.cluster.metadata.finalizers.is_none() {
+            self.deleted = true;
+            self.carry_out(&Action::DeleteWorkload { uid: String::new() });
+        }
+    }
+
     pub(crate) fn run(&mut self, seconds: u32) {
         (0..seconds).for_each(|_| drop(self.tick(usize::MAX)));
     }
@@ -394,7 +403,7 @@ impl Model {
             Action::DeleteSecret(kind) => drop(self.secrets.present.remove(kind)),
             Action::RemoveFinalizer => {
                 self.cluster.metadata.finalizers = None;
-                self.deleted = true;
+                self.deleted = self.cluster.metadata.deletion_timestamp.is_some();
             }
         }
     }
