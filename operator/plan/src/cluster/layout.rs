@@ -20,7 +20,7 @@ use crate::{
     intent::hash,
     layout::{step_number, steps},
     observed::{Observed, ReportedRange},
-    ownership::controller_reference,
+    ownership::{Ownership, controller_reference},
     repartition::{Movement, describe, is_blocked, is_withdrawn, was_interrupted},
 };
 
@@ -106,7 +106,8 @@ pub(super) fn plan(observed: &Observed, blocked: bool) -> Outcome {
     let stored = stored.filter(|stored| stored.layout_hash == layout_hash);
     let created = created_steps(observed);
     let latest = created.last().copied();
-    let first_step = first_step(stored, latest, &report.ranges, &remaining);
+    let first_step = inherited_step(cluster, latest, &remaining)
+        .unwrap_or_else(|| first_step(stored, latest, &report.ranges, &remaining));
     let is_stored = stored.is_some_and(|stored| stored.first_step == first_step);
 
     let mut actions = Vec::new();
@@ -159,6 +160,16 @@ fn created_steps(observed: &Observed) -> Vec<Step<'_>> {
         .collect();
     steps.sort_by_key(|step| step.number);
     steps
+}
+
+/// Returns the number of a step that an earlier TimCluster created for the operation that is due. It counts for this
+/// cluster's first plan, so that a restore does not repeat a step that was cancelled or rolled back.
+fn inherited_step(cluster: &TimCluster, latest: Option<Step<'_>>, remaining: &[Movement]) -> Option<i64> {
+    let step = latest?;
+    let is_first_plan = cluster.status.iter().all(|status| status.layout_plan.is_none());
+    let is_inherited = Ownership::of(&step.object.metadata, cluster) != Ownership::Owned;
+    let is_due = remaining.first()?.operation() == step.object.spec.operation;
+    (is_first_plan && is_inherited && is_due).then_some(step.number)
 }
 
 /// Returns the number of the first step that counts for the current layout. An unfinished step below it is cancelled.

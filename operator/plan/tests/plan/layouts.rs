@@ -204,6 +204,22 @@ fn unsuccessful_step_halts_the_plan_until_it_is_deleted_or_the_layout_changes() 
 }
 
 #[test]
+fn halted_plan_stays_halted_in_a_recreated_cluster_with_the_same_layout() {
+    for phase in [Phase::Failed, Phase::Canceled, Phase::RolledBack] {
+        for (layout, is_halted) in [(SHIFTED, true), (&[(0, "d0")], false)] {
+            let mut world = World::new(SHIFTED);
+            world.settle();
+            world.report(phase);
+            world.latest().metadata.owner_references = None;
+            world.observed.cluster.status = None;
+            world.declare(layout);
+            assert_eq!(world.settle().is_empty(), is_halted);
+            assert_eq!(world.condition("Stalled").contains("TIM-R124"), is_halted);
+        }
+    }
+}
+
+#[test]
 fn plan_continues_from_the_map_after_a_rewind_unless_the_step_was_withdrawn() {
     for (map, cancel, next) in [
         (START, false, Some(Operation::split(0, QUARTER, "d1"))),
