@@ -28,7 +28,7 @@ ROOT = Path(__file__).resolve().parent.parent
 GUIDE = ROOT / "docs/how-to/monitoring.md"
 DASHBOARD = ROOT / "charts/tim-operator/files/monitoring/dashboard.json"
 # The example lacks these features and errors. `monitoring::live` produces them.
-MAY_BE_EMPTY = re.compile(r"tim_(attachment|webhook|push|border|federation|directory|limit_refused|message_re)")
+MAY_BE_EMPTY = re.compile(r"tim_(attachment|webhook|push|border|federation|directory|input|limit_refused|message_re)")
 POLLS_MAX = 120
 LOAD = "app --sessions 32 --friends 7 --members 4 --rate 50"
 LOAD_SECONDS = 15

@@ -44,6 +44,15 @@ groups:
       description: A node of {{ $labels.namespace }}/{{ $labels.timcluster }} is missing {{ $value }} running nodes from its member list.
       runbook: docs/how-to/alerts.md#timmembershipsplit
 
+  - alert: TimNodeCutOff
+    expr: max by (namespace, timcluster, pod, tim_dependency_kind) (tim_unreachable_count{job="tim-node"}) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: A node does not reach something that other nodes do.
+      description: '{{ $labels.namespace }}/{{ $labels.pod }} is cut off from a dependency of the kind {{ $labels.tim_dependency_kind }}.'
+      runbook: docs/how-to/alerts.md#timnodecutoff
+
   - alert: TimDrainStuck
     expr: max by (namespace, timcluster, pod) (tim_drain_session_remaining{job="tim-node"}) > 0
     for: 15m
@@ -393,6 +402,15 @@ groups:
       description: '{{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }} cannot write, read or delete attachments.'
       runbook: docs/how-to/alerts.md#timattachmentstoredown
 
+  - alert: TimSettingRefused
+    expr: count by (namespace, timcluster, tim_input_setting) (tim_input_problems{job="tim-node", tim_input_state="refused"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Nodes use the previous value of a setting.
+      description: '{{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }} have refused the new value of {{ $labels.tim_input_setting }}.'
+      runbook: docs/how-to/alerts.md#timsettingrefused
+
   - alert: TimCertificateExpiring
     expr: |-
       (min by (namespace, timcluster, tim_certificate_purpose) (tim_certificate_not_after_seconds{job="tim-node"}) - time())
@@ -426,6 +444,47 @@ groups:
       summary: No operator replica is the leader.
       description: Changes to TimClusters are not applied and certificates are not renewed. Running nodes are unaffected.
       runbook: docs/how-to/alerts.md#timoperatornoleader
+
+  - alert: TimClusterNoReadyNodes
+    expr: |-
+      max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_node_ready{job="tim-operator"}) == 0
+      and max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_node_desired{job="tim-operator"}) != 0
+    for: 10m
+    labels: {severity: critical}
+    annotations:
+      summary: A cluster has no ready node.
+      description: '{{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has no ready node, although spec.replicas is not 0.'
+      runbook: docs/how-to/alerts.md#timclusternoreadynodes
+
+  # These two leave out the reason, because a change of reason would restart their timers.
+  - alert: TimClusterStalled
+    expr: max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_condition{job="tim-operator", tim_condition_type="Stalled", tim_condition_status="True"})
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A cluster needs an administrator.
+      description: The operator cannot apply the spec of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }}. Its Stalled condition has the cause.
+      runbook: docs/how-to/alerts.md#timclusterstalled
+
+  - alert: TimClusterDegraded
+    expr: |-
+      max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_condition{job="tim-operator", tim_condition_type="Degraded", tim_condition_status="True"})
+      unless max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_condition{job="tim-operator", tim_condition_type="Stalled", tim_condition_status="True"})
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A cluster is degraded.
+      description: '{{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has a lasting problem. Its Degraded condition has the cause.'
+      runbook: docs/how-to/alerts.md#timclusterdegraded
+
+  - alert: TimClusterOnFallback
+    expr: max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_node_fallback{job="tim-operator"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A cluster runs on its last working state.
+      description: '{{ $value }} nodes of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} use an earlier revision or Secret because the current one does not work.'
+      runbook: docs/how-to/alerts.md#timclusteronfallback
 
   - alert: TimBackupFailedOrOverdue
     expr: min by (k8s_namespace_name, tim_cluster_name) (tim_operator_backup_healthy_ratio{job="tim-operator"}) == 0

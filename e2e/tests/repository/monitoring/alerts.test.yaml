@@ -54,6 +54,19 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimNodeRestarting", namespace="n", timcluster="chat", pod="chat-0"}', value: 1}
 
+- name: a node that is cut off, and one that recovers
+  interval: 1m
+  input_series:
+  - series: 'tim_unreachable_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_dependency_kind="database"}'
+    values: 0 1 1 1
+  - series: 'tim_unreachable_count{job="tim-node", namespace="n", timcluster="chat", pod="chat-1", tim_dependency_kind="peer"}'
+    values: 1 1 1 0
+  promql_expr_test:
+  - expr: *node
+    eval_time: 3m
+    exp_samples:
+    - {labels: '{alertname="TimNodeCutOff", namespace="n", timcluster="chat", pod="chat-0", tim_dependency_kind="database"}', value: 1}
+
 - name: a partition into equal halves
   interval: 1m
   input_series:
@@ -723,6 +736,87 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimBackupFailedOrOverdue", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
 
+- name: a Secret is wrong for 20 minutes while all nodes stay ready, and the reason changes
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_cluster_node_desired{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 3x25
+  - series: 'tim_operator_cluster_node_ready{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 3x25
+  - series: 'tim_operator_cluster_node_fallback{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 3x19 0x5
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="Stalled", tim_condition_status="True", tim_condition_reason="SecretMissing"}'
+    values: 1x2 stale
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="Stalled", tim_condition_status="True", tim_condition_reason="SecretUnusable"}'
+    values: _x3 1x16 stale
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="Degraded", tim_condition_status="True", tim_condition_reason="SecretUnusable"}'
+    values: 1x19 stale
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="ok", tim_condition_type="Stalled", tim_condition_status="False", tim_condition_reason="NotStalled"}'
+    values: 1x25
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimClusterStalled", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+    - {labels: '{alertname="TimClusterOnFallback", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+  - expr: *node
+    eval_time: 19m
+    exp_samples:
+    - {labels: '{alertname="TimClusterStalled", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+    - {labels: '{alertname="TimClusterOnFallback", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+  - expr: *node
+    eval_time: 20m
+    exp_samples: []
+
+- name: no pod can be scheduled, beside a stopped cluster
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_cluster_node_desired{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 3x20
+  - series: 'tim_operator_cluster_node_ready{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 0x20
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="Degraded", tim_condition_status="True", tim_condition_reason="Unschedulable"}'
+    values: 1x20
+  - series: 'tim_operator_cluster_node_desired{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="ok"}'
+    values: 0x20
+  - series: 'tim_operator_cluster_node_ready{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="ok"}'
+    values: 0x20
+  promql_expr_test:
+  - expr: *node
+    eval_time: 9m
+    exp_samples: []
+  - expr: *node
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="TimClusterNoReadyNodes", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+  - expr: *node
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{alertname="TimClusterNoReadyNodes", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+    - {labels: '{alertname="TimClusterDegraded", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+
+- name: a node refuses a new password
+  interval: 1m
+  input_series:
+  - series: 'tim_input_problems{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_input_setting="storage.databases", tim_input_state="refused"}'
+    values: 1x9 stale
+  - series: 'tim_input_problems{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_input_setting="storage.databases", tim_input_state="refused"}'
+    values: 1x4 stale
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimSettingRefused", namespace="n", timcluster="chat", tim_input_setting="storage.databases"}', value: 1}
+  - expr: *node
+    eval_time: 10m
+    exp_samples: []
+
 # Minutes 5 to 12: chat-1 drains for five minutes and restarts. Minutes 14 to 21: chat-0 does, and the leaders change.
 # Minutes 25 to 29: chat-1 is scaled in. Minutes 30 to 62: a split.
 - name: nothing fires during a rolling update, a scale-in and a split
@@ -780,6 +874,12 @@ tests:
     values: 0x14 1x54
   - series: 'tim_operator_backoff_object_count{job="tim-operator", namespace="ops", pod="b"}'
     values: _x15 1 1 0x52
+  - series: 'tim_operator_cluster_node_desired{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 2x24 1x44
+  - series: 'tim_operator_cluster_node_ready{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat"}'
+    values: 2x4 1x7 2 1x6 2x3 1x44
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="Degraded", tim_condition_status="True", tim_condition_reason="NodeUnreachable"}'
+    values: _x11 1 stale
   promql_expr_test:
   - expr: &ever count_over_time(ALERTS{alertstate="firing"}[2h])
     eval_time: 69m

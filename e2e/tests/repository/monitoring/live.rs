@@ -127,7 +127,15 @@ fn record_operator_metrics() {
     {
         let attributes = metric.attributes.iter();
         let attributes: Vec<_> = attributes
-            .map(|name| tim_telemetry::attribute(name, "any"))
+            .map(|name| {
+                let value = match name.name {
+                    "k8s.namespace.name" => "prod",
+                    "tim.cluster.name" => "chat",
+                    "tim.condition.status" => "True",
+                    _ => "any",
+                };
+                tim_telemetry::attribute(name, value)
+            })
             .collect();
         match metric.kind {
             MetricKind::Counter => tim_telemetry::counter(metric).add(1, &attributes),
@@ -318,6 +326,9 @@ async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     tokio::spawn(async move { while events.next().await.is_some() {} });
     // It never confirms, so its deliveries are resent.
     let (silent, _events) = log_in(&server, "silent", Confirm::ByApplication).await?;
+
+    // The node refuses this secret and keeps the previous one.
+    std::fs::write(node.directory.path().join("webhook.secret"), "")?;
 
     let mut queries = alert_queries().await;
     queries.extend(dashboard_queries());
