@@ -7,6 +7,7 @@ mod weights;
 
 use std::cmp::Reverse;
 
+use crate::duty::Needs;
 use crate::id::{ConversationId, DatabaseName, NodeName, Slot};
 use crate::map::{HomePlacement, PartitionMap};
 use crate::placement::{self, SLOT_COUNT};
@@ -28,6 +29,8 @@ struct Writers {
     weights: Vec<u64>,
     /// The number of writers still to be assigned.
     vacancies: usize,
+    /// The nodes that reach the database, if another is cut off from it. They share that node's homes.
+    substitutes: Vec<NodeInfo>,
 }
 
 impl Homes {
@@ -106,7 +109,9 @@ impl Homes {
         } else {
             weights::choose(&conversation.0, &writers.nodes, &writers.weights)
         };
-        home.map(|node| &node.name)
+        home.filter(|home| writers.substitutes.is_empty() || writers.substitutes.contains(home))
+            .or_else(|| placement::highest(&conversation.0, writers.substitutes.iter()))
+            .map(|node| &node.name)
     }
 
     /// Returns the number of nodes that commit messages to a database.
@@ -125,9 +130,15 @@ impl Writers {
         let is_file = map
             .ranges_of(database)
             .any(|range| range.homes == HomePlacement::PerDatabase);
+        let candidates = Needs::homes(database).candidates(view);
+        let substitutes = if candidates.len() < view.nodes().len() {
+            candidates.iter().copied().cloned().collect()
+        } else {
+            Vec::new()
+        };
         let (nodes, vacancies) = if is_file {
             (
-                Vec::from_iter(placement::best(database.as_bytes(), view).cloned()),
+                Vec::from_iter(placement::highest(database.as_bytes(), candidates.into_iter()).cloned()),
                 0,
             )
         } else if view.groups_homes() || view.weighs_homes() {
@@ -142,6 +153,7 @@ impl Writers {
             nodes,
             weights: Vec::new(),
             vacancies,
+            substitutes,
         }
     }
 }

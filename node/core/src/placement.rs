@@ -82,7 +82,8 @@ pub fn score(key: &[u8], node: &NodeName) -> u64 {
     hasher.digest()
 }
 
-/// Returns the node with the highest score; `None` only for an empty view.
+/// Returns the node with the highest score; `None` only for an empty view. It ignores cutoffs, so work that must reach anything
+/// outside the cluster is a [`crate::duty::Duty`] instead.
 #[must_use]
 pub fn best<'a>(key: &[u8], view: &'a View) -> Option<&'a NodeInfo> {
     highest(key, view.nodes().iter())
@@ -92,22 +93,25 @@ pub fn best<'a>(key: &[u8], view: &'a View) -> Option<&'a NodeInfo> {
 /// zone if possible. A smaller view gives fewer.
 #[must_use]
 pub fn shard_owners(shard: ShardId, view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
-    two_best(&shard.to_bytes(), view)
+    two_best(&shard.to_bytes(), view.with_shards())
 }
 
 /// Returns the relay of a virtual room and its backup, chosen like the owners of a presence shard.
 #[must_use]
 pub fn virtual_room_owners(room: &VirtualRoomId, view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
-    two_best(room.as_bytes(), view)
+    two_best(room.as_bytes(), view.nodes().iter())
 }
 
-fn two_best(key: &[u8], view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
+fn two_best<'a>(
+    key: &[u8],
+    nodes: impl Iterator<Item = &'a NodeInfo> + Clone,
+) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
     let mut owners = SmallVec::new();
-    let Some(first) = best(key, view) else {
+    let Some(first) = highest(key, nodes.clone()) else {
         return owners;
     };
     owners.push(first.name.clone());
-    let others = || view.nodes().iter().filter(|node| node.name != first.name);
+    let others = || nodes.clone().filter(|node| node.name != first.name);
     let elsewhere = highest(key, others().filter(|node| node.zone != first.zone));
     if let Some(second) = elsewhere.or_else(|| highest(key, others())) {
         owners.push(second.name.clone());

@@ -10,8 +10,10 @@ use std::sync::OnceLock;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::duty::Needs;
 use crate::id::{Generation, NodeName, ShardId, ViewHash};
 use crate::placement::{self, SHARD_COUNT, SHARD_REPLICAS};
+use crate::reachability::Cutoffs;
 
 /// One serving node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,6 +40,12 @@ pub struct View {
     /// Whether all nodes place homes by [`crate::feature::Feature::WeightedHomes`].
     #[serde(skip)]
     weighs_homes: bool,
+    /// What the serving nodes cannot reach.
+    #[serde(skip)]
+    cutoffs: Cutoffs,
+    /// The serving nodes that own no presence shard, because of their cutoffs. They are part of the hash.
+    #[serde(skip)]
+    without_shards: Vec<NodeName>,
     /// The owners of every presence shard, as indexes into `nodes`. Computed on first use.
     #[serde(skip)]
     owners: OnceLock<Vec<[Option<u16>; SHARD_REPLICAS]>>,
@@ -49,6 +57,7 @@ impl PartialEq for View {
             && self.leaving == other.leaving
             && self.groups_homes == other.groups_homes
             && self.weighs_homes == other.weighs_homes
+            && self.cutoffs == other.cutoffs
     }
 }
 
@@ -64,13 +73,15 @@ impl View {
                 .then(b.boot_generation.cmp(&a.boot_generation))
         });
         nodes.dedup_by(|later, earlier| later.name == earlier.name);
-        let hash = hash_of(&nodes);
+        let hash = hash_of(&nodes, &[]);
         Self {
             nodes,
             leaving: Vec::new(),
             hash,
             groups_homes: false,
             weighs_homes: false,
+            cutoffs: Cutoffs::new(),
+            without_shards: Vec::new(),
             owners: OnceLock::new(),
         }
     }
@@ -108,13 +119,44 @@ impl View {
         self.weighs_homes
     }
 
+    /// Sets what the nodes cannot reach; see [`crate::duty`].
+    #[must_use]
+    pub fn with_cutoffs(mut self, mut cutoffs: Cutoffs) -> Self {
+        cutoffs.retain(|node, _| self.contains(node));
+        self.cutoffs = cutoffs;
+        let unfit = self
+            .cutoffs
+            .keys()
+            .filter(|node| Needs::DATABASES.excludes(node, &self));
+        let without_shards: Vec<NodeName> = unfit.cloned().collect();
+        if without_shards != self.without_shards {
+            self.hash = hash_of(&self.nodes, &without_shards);
+            self.without_shards = without_shards;
+            self.owners = OnceLock::new();
+        }
+        self
+    }
+
+    /// See [`Self::with_cutoffs`].
+    #[must_use]
+    pub fn cutoffs(&self) -> &Cutoffs {
+        &self.cutoffs
+    }
+
+    /// Returns the serving nodes that may own presence shards.
+    pub(crate) fn with_shards(&self) -> impl Iterator<Item = &NodeInfo> + Clone {
+        self.nodes
+            .iter()
+            .filter(|node| !self.without_shards.contains(&node.name))
+    }
+
     /// Returns the serving nodes, sorted by name.
     #[must_use]
     pub fn nodes(&self) -> &[NodeInfo] {
         &self.nodes
     }
 
-    /// Returns the hash of the set of serving nodes.
+    /// Returns the hash of the serving nodes, and of which of them own presence shards.
     #[must_use]
     pub fn hash(&self) -> ViewHash {
         self.hash
@@ -184,7 +226,7 @@ impl Default for View {
 }
 
 /// Hashes the nodes. Each name is prefixed with its length, so that different sets give different input.
-fn hash_of(nodes: &[NodeInfo]) -> ViewHash {
+fn hash_of(nodes: &[NodeInfo], without_shards: &[NodeName]) -> ViewHash {
     let mut hasher = Xxh3::new();
     for node in nodes {
         for part in [node.name.as_bytes(), node.zone.as_bytes()] {
@@ -192,6 +234,9 @@ fn hash_of(nodes: &[NodeInfo]) -> ViewHash {
             hasher.update(part);
         }
         hasher.update(&node.boot_generation.0.to_be_bytes());
+        if without_shards.contains(&node.name) {
+            hasher.update(&u64::MAX.to_be_bytes());
+        }
     }
     ViewHash(hasher.digest())
 }
