@@ -9,6 +9,7 @@ use tim_core::id::{ConversationId, Epoch, Seq, SessionId};
 use tim_core::journal::{Query, Row};
 use tim_core::session::Position;
 
+use crate::cutoffs::CutEvent;
 use crate::repartition::RepartitionEvent;
 
 pub(crate) type NodeIndex = usize;
@@ -88,6 +89,7 @@ pub(crate) enum Event {
     },
     Fault(Fault),
     Repartition(Box<RepartitionEvent>),
+    Cut(CutEvent),
     Probe,
 }
 

@@ -6,6 +6,7 @@ use tim_core::engine::Input;
 use tim_core::homes::Homes;
 
 use crate::client::Line;
+use crate::cutoffs::{CutEvent, DRILL_AFTER, DRILL_PERIOD};
 use crate::event::{ClientAction, ClientIndex, DatabaseIndex, Event, Fault, NodeIndex};
 use crate::membership::SOONEST_SUSPICION;
 use crate::node::Status;
@@ -13,7 +14,7 @@ use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
 /// How long a fault may still have effects after it ends.
-const AFTERMATH: u64 = 8 * SECOND;
+pub(crate) const AFTERMATH: u64 = 8 * SECOND;
 
 /// A node that was stopped for this long detects that it has stalled.
 const LATE_AFTER: u64 = 3 * SECOND;
@@ -57,7 +58,7 @@ impl World {
             return;
         }
         self.storm = storm;
-        let length = if storm {
+        let mut length = if storm {
             self.between(20, 60)
         } else if self.options.has_idle_times() {
             self.between(180, 260)
@@ -67,6 +68,9 @@ impl World {
         if storm {
             self.checker.trouble(self.now, self.now + length + AFTERMATH);
             self.later(SECOND, Event::Fault(Fault::Strike));
+        } else if self.options.has_cutoffs() {
+            length += DRILL_PERIOD;
+            self.later(DRILL_AFTER, Event::Cut(CutEvent::BeginDrill));
         }
         self.later(length, Event::Fault(Fault::Weather { storm: !storm }));
     }
@@ -77,6 +81,10 @@ impl World {
         }
         self.faults += 1;
         let node = self.random.random_range(0..self.nodes.len());
+        if self.options.has_cutoffs() && self.chance(0.3) {
+            let other = self.random.random_range(0..self.nodes.len());
+            self.cut_off(other);
+        }
         match self.random.random_range(0..100) {
             0..18 => self.crash(node),
             18..40 => {

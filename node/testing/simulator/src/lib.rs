@@ -11,6 +11,7 @@
 
 pub mod checker;
 mod client;
+mod cutoffs;
 mod database;
 pub mod datacenters;
 mod event;

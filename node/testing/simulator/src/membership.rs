@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use tim_core::id::{Generation, NodeName, ViewHash};
+use tim_core::reachability::Cutoffs;
 use tim_core::view::{NodeInfo, View};
 
 use crate::event::{Event, NodeIndex};
@@ -22,6 +23,7 @@ pub(crate) struct Views {
     opinions: Vec<Vec<Option<u64>>>,
     /// Caches one view per set of nodes, so that its shard table is built once.
     known: BTreeMap<ViewHash, Arc<View>>,
+    with_cutoffs: BTreeMap<(ViewHash, Cutoffs), Arc<View>>,
     /// When a view last changed anywhere.
     pub(crate) changed_at: u64,
 }
@@ -35,8 +37,19 @@ impl Views {
                 .collect(),
             opinions: vec![vec![Some(1); names.len()]; names.len()],
             known: BTreeMap::new(),
+            with_cutoffs: BTreeMap::new(),
             changed_at: 0,
         }
+    }
+
+    pub(crate) fn with_cutoffs(&mut self, view: &Arc<View>, cutoffs: Cutoffs) -> Arc<View> {
+        if cutoffs.is_empty() {
+            return view.clone();
+        }
+        let entry = self.with_cutoffs.entry((view.hash(), cutoffs));
+        entry
+            .or_insert_with_key(|(_, cutoffs)| Arc::new(View::clone(view).with_cutoffs(cutoffs.clone())))
+            .clone()
     }
 
     fn build(&mut self, names: &[NodeName], observer: NodeIndex, options: &Options) -> Arc<View> {

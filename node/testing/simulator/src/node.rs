@@ -20,9 +20,11 @@ use tim_core::time::Moment;
 use tim_core::view::View;
 
 use crate::client;
+use crate::cutoffs::Reachability;
 use crate::event::{ClientFrame, ClientIndex, ClientSubmission, Event, Member, NodeIndex};
 use crate::node::engine_shell::Worker;
 use crate::node::journal_shell::Follower;
+use crate::options::Mutation;
 use crate::world::World;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,13 +78,14 @@ pub(crate) struct Node {
     pub(crate) stopped_at: u64,
     pub(crate) skew_ns: i64,
     pub(crate) view: Arc<View>,
+    pub(crate) reachability: Reachability,
     workers: Vec<Worker>,
     dispatcher: Dispatcher,
     journals: Vec<Follower>,
     pub(crate) is_journaled: bool,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
-    /// The tag of each submission in flight.
-    pub(crate) tags: BTreeMap<MessageKey, u64>,
+    /// The tag and the session of each submission in flight.
+    pub(crate) tags: BTreeMap<MessageKey, (u64, SessionId)>,
     pub(crate) searches: BTreeMap<u64, Search>,
     pub(crate) last_search: u64,
     /// Events that arrived while the node was stopped. It handles them when it resumes.
@@ -127,6 +130,7 @@ impl World {
             is_journaled: false,
             workers: shards.into_iter().map(Worker::from).collect(),
             view,
+            reachability: Reachability::default(),
             sessions: BTreeMap::new(),
             tags: BTreeMap::new(),
             searches: BTreeMap::new(),
@@ -148,9 +152,13 @@ impl World {
         true
     }
 
-    pub(crate) fn view_changed(&mut self, node: NodeIndex, view: Arc<View>) {
+    /// Gives a node the view of gossip, with the cutoffs that it knows.
+    pub(crate) fn view_changed(&mut self, node: NodeIndex, gossiped: Arc<View>) {
+        let cutoffs = self.nodes[node].reachability.reports.cutoffs(&gossiped);
+        let view = self.views.with_cutoffs(&gossiped, cutoffs);
         self.nodes[node].view = view.clone();
-        self.post(node, Input::View(view));
+        let ignores_cutoffs = self.options.mutation == Some(Mutation::IgnoredCutoffs);
+        self.post(node, Input::View(if ignores_cutoffs { gossiped } else { view }));
         if !self.nodes[node].is_journaled {
             self.nodes[node].dispatcher.search(&Slots::all());
         }

@@ -75,6 +75,10 @@ pub enum Mutation {
     FriendshipAsOneRegister,
     /// An encrypted conversation accepts any key epoch.
     SkipEpochCheck,
+    /// A node that is cut off from a database keeps its homes.
+    IgnoredCutoffs,
+    /// Any peer counts as a witness, also in an outage.
+    WitnessWithoutProbe,
 }
 
 /// The simulations that a seed can run.
@@ -91,7 +95,7 @@ pub enum Part {
 }
 
 impl Mutation {
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 33] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -123,6 +127,8 @@ impl Mutation {
         Self::CursorsAsNumbers,
         Self::FriendshipAsOneRegister,
         Self::SkipEpochCheck,
+        Self::IgnoredCutoffs,
+        Self::WitnessWithoutProbe,
     ];
 
     /// Returns its name on the command line.
@@ -160,6 +166,8 @@ impl Mutation {
             Self::CursorsAsNumbers => "cursors-as-numbers",
             Self::FriendshipAsOneRegister => "friendship-as-one-register",
             Self::SkipEpochCheck => "skip-epoch-check",
+            Self::IgnoredCutoffs => "ignored-cutoffs",
+            Self::WitnessWithoutProbe => "witness-without-probe",
         }
     }
 
@@ -287,6 +295,13 @@ impl Options {
     pub(crate) fn has_idle_times(&self) -> bool {
         self.mutation.map_or(self.seed % 10 == 9, |mutation| {
             matches!(mutation, Mutation::IgnoredHoles | Mutation::MissingHead)
+        })
+    }
+
+    /// Returns whether nodes lose their routes to databases. A fifth of the seeds do.
+    pub(crate) fn has_cutoffs(&self) -> bool {
+        self.mutation.map_or(self.seed % 5 == 2, |mutation| {
+            matches!(mutation, Mutation::IgnoredCutoffs | Mutation::WitnessWithoutProbe)
         })
     }
 

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use crate::checker::{Checker, Violation};
 use crate::client::Client;
+use crate::cutoffs::Cuts;
 use crate::database::Database;
 use crate::event::{ClientAction, Event, Fault};
 use crate::membership::Views;
@@ -61,6 +62,8 @@ pub struct Report {
     pub evictions: u64,
     /// Pre-authorised messages that were stored.
     pub vouched: u64,
+    /// Checked cuts between some nodes and a database.
+    pub cutoffs: u64,
     /// Repartitions that ran during the chat.
     pub repartitions: Counts,
 }
@@ -86,6 +89,7 @@ pub(crate) struct World {
     pub(crate) nodes: Vec<Node>,
     pub(crate) names: Vec<NodeName>,
     pub(crate) network: Network,
+    pub(crate) cuts: Cuts,
     pub(crate) views: Views,
     pub(crate) databases: Vec<Database>,
     /// The map that the fences describe. Each node's engine has its own, which may be older.
@@ -138,6 +142,7 @@ impl World {
             trace: Trace::new(options.trace),
             nodes: Vec::new(),
             network: Network::new(names.len()),
+            cuts: Cuts::default(),
             views,
             databases,
             map: Arc::new(map),
@@ -287,6 +292,7 @@ impl World {
             delivered: self.checker.delivered(),
             faults: self.faults,
             evictions: self.checker.evictions,
+            cutoffs: self.cuts.failovers,
             vouched: self.checker.vouched,
             repartitions: self.repartitions.counts,
             violations: self.checker.into_violations(),
@@ -334,6 +340,7 @@ impl World {
                 nonce,
                 action,
             } => self.client_acts(client, nonce, action),
+            Event::Cut(event) => self.cut_event(event),
             Event::Fault(fault) => self.fault(fault),
             Event::Repartition(event) => self.repartition_event(*event),
             Event::Probe => {

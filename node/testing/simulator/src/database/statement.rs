@@ -19,7 +19,7 @@ impl World {
         if self.nodes[asker.node].boot != asker.boot {
             return;
         }
-        let down = self.databases[database].down;
+        let down = self.is_unreachable(asker.node, database);
         // During a storm, the response to an executed statement is sometimes lost.
         let lost = self.storm && self.chance(0.005);
         if down {

@@ -86,7 +86,7 @@ impl World {
                 .push(Event::Database { database, event });
             return;
         }
-        if self.databases[database].down {
+        if self.is_unreachable(asker.node, database) {
             self.answer_batch(asker, request, BatchResult::Failed, 20 * MILLISECOND);
         } else if self.databases[database].may_lock(&batches) {
             self.decide(database, asker, request, batches);
@@ -239,7 +239,7 @@ impl World {
             }
             return;
         }
-        if self.databases[database].down || self.chance(0.003) {
+        if self.is_unreachable(asker.node, database) || self.chance(0.003) {
             self.lose_connection(database, transaction);
         } else if self.chance(0.002) {
             self.finish_batch(database, transaction, BatchResult::Failed);

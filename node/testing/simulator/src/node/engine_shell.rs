@@ -115,7 +115,7 @@ impl World {
             }
             Effect::NeedMap => self.read_map_soon(node),
             Effect::Outcome(session, conversation, key, outcome) => {
-                let tag = self.nodes[node].tags.remove(&key).unwrap_or_default();
+                let tag = self.nodes[node].tags.remove(&key).map_or(0, |(tag, _)| tag);
                 self.outcome(node, session, conversation, tag, outcome);
             }
             Effect::Deliver(pushes) => self.pushed(node, pushes),

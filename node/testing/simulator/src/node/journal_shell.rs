@@ -26,6 +26,9 @@ impl World {
         }
         self.later(TICK_MS * MILLISECOND, Event::Tick { node, boot });
         self.dispatch(node, Dispatcher::tick);
+        if self.options.has_cutoffs() {
+            self.reachability_tick(node);
+        }
         let now = self.now;
         if now < self.options.journal_from() {
             return;

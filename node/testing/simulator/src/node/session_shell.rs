@@ -184,7 +184,7 @@ impl World {
             replicated: None,
             federated: None,
         };
-        self.nodes[node].tags.insert(key, said.tag);
+        self.nodes[node].tags.insert(key, (said.tag, session));
         self.post(node, Input::Submit(session, submission));
     }
 

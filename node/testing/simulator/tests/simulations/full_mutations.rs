@@ -134,3 +134,15 @@ fn a_missing_pre_authorisation_is_found() {
 fn a_false_pre_authorisation_is_found() {
     is_found(Mutation::AlwaysVouch, &["rights"]);
 }
+
+#[test]
+#[ignore = "slow"]
+fn keeping_the_homes_of_a_cut_off_node_is_found() {
+    is_found(Mutation::IgnoredCutoffs, &["I18"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn moving_duties_in_an_outage_is_found() {
+    is_found(Mutation::WitnessWithoutProbe, &["I18"]);
+}

@@ -53,6 +53,14 @@ fn resent_message_may_overtake_an_abandoned_request() {
     assert_eq!(run(&options).violations, []);
 }
 
+/// Seeds that end in 2 or 7 cut nodes off from databases.
+#[test]
+fn chat_continues_beside_nodes_that_lose_a_database() {
+    let report = short(2);
+    assert_eq!(report.violations, []);
+    assert!(report.cutoffs > 0, "{report:?}");
+}
+
 /// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost delivery.
 #[test]
 fn lost_deliveries_reach_idle_sessions() {
