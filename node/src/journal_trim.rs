@@ -3,6 +3,7 @@
 use crate::layers::Layers;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
 use tim_node_runtime::scans::{POLL, Schedule};
@@ -12,7 +13,7 @@ const INTERVAL_MS: u64 = 60_000;
 
 /// Also tries a failing database, because its disk may be full.
 pub(crate) async fn run(node: Arc<Layers>) {
-    let mut schedule = Schedule::new("journal", INTERVAL_MS);
+    let mut schedule = Schedule::new(|name| Duty::JournalTrimming(name), INTERVAL_MS);
     let mut trimmers: BTreeMap<DatabaseName, JournalTrimmer> = BTreeMap::new();
     loop {
         tokio::time::sleep(POLL).await;

@@ -26,6 +26,7 @@ mod node_control;
 mod overview;
 mod peer_services;
 mod process;
+mod reachability;
 mod rebalance;
 mod recorded_settings;
 mod reload;

@@ -2,7 +2,7 @@
 
 use crate::layers::Layers;
 use crate::status::{self, Status};
-use crate::{data_centers, repartition, traffic};
+use crate::{data_centers, reachability, repartition, traffic};
 use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,8 +22,9 @@ use tim_node_runtime::peers::caller;
 use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
-    DatabaseUseReply, DatabaseUseRequest, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
-    SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest, TrafficReply, TrafficRequest,
+    DatabaseUseReply, DatabaseUseRequest, Dependency, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
+    ProbeReply, SessionLoadReply, SessionLoadRequest, ShedReply, ShedRequest, TrafficReply, TrafficRequest,
+    WatchCutoffsRequest,
 };
 use tim_proto::rewind;
 use tokio::sync::Mutex;
@@ -76,6 +77,22 @@ impl Overview for PeerService {
         Ok(Response::new(
             self.0.databases.database_use(request.into_inner()).await,
         ))
+    }
+
+    async fn probe(&self, request: Request<Dependency>) -> Result<Response<ProbeReply>, tonic::Status> {
+        caller(&request)?;
+        let reached = reachability::witness(&self.0, request.into_inner()).await;
+        Ok(Response::new(ProbeReply { reached }))
+    }
+
+    type WatchCutoffsStream = reachability::ReportStream;
+
+    async fn watch_cutoffs(
+        &self,
+        request: Request<WatchCutoffsRequest>,
+    ) -> Result<Response<Self::WatchCutoffsStream>, tonic::Status> {
+        caller(&request)?;
+        Ok(Response::new(reachability::stream_reports(&self.0)))
     }
 
     async fn shed(&self, request: Request<ShedRequest>) -> Result<Response<ShedReply>, tonic::Status> {

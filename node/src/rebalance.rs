@@ -13,8 +13,8 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::REBALANCE_WAITS;
 use tim_cluster::membership::MemberState;
+use tim_core::duty::Duty;
 use tim_core::id::NodeName;
-use tim_core::placement;
 use tim_core::rebalance::{Config, Load, Obstacle, ROUND_MS, Rebalancer, State};
 use tim_node_runtime::listener::Admission;
 use tim_node_runtime::{Runtime, clock};
@@ -26,8 +26,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-/// Selects the coordinator.
-const JOB_KEY: &[u8] = b"rebalance";
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between surveys while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
@@ -60,13 +58,13 @@ impl Rebalancing {
 
     /// Returns `None` unless this node is the coordinator.
     pub(crate) fn progress(&self) -> Option<Progress> {
-        let is_coordinator = self.runtime.owns(JOB_KEY);
+        let is_coordinator = self.runtime.owns(Duty::Rebalancing);
         is_coordinator.then(|| Progress::of(&self.machine.lock(), clock::now()))
     }
 
     /// Handles a request if this node is the coordinator.
     pub(crate) fn handle(&self, request: RebalanceRequest) -> Option<RebalanceStatus> {
-        if request.start && self.runtime.owns(JOB_KEY) {
+        if request.start && self.runtime.owns(Duty::Rebalancing) {
             tracing::info!("rebalancing requested");
             self.machine.lock().request(clock::now());
             self.requested.notify_one();
@@ -80,10 +78,9 @@ impl Rebalancing {
             return Ok(status);
         }
         let view = self.runtime.view.load_full();
-        let Some(coordinator) = placement::best(JOB_KEY, &view) else {
+        let Some(name) = Duty::Rebalancing.owner(&view) else {
             return Err(Report::new(&REBALANCE_WAITS, "no node is serving"));
         };
-        let name = &coordinator.name;
         let reply = self.call(name, PEER_TIMEOUT, |mut peer| async move {
             peer.rebalance(request).await
         });
@@ -96,7 +93,7 @@ impl Rebalancing {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let began = Instant::now();
-            if !self.runtime.owns(JOB_KEY) {
+            if !self.runtime.owns(Duty::Rebalancing) {
                 *self.machine.lock() = new_machine(&self.runtime);
             } else if self.machine.lock().needs_survey(clock::now()) {
                 Box::pin(self.round()).await;

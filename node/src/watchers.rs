@@ -10,6 +10,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
+use tim_core::duty::Duty;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::journal::Update;
 use tim_core::slots::Slots;
@@ -31,9 +32,10 @@ const SWEEP_INTERVAL_MS: u64 = 300_000;
 /// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
 
-/// Propagates every change of the set of serving nodes, until membership ends.
+/// Propagates every change of the serving nodes and their cutoffs, until membership ends.
 pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
+    let mut cutoffs = node.cutoffs.subscribe();
     loop {
         let present = members.borrow_and_update().clone();
         let level = node.databases.store().features().level();
@@ -43,6 +45,7 @@ pub(crate) async fn members(node: Arc<Layers>) {
             changed = members.changed() => if changed.is_err() {
                 return;
             },
+            Ok(()) = cutoffs.changed() => {}
             () = tokio::time::sleep(LEVEL_INTERVAL), if !level.enables(Feature::WeightedHomes) => {}
         }
     }
@@ -58,6 +61,7 @@ fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
     let view = members
         .view()
         .clone()
+        .with_cutoffs(node.cutoffs.borrow().clone())
         .with_grouped_homes(level.enables(Feature::GroupedHomes))
         .with_weighted_homes(level.enables(Feature::WeightedHomes));
     let view = Arc::new(view);
@@ -67,7 +71,7 @@ fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
     node.view.store(Arc::clone(&view));
     node.engine.post(Input::View(Arc::clone(&view)));
     if before.hash() == view.hash() {
-        // The serving nodes are the same, so no session has to register again.
+        // The presence shards have not moved, so no session has to register again.
         return;
     }
     node.streams.view_changed(view);
@@ -236,7 +240,7 @@ pub(crate) async fn sweep(node: Arc<Layers>) {
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;
         for name in node.databases.migrated() {
-            if node.owns(&[b"sweep\0", name.as_bytes()].concat()) {
+            if node.owns(Duty::TokenExpiry(&name)) {
                 node.databases.sweep_expired(&name).await;
             } else if node.databases.error_at(&name).is_none() {
                 // Each node confirms the recorded time, so that a wrong clock on the owner is never believed.

@@ -81,6 +81,10 @@ pub enum Component {
     Commits(String),
     /// The new value of a setting, by its configuration key.
     Input(String),
+    /// The services that other nodes reach and this one does not.
+    Reachability,
+    /// The members that this node cannot connect to.
+    Links,
 }
 
 impl Component {
@@ -157,6 +161,8 @@ impl fmt::Display for Component {
             Self::LinkKey => formatter.write_str("link key"),
             Self::Federation => formatter.write_str("federation"),
             Self::StorageKey => formatter.write_str("storage key"),
+            Self::Reachability => formatter.write_str("reachability"),
+            Self::Links => formatter.write_str("peer links"),
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),

@@ -33,6 +33,7 @@ pub mod scans;
 pub mod session;
 pub mod streams;
 pub mod supervisor;
+pub mod suspicions;
 
 use tim_macros::boxed;
 

@@ -24,6 +24,7 @@ use arc_swap::ArcSwap;
 use fan_out::SharedLookups;
 use std::borrow::Borrow;
 
+use crate::suspicions::Suspicions;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -32,10 +33,12 @@ use tim_cluster::membership::{MemberState, Members};
 use tim_config::NodeConfig;
 use tim_core::border::coordinates::{Change, Session};
 use tim_core::cursor_sets::CursorSets;
+use tim_core::duty::{Duty, Needs};
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, ConversationId, NodeName, SessionId};
 use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
+use tim_core::reachability::{Cutoffs, Report};
 use tim_core::view::View;
 use tim_wire::IdScheme;
 use tokio::sync::watch;
@@ -93,6 +96,11 @@ pub struct Handles {
     pub shared_lookups: SharedLookups,
     pub room_relays: RoomRelays,
     pub members: watch::Receiver<Arc<Members>>,
+    pub suspicions: Suspicions,
+    /// What this node streams to its peers.
+    pub cutoff_reports: watch::Sender<Vec<Report>>,
+    /// What the nodes cannot reach. `view` follows it and `members`.
+    pub cutoffs: watch::Sender<Cutoffs>,
     pub view: ArcSwap<View>,
     pub takes_logins: AtomicBool,
 }
@@ -120,9 +128,14 @@ impl Runtime {
         self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
     }
 
-    /// Whether this node is the one that runs the background job with this key.
-    pub fn owns(&self, key: &[u8]) -> bool {
-        placement::best(key, &self.view.load()).is_some_and(|best| best.name == self.name)
+    /// Whether this node is the one that has a duty.
+    pub fn owns(&self, duty: Duty<'_>) -> bool {
+        duty.owner(&self.view.load()) == Some(&self.name)
+    }
+
+    /// Whether other data centres and clusters should send to another node, because this one is cut off from a database.
+    pub fn sheds_replication(&self) -> bool {
+        Needs::DATABASES.excludes(&self.name, &self.view.load()) && !self.databases.unusable().is_empty()
     }
 
     /// Returns the state that this node gossips about itself.

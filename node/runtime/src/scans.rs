@@ -6,6 +6,7 @@ use crate::{Runtime, random};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_core::backoff::Backoff;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tokio::time::Instant;
 
@@ -22,16 +23,16 @@ struct Next {
 /// When this node next scans each database for one job.
 #[derive(Debug)]
 pub struct Schedule {
-    job: &'static str,
+    duty: fn(&DatabaseName) -> Duty<'_>,
     interval_ms: u64,
     next: BTreeMap<DatabaseName, Next>,
 }
 
 impl Schedule {
     /// `interval_ms` is the mean delay after a complete scan.
-    pub fn new(job: &'static str, interval_ms: u64) -> Self {
+    pub fn new(duty: fn(&DatabaseName) -> Duty<'_>, interval_ms: u64) -> Self {
         Self {
-            job,
+            duty,
             interval_ms,
             next: BTreeMap::new(),
         }
@@ -39,7 +40,7 @@ impl Schedule {
 
     /// Returns whether this node is responsible for the database.
     pub fn owns(&self, runtime: &Runtime, database: &DatabaseName) -> bool {
-        runtime.owns(&[self.job.as_bytes(), b"\0", database.as_bytes()].concat())
+        runtime.owns((self.duty)(database))
     }
 
     /// Returns the databases that this node should scan now.

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
+use tim_core::reachability::Dependency;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock};
@@ -27,6 +29,9 @@ type Position = (i64, [u8; 16]);
 pub trait Consumer: Send + Sync {
     /// The queue that it reads.
     fn recipient(&self) -> Recipient;
+
+    /// What a node must reach to deliver, besides the databases.
+    fn endpoint(&self) -> Option<&Dependency>;
 
     fn limits(&self) -> Limits;
 
@@ -99,11 +104,6 @@ pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
     }
 }
 
-/// Whether this node serves the outbox of a database.
-pub(crate) fn is_our_turn(runtime: &Runtime, database: &DatabaseName) -> bool {
-    runtime.databases.is_open(database) && runtime.owns(&[b"webhook\0", database.as_bytes()].concat())
-}
-
 /// One consumer's queue in one database.
 struct Outbox {
     runtime: Arc<Runtime>,
@@ -133,7 +133,8 @@ impl Outbox {
         loop {
             let (due, step) = schedule.next_step();
             pause(due.since_ms(clock::now())).await;
-            if !is_our_turn(&self.runtime, &self.database) {
+            let duty = Duty::Outbox(&self.database, self.consumer.endpoint());
+            if !self.runtime.databases.is_open(&self.database) || !self.runtime.owns(duty) {
                 return;
             }
             let outcome = self.step(step, &mut waiting).await;

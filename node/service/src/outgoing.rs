@@ -3,12 +3,17 @@
 pub(crate) mod signing;
 
 use bytes::Bytes;
+use futures::future::select_ok;
 use hyper::Request;
+use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
+use tim_core::reachability::Probe;
 use tim_http::{Client, Options, Proxies, Response, Roots};
+use tokio::net::TcpStream;
 
 const IDLE_CONNECTIONS: usize = 4;
+const PROBED_ADDRESSES_MAX: usize = 16;
 
 /// Read once, because each tenant may have several clients.
 static ROOTS: LazyLock<Roots> = LazyLock::new(Roots::system);
@@ -68,4 +73,26 @@ impl Outgoing {
             Err(_) => Err(format!("no response within {} ms", self.timeout.as_millis())),
         }
     }
+}
+
+/// Opens and closes a TCP connection to a URL's host, or to its proxy. The caller sets the timeout.
+#[crate::boxed]
+pub(crate) async fn reach(url: &str) -> Probe {
+    reach_permitted(url, |_| true).await
+}
+
+/// Like [`reach`], but skips the addresses that are not permitted.
+#[crate::boxed]
+pub(crate) async fn reach_permitted(url: &str, permits: fn(&SocketAddr) -> bool) -> Probe {
+    let Some(hop) = Proxies::from_env().first_hop(url) else {
+        return Probe::Failed;
+    };
+    let addresses = tokio::net::lookup_host(hop).await.into_iter().flatten();
+    // All at once, because one address family may drop packets.
+    let attempts: Vec<_> = addresses
+        .filter(permits)
+        .take(PROBED_ADDRESSES_MAX)
+        .map(|address| Box::pin(TcpStream::connect(address)))
+        .collect();
+    Probe::of(!attempts.is_empty() && select_ok(attempts).await.is_ok())
 }

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Keep, Retention};
@@ -88,9 +89,7 @@ async fn scan(runtime: Arc<Runtime>, stats: Arc<ScanStats>, name: DatabaseName, 
     let config = &runtime.config.storage.retention;
     let mut position = None;
     loop {
-        if !runtime.owns(&[b"retention\0", name.as_bytes()].concat())
-            || runtime.databases.error_at(&name).is_some()
-        {
+        if !runtime.owns(Duty::Retention(&name)) || runtime.databases.error_at(&name).is_some() {
             position = None;
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;

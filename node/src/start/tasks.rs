@@ -81,6 +81,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     supervisor.run("rebalance", Arc::clone(&node.rebalancing).run());
     watchers::journals(node);
     supervisor.run("repair", Arc::clone(&node.sessions).repair());
+    supervisor.run("reachability", crate::reachability::run(Arc::clone(node)));
     supervisor.run("members", watchers::members(Arc::clone(node)));
     supervisor.run(
         "map",

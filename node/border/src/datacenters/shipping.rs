@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::shipping::{Blockage, Config, Shipper};
-use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
+use tim_core::duty::Duty;
+use tim_core::id::{ConversationId, DatabaseName};
 use tim_core::mutation::Mutations;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{Backlog, Member, PeerState, PeerStatus};
@@ -35,12 +36,7 @@ const BLOCKED_FOR: Duration = Duration::from_secs(30);
 pub(crate) async fn run(border: Border) {
     observe_backlog(&border);
     let peers = border.data_centers.for_each_peer(|peer| serve(&border, peer));
-    tokio::join!(Box::pin(traces::forward(&border, gateway_key)), Box::pin(peers));
-}
-
-/// The key by which rendezvous hashing chooses the gateway.
-fn gateway_key(database: &DatabaseName, peer: DataCenterNumber) -> Vec<u8> {
-    [b"border\0", &[peer.0][..], database.as_bytes()].concat()
+    tokio::join!(Box::pin(traces::forward(&border)), Box::pin(peers));
 }
 
 fn observe_backlog(border: &Border) {
@@ -73,7 +69,7 @@ async fn serve(border: &Border, peer: Member) {
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
     loop {
         let mut owned = runtime.databases.migrated();
-        owned.retain(|database| runtime.owns(&gateway_key(database, peer.number)));
+        owned.retain(|database| runtime.owns(Duty::BorderGateway(database, peer.number)));
         for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
             task.abort();
         }

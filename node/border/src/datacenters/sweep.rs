@@ -12,6 +12,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::border::sweep::{Kind, PeerProgress, Step, Sweep, is_synced};
+use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DataCenters, Link, Member, Phase};
@@ -49,8 +50,7 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
 }
 
 async fn sweep_forever(runtime: &Runtime, data_centers: &DataCenters, peer: Member) {
-    let key = [b"sweep\0".as_slice(), &[peer.number.0]].concat();
-    let is_due = || data_centers.phase() == Phase::Active && runtime.owns(&key);
+    let is_due = || data_centers.phase() == Phase::Active && runtime.owns(Duty::BorderSweep(peer.number));
     let mut pace = PACE_FIRST;
     loop {
         if !is_due() {

@@ -15,6 +15,7 @@ pub(super) use server::service;
 use super::Federation;
 use std::collections::HashMap;
 use std::time::Duration;
+use tim_core::duty::Duty;
 use tim_federation::Address;
 use tim_node_runtime::clock;
 use tim_store::hosting_task::{Kind, Next, Queued, Task, Work};
@@ -90,8 +91,7 @@ pub(super) async fn run(federation: Federation) {
 async fn next_tasks(federation: &Federation) -> Vec<Queued> {
     let (runtime, mut tasks) = (&federation.runtime, Vec::new());
     for name in runtime.databases.migrated() {
-        let key = [&b"hosting\0"[..], name.as_bytes()].concat();
-        if !runtime.owns(&key) || runtime.databases.error_at(&name).is_some() {
+        if !runtime.owns(Duty::Hosting(&name)) || runtime.databases.error_at(&name).is_some() {
             continue;
         }
         match runtime.databases.next_hosting_tasks(&name, 2 * RUNNING_MAX).await {

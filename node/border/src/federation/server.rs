@@ -21,6 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::TcpListenerStream;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http;
@@ -31,6 +32,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Backoff after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const CALLS_PER_CONNECTION_MAX: u32 = 64;
+const SHED_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 type Accepted = PeerStream<LinkStream<TlsStream<TcpStream>>, (), Arc<Connection>>;
@@ -57,6 +59,8 @@ impl Federation {
             network: Arc::clone(&self.network),
             connections: Arc::clone(&connections),
         };
+        let shedding = shed_while_cut_off(self.clone(), Arc::clone(&connections));
+        let _shedding = AbortOnDropHandle::new(tokio::spawn(shedding));
         let incoming = TcpListenerStream::new(listener)
             .map(move |stream| accept(Arc::clone(&self.network), Arc::clone(&connections), stream))
             .buffer_unordered(budget.handshakes as usize)
@@ -74,6 +78,16 @@ impl Federation {
             .serve_with_incoming(gate, incoming.boxed());
         if let Err(error) = Box::pin(served).await {
             tracing::error!(code = UNEXPECTED.code, %error, "the border listener has failed");
+        }
+    }
+}
+
+/// Makes other clusters reconnect through the load balancer. It accepts them again, in case the address has no other node.
+async fn shed_while_cut_off(federation: Federation, connections: Arc<Connections>) {
+    loop {
+        sleep(SHED_INTERVAL).await;
+        if federation.runtime.sheds_replication() {
+            connections.close_all();
         }
     }
 }

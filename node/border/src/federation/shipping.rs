@@ -18,7 +18,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
+use tim_core::duty::Duty;
 use tim_core::id::{ConversationId, DatabaseName};
+use tim_core::reachability::{Dependency, Kind};
 use tim_federation::{Address, ClusterId, OWED_FOR_NS};
 use tim_node_network::HostChange;
 use tim_node_runtime::clock;
@@ -74,7 +76,7 @@ async fn serve_databases(federation: &Federation) {
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
     loop {
         let mut owned = runtime.databases.migrated();
-        owned.retain(|database| runtime.owns(&[b"federation\0", database.as_bytes()].concat()));
+        owned.retain(|database| runtime.owns(Duty::FederationGateway(database)));
         for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
             task.abort();
         }
@@ -132,6 +134,10 @@ async fn follow_moves(federation: &Federation, moved: &CoalescingQueue<Address, 
             pause_after(&report).await;
         }
     }
+}
+
+fn dependency(cluster: ClusterId) -> Dependency {
+    Dependency::new(Kind::FederatedCluster, cluster.to_string())
 }
 
 /// Logs an error that `Databases` has reported already, and waits before a retry.

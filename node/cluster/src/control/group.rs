@@ -256,6 +256,11 @@ impl ControlGroup {
         leader::hand_over(&self.shared, TRANSFER_TIMEOUT, Successors::Serving).await;
     }
 
+    /// Tries once to transfer the leadership to one of these other nodes, if this node leads.
+    pub async fn hand_over_to(&self, nodes: &[NodeName]) {
+        leader::hand_over_to(&self.shared, nodes).await;
+    }
+
     /// Hands over the leadership and stops the engine.
     pub async fn stop(&self) {
         self.hand_over().await;

@@ -230,17 +230,40 @@ async fn drop_member(raft: &Raft, id: u64, is_voter: bool) -> Answer<()> {
 
 /// The nodes that may receive the leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Successors {
+pub(super) enum Successors<'a> {
     /// Only serving nodes. One that is also leaving would have to transfer it again.
     Serving,
     /// Any live node, because this node cannot be removed while it leads.
     Living,
+    /// Only these nodes, while they serve.
+    Among(&'a [NodeName]),
+}
+
+/// Transfers the leadership to one of `nodes`. If none of them votes, one is promoted first, and the new leader then
+/// restores the number of voters.
+pub(super) async fn hand_over_to(shared: &Shared, nodes: &[NodeName]) {
+    let Ok(_one_at_a_time) = shared.changes.try_lock() else {
+        return;
+    };
+    let (raft, heirs) = (shared.raft(), Successors::Among(nodes));
+    if heir(shared, &raft, heirs).is_none() {
+        let up_to_date = up_to_date(&raft);
+        let learner = membership(&raft).into_iter().find(|(id, node, _)| {
+            up_to_date.contains(id) && may_inherit(&shared.members.borrow(), &node.name, heirs)
+        });
+        let Some((id, ..)) = learner else {
+            return;
+        };
+        let promoted = tokio::time::timeout(TRANSFER_TIMEOUT, promote(&raft, vec![id])).await;
+        tracing::info!(?promoted, "promoting a learner to take over the leadership");
+    }
+    hand_over(shared, TRANSFER_TIMEOUT, heirs).await;
 }
 
 /// Transfers the leadership to the eligible voter with the longest log, if this node leads and there is one. Returns
 /// when another node leads, the successor becomes ineligible, or the timeout passes. In the last two cases, an election
 /// follows once this node is gone.
-pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Successors) {
+pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Successors<'_>) {
     let raft = shared.raft();
     let own = *raft.node_id();
     let Some((heir, name)) = heir(shared, &raft, heirs) else {
@@ -268,7 +291,7 @@ pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Success
 }
 
 /// Returns the eligible other voter with the longest log, or `None` if this node does not lead.
-fn heir(shared: &Shared, raft: &Raft, heirs: Successors) -> Option<(u64, String)> {
+fn heir(shared: &Shared, raft: &Raft, heirs: Successors<'_>) -> Option<(u64, String)> {
     let own = *raft.node_id();
     let metrics = raft.metrics().borrow_watched().clone();
     if metrics.current_leader != Some(own) {
@@ -284,9 +307,15 @@ fn heir(shared: &Shared, raft: &Raft, heirs: Successors) -> Option<(u64, String)
         .map(|(_, id, name)| (id, name))
 }
 
-fn may_inherit(members: &Members, name: &str, heirs: Successors) -> bool {
+fn may_inherit(members: &Members, name: &str, heirs: Successors<'_>) -> bool {
     members.nodes().iter().any(|(node, member)| {
-        node.as_str() == name && (heirs == Successors::Living || member.state == MemberState::Serving)
+        let is_serving = member.state == MemberState::Serving;
+        node.as_str() == name
+            && match heirs {
+                Successors::Serving => is_serving,
+                Successors::Living => true,
+                Successors::Among(nodes) => is_serving && nodes.contains(node),
+            }
     })
 }
 

@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::backoff::Backoff;
+use tim_core::reachability::Probe;
 use tim_federation::ClusterId;
 use tim_proto::federation::v1::HelloRequest;
 use tim_proto::federation::v1::records_client::RecordsClient;
@@ -160,6 +161,25 @@ impl Network {
             _ => false,
         };
         !self.permits(cluster) || self.links.slot(cluster).is_some_and(has_failed)
+    }
+
+    /// Opens a TCP connection to a cluster, for [`tim_core::reachability`]. A handshake could evict one of our links there.
+    #[crate::boxed]
+    pub async fn reach(&self, cluster: &str) -> Probe {
+        let Some(cluster) = cluster
+            .parse()
+            .ok()
+            .filter(|cluster| self.check_dial(*cluster).is_ok())
+        else {
+            return Probe::Unknown;
+        };
+        let Ok(record) = self.cluster(cluster).await else {
+            return Probe::Unknown;
+        };
+        match self.settings().dialable(&record.border).await {
+            Ok(addresses) => Probe::of(connect_any(addresses).await.is_ok()),
+            Err(_) => Probe::Failed,
+        }
     }
 
     fn check_dial(&self, cluster: ClusterId) -> Result<(), Error> {

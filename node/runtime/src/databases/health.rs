@@ -124,6 +124,16 @@ impl DatabaseHealth {
         !self.is_healthy() && self.failures.lock().get(database).is_some_and(fails_reads)
     }
 
+    /// Returns the databases whose failure may be this node's alone. A full disk or a rejected statement is not.
+    pub(super) fn unusable(&self) -> Vec<DatabaseName> {
+        let failures = self.failures.lock();
+        failures
+            .iter()
+            .filter(|(_, failure)| !matches!(failure.evidence, Evidence::OnlyWrites | Evidence::Rejected))
+            .map(|(database, _)| database.clone())
+            .collect()
+    }
+
     /// Records a failed operation.
     pub(super) fn failed(&self, database: &DatabaseName, error: &StoreError, wrote: bool, now: Moment) {
         let evidence = match (Evidence::of(error), error) {

@@ -44,6 +44,7 @@ mod network;
 mod new_classes;
 mod presence;
 mod push;
+mod reachability;
 mod reads;
 mod relationships;
 mod remote_storage;

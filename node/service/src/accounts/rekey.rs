@@ -14,6 +14,7 @@ use tim_catalogue::protocol::ADDRESS_MOVING;
 use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeyGeneration;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
+use tim_core::duty::Duty;
 use tim_core::id::{AccountId, ContentHash};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
@@ -138,8 +139,7 @@ pub(crate) async fn resume(runtime: &Runtime, signer: &dyn Originate) {
 async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
     let mut pending = Vec::new();
     for name in runtime.databases.migrated() {
-        let key = [&b"rekey\0"[..], name.as_bytes()].concat();
-        if !runtime.owns(&key)
+        if !runtime.owns(Duty::KeyEpochs(&name))
             || !runtime.databases.may_have(&name, RareRows::PendingRekeys)
             || runtime.databases.error_at(&name).is_some()
         {

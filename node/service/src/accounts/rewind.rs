@@ -13,6 +13,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::{REWOUND, SERVER_CHANGED};
 use tim_core::change::{Change, Scope};
+use tim_core::duty::Duty;
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::rewind::Repair;
@@ -77,7 +78,7 @@ async fn run_scans(accounts: &Accounts) {
 /// Returns the pending repair, if this node owns it.
 fn owned(runtime: &Runtime) -> Option<Repair> {
     let repair = runtime.databases.store().rewind_summary().repair;
-    (repair.is_pending() && runtime.owns(b"rewind repair")).then_some(repair)
+    (repair.is_pending() && runtime.owns(Duty::RewindRepair)).then_some(repair)
 }
 
 impl Scan {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_core::backoff::Backoff;
+use tim_core::reachability::{Dependency, Kind, Probe};
 use tim_node_runtime::health::{Component, Effect};
 use tim_telemetry::{names, observe_u64};
 use tokio::time::{sleep, timeout};
@@ -17,10 +18,23 @@ const BACKOFF: Backoff = Backoff::from_millis(2_000, 16_000);
 
 impl Attachments {
     /// Fails if the store is unusable. Otherwise returns whether it reports an absent file as such.
+    #[crate::boxed]
     async fn probe(&self, name: &str) -> Result<bool, tim_blobs::Error> {
         let blobs = self.open().await?;
         Box::pin(blobs.probe(name)).await?;
         Box::pin(blobs.reports_absence(name)).await
+    }
+
+    /// Reads from the store, for [`tim_core::reachability`].
+    #[crate::boxed]
+    pub async fn reach(&self) -> Probe {
+        if !self.config().is_enabled() {
+            return Probe::Unknown;
+        }
+        match self.open().await {
+            Ok(blobs) => Probe::of(blobs.reports_absence("probe").await.is_ok()),
+            Err(_) => Probe::Failed,
+        }
     }
 
     /// Probes at the start, periodically, and after a failed request. Runs until the process ends.
@@ -32,9 +46,14 @@ impl Attachments {
         });
         self.errors.add(0, &[]);
         let (health, name) = (&self.runtime.health, format!("probe-{}", self.runtime.name));
+        let store = Dependency::new(Kind::AttachmentStore, "");
         let mut failures = 0;
         loop {
-            let probed = self.probe(&name).await;
+            let probed = self
+                .runtime
+                .suspicions
+                .watch(&store, self.probe(&name), Result::is_err)
+                .await;
             is_up.store(probed.is_ok(), Ordering::Relaxed);
             if let Err(error) = &probed {
                 // The text of an S3 error varies, and the health registry would log each change.

@@ -13,6 +13,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Entry;
+use tim_core::duty::Duty;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, Seq};
 use tim_federation::Address;
 use tim_node_runtime::clock;
@@ -82,7 +83,10 @@ impl Attachments {
     }
 
     async fn scan_periodically(&self) {
-        let mut schedule = Schedule::new("attachments", self.config().sweep_interval_seconds * 1_000);
+        let mut schedule = Schedule::new(
+            |name| Duty::FileCollection(name),
+            self.config().sweep_interval_seconds * 1_000,
+        );
         loop {
             for database in schedule.due(&self.runtime) {
                 if self.may_scan() {

@@ -5,10 +5,10 @@ use crate::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::INDEX_INCOMPLETE;
+use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tokio::time::{Instant, sleep, timeout};
 
-const JOB: &[u8] = b"directory";
 const INTERVAL: Duration = Duration::from_mins(5);
 /// The steps that a request runs before it leaves the rest to the background.
 const REQUEST_STEPS_MAX: usize = 16;
@@ -21,7 +21,7 @@ impl Directory {
     pub async fn run(self: Arc<Self>) {
         loop {
             let is_wanted = timeout(INTERVAL, self.wanted.notified()).await.is_ok();
-            while is_wanted || self.runtime.owns(JOB) {
+            while is_wanted || self.runtime.owns(Duty::AccountIndex) {
                 let begun = Instant::now();
                 // Database errors are reported where they occur.
                 let Ok(Some(_)) = self.step(true).await else { break };

@@ -3,6 +3,7 @@
 use super::Mailboxes;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_core::mailbox::Operation;
 use tim_node_runtime::random;
@@ -18,7 +19,7 @@ const MAILBOXES_PER_TRANSACTION: usize = 4;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {
     let runtime = &mailboxes.runtime;
-    let mut schedule = Schedule::new("mailboxes", INTERVAL_MS);
+    let mut schedule = Schedule::new(|name| Duty::MailboxExpiry(name), INTERVAL_MS);
     tokio::time::sleep(Duration::from_millis(random::jittered_ms(FIRST_MS))).await;
     loop {
         for name in schedule.due(runtime) {

@@ -4,10 +4,10 @@
 //! scans for them periodically.
 
 use super::{PresenceNotifier, record};
-use crate::outbox::is_our_turn;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::membership::MemberState;
+use tim_core::duty::Duty;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::presence::SessionEntry;
 use tim_node_runtime::random::jittered_ms;
@@ -30,7 +30,7 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
             continue;
         }
         for database in notifier.runtime.databases.migrated() {
-            if is_our_turn(&notifier.runtime, &database)
+            if notifier.runtime.owns(Duty::StalePresence(&database))
                 && notifier.runtime.databases.error_at(&database).is_none()
             {
                 Box::pin(scan(&notifier, &database)).await;

@@ -4,7 +4,7 @@
 
 use super::positions::{Positions, member};
 use super::silence::{self, Span, Wake};
-use super::{App, POLL, Push, obsolete};
+use super::{App, POLL, Push, obsolete, reachability};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -211,7 +211,13 @@ async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -
     let response = app
         .providers
         .send(provider, &sent.address, sent.registered_ms, attempts);
-    let response = response.await;
+    let service = reachability::service(&sent);
+    let has_failed = |outcome: &_| matches!(outcome, tim_push::Outcome::Retry { .. });
+    let response = push
+        .runtime
+        .suspicions
+        .watch(&service, Box::pin(response), has_failed)
+        .await;
     let metrics = &push.runtime.metrics;
     metrics.push_wake(provider, response.label());
     metrics.push_request(provider, began.elapsed());

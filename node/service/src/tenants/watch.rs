@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::RELATIONS_SUSPENDED;
+use tim_core::duty::Duty;
 use tim_store::AccountPosition;
 use tokio::time::{Instant, sleep};
 
-const JOB: &[u8] = b"tenant crossings";
 /// Also the delay after a start, in which the node learns of the others.
 const POLL: Duration = Duration::from_secs(30);
 /// The pause between two pages, which leaves the databases to clients.
@@ -34,7 +34,7 @@ async fn report(tenants: &Tenants, count: &CrossingCount) {
     let mut due = Some(Instant::now());
     loop {
         sleep(POLL).await;
-        if !tenants.runtime.owns(JOB) {
+        if !tenants.runtime.owns(Duty::TenantCrossings) {
             *count.lock() = None;
             due = Some(Instant::now());
         } else if due.is_some_and(|due| due <= Instant::now()) {
@@ -56,7 +56,7 @@ async fn report(tenants: &Tenants, count: &CrossingCount) {
 /// Returns `None` if another node has become responsible.
 async fn count_all(tenants: &Tenants) -> Result<Option<u64>, Error> {
     let (mut after, mut found) = (AccountPosition::default(), 0);
-    while tenants.runtime.owns(JOB) {
+    while tenants.runtime.owns(Duty::TenantCrossings) {
         let (crossings, next) = tenants.crossings(after).await?;
         found += crossings.len() as u64;
         let Some(next) = next else { return Ok(Some(found)) };

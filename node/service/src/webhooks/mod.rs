@@ -4,6 +4,7 @@ mod body;
 pub mod bots;
 mod content;
 mod details;
+mod reachability;
 mod request;
 mod router;
 mod sender;

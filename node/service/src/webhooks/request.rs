@@ -6,6 +6,7 @@ use bytes::Bytes;
 use hyper::{Method, Request};
 use std::time::Duration;
 use tim_config::reloaded::Trial;
+use tim_core::reachability::Dependency;
 use tim_core::webhook::Failure;
 use tim_node_runtime::{Runtime, clock};
 use tokio::time::Instant;
@@ -54,6 +55,7 @@ impl Poster {
     pub(super) async fn post(
         &self,
         runtime: &Runtime,
+        dependency: &Dependency,
         (url, secret): (&str, Option<&[u8]>),
         mut headers: Vec<(&'static str, String)>,
         body: Vec<u8>,
@@ -62,12 +64,19 @@ impl Poster {
             headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
         }
         let (begun, bytes) = (Instant::now(), body.len());
-        let posted = self.send(url, headers, body).await;
+        let request = self.send(url, headers, body);
+        let posted = runtime
+            .suspicions
+            .watch(dependency, request, |sent| {
+                matches!(sent, Err(Refusal::NoResponse(_)))
+            })
+            .await;
         let outcome = if posted.is_ok() { "accepted" } else { "failed" };
         runtime.metrics.webhook_request(begun.elapsed(), outcome);
         posted.map(|()| bytes)
     }
 
+    #[crate::boxed]
     async fn send(
         &self,
         url: &str,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use tim_catalogue::node as causes;
 use tim_config::WebhookEvent;
 use tim_core::id::DatabaseName;
+use tim_core::reachability::Dependency;
 use tim_core::webhook::{Failure, Kind};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect};
@@ -40,6 +41,10 @@ fn event_type(happened: &EventBody) -> WebhookEvent {
 impl Consumer for Router {
     fn recipient(&self) -> Recipient {
         Recipient::Router
+    }
+
+    fn endpoint(&self) -> Option<&Dependency> {
+        None
     }
 
     fn limits(&self) -> Limits {

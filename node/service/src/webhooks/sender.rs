@@ -3,7 +3,7 @@
 use super::details::{self, Detailed};
 use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal, trial};
 use super::router::Router;
-use super::{Webhooks, body, name};
+use super::{Webhooks, body, name, reachability};
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
 use crate::outgoing::signing::{self, Secret};
 use futures::StreamExt as _;
@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::id::{DatabaseName, Slot};
+use tim_core::reachability::Dependency;
 use tim_core::tenant::Tenant;
 use tim_core::webhook::Kind;
 use tim_node_runtime::Runtime;
@@ -38,6 +39,7 @@ pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dy
                 runtime: Arc::clone(runtime),
                 webhooks: Arc::clone(webhooks),
                 poster: Poster::new(Duration::from_millis(config.timeout_millis)),
+                dependency: reachability::endpoint(to, tenant),
                 to,
                 config: config.clone(),
                 tenant: tenant.cloned(),
@@ -66,6 +68,7 @@ struct Endpoint {
     runtime: Arc<Runtime>,
     webhooks: Arc<Webhooks>,
     poster: Poster,
+    dependency: Dependency,
     secret: Option<Secret>,
     to: Recipient,
     config: tim_config::Webhooks,
@@ -77,6 +80,10 @@ struct Endpoint {
 impl Consumer for Endpoint {
     fn recipient(&self) -> Recipient {
         self.to
+    }
+
+    fn endpoint(&self) -> Option<&Dependency> {
+        Some(&self.dependency)
     }
 
     fn limits(&self) -> Limits {
@@ -248,7 +255,13 @@ impl Endpoint {
             let (headers, body) = (headers.clone(), body.clone());
             Box::pin(async move {
                 self.poster
-                    .post(&self.runtime, (url, key.as_deref()), headers, body)
+                    .post(
+                        &self.runtime,
+                        &self.dependency,
+                        (url, key.as_deref()),
+                        headers,
+                        body,
+                    )
                     .await
             })
         };

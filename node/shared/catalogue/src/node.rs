@@ -732,4 +732,24 @@ causes! {
         remedy: "turn off session affinity and let clients reach every node, or wait for streams to end; then run tim rebalance",
         severity: Retried,
     }
+
+    CUT_OFF = "TIM-N220" {
+        name: "node_cut_off",
+        reason: "NodeCutOff",
+        what: "A node cannot use a database or service that another node reaches.",
+        why: "A firewall rule, route, DNS record or credential is wrong for this node or its machine.",
+        meaning: "Other nodes take over its work once all run 0.6.0 or later. Requests of its own clients may fail.",
+        remedy: "check the network and the credentials of this node, or move it to another machine",
+        severity: Retried,
+    }
+
+    LINK_BROKEN = "TIM-N221" {
+        name: "peer_link_broken",
+        reason: "PeerLinkBroken",
+        what: "A node cannot connect to another node that is still a member.",
+        why: "A firewall rule or route blocks the peer port between them, or the handshake fails.",
+        meaning: "Messages between their clients are late, and those that one must store for the other wait. None is lost.",
+        remedy: "allow TCP and UDP on the peer port between the two nodes, or drain one of them",
+        severity: Retried,
+    }
 }

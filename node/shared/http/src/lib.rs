@@ -185,3 +185,9 @@ pub async fn body(mut response: Response, bytes_max: usize) -> Result<Bytes, Err
     }
     Ok(body.into())
 }
+
+/// Returns the scheme, host and port of a URL, which hold no secret.
+#[must_use]
+pub fn origin(url: &str) -> Option<String> {
+    Some(reqwest::Url::parse(url).ok()?.origin().ascii_serialization())
+}

@@ -57,6 +57,14 @@ impl Proxies {
         })))
     }
 
+    /// Returns the host and port that a request connects to: its proxy's, or else its own. `None` if either URL is invalid.
+    #[must_use]
+    pub fn first_hop(&self, url: &str) -> Option<String> {
+        let direct = Url::parse(url).ok()?;
+        let hop = self.route(&url.parse().ok()?).ok()?.unwrap_or(&direct);
+        Some(format!("{}:{}", hop.host_str()?, hop.port_or_known_default()?))
+    }
+
     /// Returns the proxy for a request, or `None` for a direct connection.
     ///
     /// # Errors

@@ -4911,6 +4911,43 @@ pub struct DatabaseUseReply {
     #[prost(string, tag = "4")]
     pub ledger: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dependency {
+    /// Such as `database`. A node ignores kinds that it does not know.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeReply {
+    #[prost(bool, tag = "1")]
+    pub reached: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchCutoffsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CutoffReports {
+    /// The sender's report, and those that it has from their authors. A node that was never cut off has none.
+    #[prost(message, repeated, tag = "1")]
+    pub reports: ::prost::alloc::vec::Vec<CutoffReport>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CutoffReport {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub boot_generation: u64,
+    /// Orders the reports of one generation.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    /// What the node does not reach although another node does.
+    #[prost(message, repeated, tag = "4")]
+    pub cut_off: ::prost::alloc::vec::Vec<Dependency>,
+    /// What it reaches again, but not for long enough to take its duties back.
+    #[prost(message, repeated, tag = "5")]
+    pub recovering: ::prost::alloc::vec::Vec<Dependency>,
+}
 /// Generated client implementations.
 pub mod overview_client {
     #![allow(
@@ -5146,6 +5183,53 @@ pub mod overview_client {
                 .insert(GrpcMethod::new("tim.peer.v1.Overview", "DatabaseUse"));
             self.inner.unary(req, path, codec).await
         }
+        /// Probes a service outside the cluster now, because the caller does not reach it.
+        pub async fn probe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Dependency>,
+        ) -> std::result::Result<tonic::Response<super::ProbeReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.peer.v1.Overview/Probe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.peer.v1.Overview", "Probe"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams the reports that the node knows, at once and after each change.
+        pub async fn watch_cutoffs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchCutoffsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::CutoffReports>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.peer.v1.Overview/WatchCutoffs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.peer.v1.Overview", "WatchCutoffs"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5199,6 +5283,25 @@ pub mod overview_server {
             request: tonic::Request<super::DatabaseUseRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DatabaseUseReply>,
+            tonic::Status,
+        >;
+        /// Probes a service outside the cluster now, because the caller does not reach it.
+        async fn probe(
+            &self,
+            request: tonic::Request<super::Dependency>,
+        ) -> std::result::Result<tonic::Response<super::ProbeReply>, tonic::Status>;
+        /// Server streaming response type for the WatchCutoffs method.
+        type WatchCutoffsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::CutoffReports, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the reports that the node knows, at once and after each change.
+        async fn watch_cutoffs(
+            &self,
+            request: tonic::Request<super::WatchCutoffsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchCutoffsStream>,
             tonic::Status,
         >;
     }
@@ -5544,6 +5647,95 @@ pub mod overview_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.peer.v1.Overview/Probe" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeSvc<T: Overview>(pub Arc<T>);
+                    impl<T: Overview> tonic::server::UnaryService<super::Dependency>
+                    for ProbeSvc<T> {
+                        type Response = super::ProbeReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Dependency>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Overview>::probe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProbeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.peer.v1.Overview/WatchCutoffs" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchCutoffsSvc<T: Overview>(pub Arc<T>);
+                    impl<
+                        T: Overview,
+                    > tonic::server::ServerStreamingService<super::WatchCutoffsRequest>
+                    for WatchCutoffsSvc<T> {
+                        type Response = super::CutoffReports;
+                        type ResponseStream = T::WatchCutoffsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchCutoffsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Overview>::watch_cutoffs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchCutoffsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

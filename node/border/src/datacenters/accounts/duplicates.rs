@@ -1,6 +1,7 @@
 //! Exports how many accounts are blocked because their name was created twice.
 
 use std::time::Duration;
+use tim_core::duty::Duty;
 use tim_node_runtime::Runtime;
 use tim_telemetry::{gauge, names};
 
@@ -13,7 +14,7 @@ pub(super) async fn run(runtime: &Runtime) {
         let map = runtime.databases.map();
         let mut total = Some(0);
         for database in map.databases() {
-            if runtime.owns(&[b"duplicate accounts\0", database.as_bytes()].concat()) {
+            if runtime.owns(Duty::DuplicateCount(database)) {
                 let count = runtime.databases.duplicate_accounts(database).await.ok();
                 total = total.zip(count).map(|(total, count)| total + count);
             }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::{DataCenters, Member};
@@ -29,8 +30,8 @@ pub(super) async fn run(runtime: &Runtime, data_centers: &DataCenters, peer: Mem
         let map = runtime.databases.map();
         let mut senders = Vec::new();
         for database in map.databases() {
-            let key = [&b"border accounts\0"[..], &[peer.number.0], database.as_bytes()].concat();
-            if runtime.owns(&key) && runtime.databases.error_at(database).is_none() {
+            let duty = Duty::BorderAccounts(database, peer.number);
+            if runtime.owns(duty) && runtime.databases.error_at(database).is_none() {
                 senders.push(Sender {
                     runtime,
                     peer: &peer,

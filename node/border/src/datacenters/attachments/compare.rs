@@ -8,6 +8,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{ATTACHMENT_COPY_STALLED, DATA_CENTER_RETIRING};
 use tim_core::backoff::Backoff;
+use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, ViewHash};
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
@@ -18,7 +19,6 @@ use tim_store::attachment::Obstacle;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-const JOB: &[u8] = b"attachment copies";
 /// How often the link and the retirement are checked, and the shortest pause between two comparisons.
 const TICK: Duration = Duration::from_secs(1);
 const PAGE_PAUSE: Duration = Duration::from_millis(200);
@@ -116,7 +116,7 @@ impl Comparisons<'_> {
             .store()
             .features()
             .enables(Feature::ReplicatedAttachments)
-            && runtime.owns(JOB)
+            && runtime.owns(Duty::AttachmentCopies)
     }
 
     async fn tick(&mut self) {

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::backoff::Backoff;
 use tim_core::feature::{Feature, FeatureLevel};
+use tim_core::reachability::{Dependency, Probe};
 use tim_node_runtime::datacenters::{Connection, Link, Member, Phase};
 use tim_node_runtime::{clock, random};
 use tim_proto::border::v1::HeartbeatRequest;
@@ -45,6 +46,19 @@ impl Drop for Hangup {
 }
 
 impl BorderLink {
+    /// Opens a separate connection to a peer, for [`tim_core::reachability`].
+    #[crate::boxed]
+    pub async fn reach(&self, dependency: &Dependency) -> Probe {
+        let mut peers = self.data_centers().peers().into_iter();
+        let Some(peer) = peers.find(|peer| Dependency::data_center(peer.number) == *dependency) else {
+            return Probe::Unknown;
+        };
+        let Ok(tls) = Result::clone(&self.tls.load()) else {
+            return Probe::Failed;
+        };
+        Probe::of(connect(&peer.address, tls.client).await.is_ok())
+    }
+
     /// Never returns.
     pub(super) async fn stay_connected(&self, peer: Member) {
         let mut failures = 0;
@@ -53,6 +67,10 @@ impl BorderLink {
             if *error.cause() == causes::DATA_CENTER_RETIRED {
                 *self.retired_by.lock() = Some((peer.number, error.clone()));
             }
+            self.border
+                .runtime
+                .suspicions
+                .raise(Dependency::data_center(peer.number));
             self.data_centers().set_link(peer.number, Link::Down(error));
             let wait_ms = random::jittered_ms(BACKOFF.delay_ms(failures));
             sleep(Duration::from_millis(wait_ms)).await;
@@ -70,12 +88,19 @@ impl BorderLink {
             return Err(mismatch(observed).with_remedy("list it again, with retired = true if it is gone"));
         }
         let tls = Result::clone(&self.tls.load())?;
-        let connected = timeout(CONNECT_TIMEOUT, Box::pin(connect(&peer.address, tls.client))).await;
+        let connected = timeout(CONNECT_TIMEOUT, connect(&peer.address, tls.client)).await;
         let connected = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let (channel, _hangup) = connected.map_err(|error| explain(peer, &error))?;
+        let dependency = Dependency::data_center(peer.number);
         let mut changes = self.data_centers().watch();
         loop {
-            let connection = self.exchange_heartbeat(peer, &channel).await?;
+            let heartbeat = self.exchange_heartbeat(peer, &channel);
+            let connection = self
+                .border
+                .runtime
+                .suspicions
+                .watch(&dependency, heartbeat, Result::is_err)
+                .await?;
             let interval = match (connection.phase, self.data_centers().phase()) {
                 (Phase::Active, Phase::Active) => HEARTBEAT_INTERVAL,
                 _ => STARTUP_HEARTBEAT_INTERVAL,
@@ -87,6 +112,7 @@ impl BorderLink {
         }
     }
 
+    #[crate::boxed]
     async fn exchange_heartbeat(&self, peer: &Member, channel: &Channel) -> Result<Connection, Report> {
         let topology = self.data_centers().topology();
         let own = handshake::introduce(&topology, self.border.runtime.databases.store());
@@ -129,6 +155,7 @@ impl BorderLink {
 }
 
 /// Opens a channel that never reconnects, because a new connection would lack the handshake.
+#[crate::boxed]
 async fn connect(address: &str, tls: Arc<ClientConfig>) -> io::Result<(Channel, Hangup)> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;

@@ -39,6 +39,12 @@ impl Link for BorderLink {
         if !*self.loaded.borrow() {
             return Err(status(&waiting("it is waiting for its databases")));
         }
+        // The caller reconnects through the load balancer. A first heartbeat passes, in case the address has no other node.
+        if session.0.lock().is_some() && self.border.runtime.sheds_replication() {
+            return Err(Status::unavailable(
+                "the node at this address is cut off from a database",
+            ));
+        }
         let topology = self.data_centers().topology();
         let own = handshake::introduce(&topology, self.border.runtime.databases.store());
         let verified = handshake::verify(&topology, &own, caller);

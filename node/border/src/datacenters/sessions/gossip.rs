@@ -5,8 +5,8 @@ use crate::Border;
 use std::collections::HashMap;
 use std::time::Duration;
 use tim_core::border::coordinates::{Config, Coordinates, Effect, Event, ListId, Peer, Session};
+use tim_core::duty::Duty;
 use tim_core::id::{Generation, NodeName, SessionId};
-use tim_core::placement;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::{clock, random};
 use tim_peer::coordinates::{decode, encode};
@@ -15,8 +15,6 @@ use tim_telemetry::{Gauge, attribute, gauge, names};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The rendezvous key that selects the gateway.
-const GATEWAY_KEY: &[u8] = b"border sessions";
 /// Maximum queued messages for one recipient. Further ones are dropped, and digests repair the loss.
 const QUEUE_MAX: usize = 512;
 
@@ -65,7 +63,7 @@ pub(super) async fn run(border: &Border) {
 impl Driver<'_> {
     fn tick(&mut self) {
         let (runtime, topology) = (&self.border.runtime, self.border.data_centers.topology());
-        let best = placement::best(GATEWAY_KEY, &runtime.view.load()).map(|node| node.name.clone());
+        let best = Duty::BorderSessions.owner(&runtime.view.load()).cloned();
         // The view is empty while all nodes drain, and their logouts must still be published.
         let best = best.or(self.gateway.take());
         // Before activation, the cluster may have nodes that cannot tell imported sessions from local ones.

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tim_core::id::{DataCenterNumber, DatabaseName, NodeName};
-use tim_core::placement;
+use tim_core::duty::Duty;
+use tim_core::id::NodeName;
 use tim_node_runtime::sampled::SampledMessage;
 use tim_proto::peer::v1::KeepTraceRequest;
 use tokio_stream::wrappers::BroadcastStream;
@@ -15,27 +15,25 @@ use tokio_stream::wrappers::BroadcastStream;
 const MESSAGES_AT_ONCE: usize = 32;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-type GatewayKey = fn(&DatabaseName, DataCenterNumber) -> Vec<u8>;
-
-pub(super) async fn forward(border: &Border, gateway_key: GatewayKey) {
+pub(super) async fn forward(border: &Border) {
     let messages = BroadcastStream::new(border.runtime.engine.sampled.subscribe());
     let each = |message| async move {
         if let Ok(message) = message {
-            let sent = Box::pin(to_gateways(border, gateway_key, message));
+            let sent = Box::pin(to_gateways(border, message));
             let _ = tokio::time::timeout(CALL_TIMEOUT, sent).await;
         }
     };
     messages.for_each_concurrent(MESSAGES_AT_ONCE, each).await;
 }
 
-async fn to_gateways(border: &Border, gateway_key: GatewayKey, (conversation, key, context): SampledMessage) {
+async fn to_gateways(border: &Border, (conversation, key, context): SampledMessage) {
     let runtime = &border.runtime;
     let (map, view) = (runtime.databases.map(), runtime.view.load_full());
     let database = &map.range_of_id(&conversation.0).database;
     let mut gateways: BTreeSet<NodeName> = BTreeSet::new();
     for peer in border.data_centers.peers() {
-        let gateway = placement::best(&gateway_key(database, peer.number), &view);
-        gateways.extend(gateway.map(|node| node.name.clone()));
+        let gateway = Duty::BorderGateway(database, peer.number).owner(&view);
+        gateways.extend(gateway.cloned());
     }
     if gateways.remove(&runtime.name) {
         runtime.engine.sampled.insert(key, context);

@@ -5,6 +5,7 @@ use crate::federation::access::{Access, is_hosted_here, refused, unavailable};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::shipping::Answer;
+use tim_core::duty::Duty;
 use tim_core::id::{ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Address, Body, ClusterId, Event, Full, OWED_FOR_NS, Payer, StorageLimits};
@@ -190,7 +191,7 @@ async fn count_older(federation: &Federation) {
         sleep(COUNT_POLL).await;
         // `Databases` reports the error.
         if was_counting
-            && runtime.owns(b"remote storage")
+            && runtime.owns(Duty::RemoteStorageCount)
             && Box::pin(count_all(&runtime.databases)).await.is_ok()
         {
             sleep(COUNT_INTERVAL).await;

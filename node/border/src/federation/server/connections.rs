@@ -52,6 +52,12 @@ impl Connections {
             .count()
     }
 
+    pub(super) fn close_all(&self) {
+        for connection in self.open.lock().drain(..) {
+            connection.closed.cancel();
+        }
+    }
+
     /// Registers a connection. At a limit it evicts the least recently used one.
     pub(super) fn admit(&self, cluster: ClusterId) -> Arc<Connection> {
         let mut open = self.open.lock();

@@ -1,7 +1,7 @@
 //! The two `Ship` streams from a shipper to another cluster.
 
-use super::Gateway;
 use super::worker::Worker;
+use super::{Gateway, dependency};
 use crate::federation::sweep;
 use crate::shared::driver::Link;
 use crate::shared::shipments::decode_answer;
@@ -17,6 +17,7 @@ use tim_core::conversation::{Operation, RoomOperation, Submission};
 use tim_core::id::ConversationId;
 use tim_federation::{Address, ClusterId, Conversation, Holders, Participant};
 use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_runtime::suspicions::SLOW_REQUEST;
 use tim_peer::shipments::{INVITEES_MAX, encode_address, encode_heads, encode_name};
 use tim_proto::border::v1::ShipResponse;
 use tim_proto::federation::v1 as proto;
@@ -133,11 +134,27 @@ impl Connection {
         let (requests, queue) = mpsc::unbounded_channel();
         tokio::select! {
             () = Box::pin(self.write(batches, requests)) => {}
+            () = self.suspect_stalls() => {}
             result = Box::pin(self.read(queue)) => if let Err(status) = result {
                 tracing::debug!(cluster = %self.cluster, %status, "the stream of events broke");
             },
         }
         drop(self.events.send(Event::Disconnected(stream)));
+    }
+
+    /// Suspects the cluster while a request stays unanswered, long before the keepalive would close the link. Never returns.
+    async fn suspect_stalls(&self) {
+        loop {
+            let oldest = self.pending.lock().keys().min().copied();
+            tokio::time::sleep(SLOW_REQUEST).await;
+            if oldest.is_some_and(|id| self.pending.lock().contains_key(&id)) {
+                self.gateway
+                    .federation
+                    .runtime
+                    .suspicions
+                    .raise(dependency(self.cluster));
+            }
+        }
     }
 
     async fn write(

@@ -1,7 +1,7 @@
 //! Ships one database's rows to one cluster until none is left.
 
 use super::link::ClusterLink;
-use super::{Gateway, pause_after};
+use super::{Gateway, dependency, pause_after};
 use crate::federation::{states, sweep};
 use crate::shared::driver::{self, age};
 use std::sync::Arc;
@@ -101,7 +101,11 @@ impl Worker {
 
     async fn ship(self: &Arc<Self>, gateway: &Arc<Gateway>) -> Result<(), Report> {
         let (network, cluster) = (&gateway.federation.network, self.cluster);
-        if let Err(error) = Box::pin(network.channel(cluster)).await {
+        let suspicions = &gateway.federation.runtime.suspicions;
+        if let Err(error) = suspicions
+            .watch(&dependency(cluster), network.channel(cluster), Result::is_err)
+            .await
+        {
             tracing::debug!(%cluster, %error, "changes stay owed to a cluster");
             let was_down = self.is_down.swap(true, Ordering::Relaxed);
             return match self.job {

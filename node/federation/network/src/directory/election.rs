@@ -5,6 +5,7 @@ use futures::FutureExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Federation;
+use tim_core::duty::Needs;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::NodeName;
 use tokio::time::{sleep, timeout};
@@ -33,7 +34,14 @@ impl Network {
             self.runtime.members.borrow().clone(),
             &self.runtime.config.federation,
         );
-        let serving = members.view().nodes().iter().map(|node| &node.name);
+        let view = members
+            .view()
+            .clone()
+            .with_cutoffs(self.runtime.cutoffs.borrow().clone());
+        let serving = Needs::DIRECTORY
+            .candidates(&view)
+            .into_iter()
+            .map(|node| &node.name);
         let first_choice = || {
             members
                 .nodes()
@@ -58,9 +66,11 @@ impl Network {
 
     pub(super) async fn until_elected_is(&self, wanted: bool) {
         let mut members = self.runtime.members.clone();
+        let mut cutoffs = self.runtime.cutoffs.subscribe();
         while self.is_elected() != wanted {
             tokio::select! {
                 Ok(()) = members.changed() => {}
+                Ok(()) = cutoffs.changed() => {}
                 () = self.probe_elected().boxed() => {}
             }
         }

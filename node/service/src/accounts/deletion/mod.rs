@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::SentMessages;
+use tim_core::duty::Duty;
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Deletion, RareRows};
@@ -128,7 +129,7 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Deletion>, Report> {
 
 /// Returns whether this node owns a deletion, by rendezvous hashing. Other nodes would only repeat the work.
 fn is_our_turn(runtime: &Runtime, account: &AccountId) -> bool {
-    runtime.owns(&[b"deletion\0", account.as_bytes()].concat())
+    runtime.owns(Duty::AccountDeletion(account))
 }
 
 /// Runs the pending deletions until the process ends.

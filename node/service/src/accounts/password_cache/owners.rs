@@ -84,8 +84,8 @@ async fn query_owners(accounts: &Accounts, account: &AccountId, tag: &TagBytes) 
     let Ok(_place) = cache.lookups.try_acquire() else {
         return false;
     };
-    let view = accounts.runtime.view.load_full();
-    let others = owners(account, &view).filter(|owner| **owner != accounts.runtime.name);
+    let members = accounts.runtime.members.borrow().clone();
+    let others = owners(account, members.view()).filter(|owner| **owner != accounts.runtime.name);
     let mut answers: FuturesUnordered<_> = others
         .map(|owner| Box::pin(accounts.runtime.peers.remembers_password(owner, tag)))
         .collect();
@@ -102,6 +102,7 @@ async fn query_owners(accounts: &Accounts, account: &AccountId, tag: &TagBytes) 
         .unwrap_or(false)
 }
 
+/// `view` is gossip's, without cutoffs, because holding tags needs no database.
 fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a NodeName> + use<'a> {
     let owners = placement::shard_owners_of(account, view);
     // A single node has the tag in its own cache already.
@@ -121,9 +122,9 @@ async fn publish_queued(accounts: &Accounts) {
     loop {
         waiting.come.notified().await;
         tokio::time::sleep(GATHER).await;
-        let view = accounts.runtime.view.load_full();
+        let members = accounts.runtime.members.borrow().clone();
         send(accounts, waiting.take(), |account| {
-            owners(account, &view).collect()
+            owners(account, members.view()).collect()
         });
     }
 }

@@ -4,6 +4,7 @@ use crate::accounts::{Accounts, blocks};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
+use tim_core::duty::Duty;
 use tim_node_runtime::clock;
 use tim_store::RareRows;
 
@@ -33,7 +34,7 @@ async fn poll(accounts: &Accounts) -> Result<(), Report> {
         return Ok(());
     }
     databases.refresh_lost(repair.epoch).await?;
-    if !accounts.runtime.owns(b"lost accounts") {
+    if !accounts.runtime.owns(Duty::LostAccounts) {
         return Ok(());
     }
     if databases.trusts_absence() {

@@ -3,8 +3,8 @@
 use super::{Ceiling, PAUSE_MIN};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::duty::Duty;
 use tim_core::feature::Feature;
-use tim_core::placement;
 use tim_node_runtime::peers::caller;
 use tim_node_runtime::{Runtime, clock};
 use tim_proto::peer::v1::{SumPoolReply, SumPoolRequest, ceilings_server};
@@ -33,11 +33,11 @@ impl Ceiling {
     pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Option<(u64, Duration)> {
         let (pool, view) = (self.names().0.to_owned(), runtime.view.load_full());
         if runtime.databases.store().features().enables(Feature::Journal)
-            && let Some(owner) = placement::best(pool.as_bytes(), &view)
-            && owner.name != runtime.name
+            && let Some(owner) = Duty::CeilingSum(&pool).owner(&view)
+            && *owner != runtime.name
         {
             let call = async {
-                let link = runtime.peers.links().link(&owner.name).await.ok()?;
+                let link = runtime.peers.links().link(owner).await.ok()?;
                 link.ceilings()
                     .sum_pool(SumPoolRequest { pool, fresh })
                     .await

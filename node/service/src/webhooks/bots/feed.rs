@@ -384,7 +384,12 @@ impl Feed {
         let body = json!({"cluster": cluster, "account": self.bot.as_str(), "events": events});
         let endpoint = (self.webhook.url.as_str(), Some(self.webhook.secret.as_bytes()));
         let body = body.to_string().into_bytes();
-        Box::pin(self.poster.post(&self.runtime, endpoint, Vec::new(), body)).await
+        let dependency = crate::webhooks::reachability::bot_endpoint(&self.webhook.url);
+        Box::pin(
+            self.poster
+                .post(&self.runtime, &dependency, endpoint, Vec::new(), body),
+        )
+        .await
     }
 }
 

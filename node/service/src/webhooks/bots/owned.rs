@@ -5,6 +5,7 @@ use crate::accounts::bots::is_bot;
 use crate::marks::AccountMarks;
 use std::collections::HashMap;
 use tim_catalogue::Report;
+use tim_core::duty::Duty;
 use tim_core::id::AccountId;
 use tim_node_runtime::databases::{BotWebhooks, Databases};
 use tim_node_runtime::{Runtime, clock};
@@ -23,13 +24,13 @@ pub(super) struct Owned {
 
 /// Below feature level 4, one node serves all bots, as older nodes expect.
 fn owns_all(runtime: &Runtime) -> bool {
-    runtime.owns(b"bot webhooks")
+    runtime.owns(Duty::BotWebhook(None))
 }
 
 pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
     runtime.takes_logins()
         && match runtime.journal.is_active() {
-            true => runtime.owns(&[b"bot\0", bot.as_bytes()].concat()),
+            true => runtime.owns(Duty::BotWebhook(Some(bot))),
             false => owns_all(runtime),
         }
 }
