@@ -202,6 +202,7 @@ pub fn plan(observed: &Observed, exchange: Option<(Request, Response)>) -> Plan 
 }
 
 /// Returns the node of the running attempt, or else the first one. All TimBackups choose alike, so that node queues them.
+/// A retry goes to the next node, because the first may be cut off from a database.
 fn choose_node(observed: &Observed) -> Result<&str, Report> {
     let name = &observed.backup.spec.cluster_ref.name;
     let no_destination = |problem: &str| {
@@ -224,13 +225,17 @@ fn choose_node(observed: &Observed) -> Result<&str, Report> {
         .status
         .as_ref()
         .and_then(|status| status.update_revision.as_ref());
-    let best = observed.nodes.iter().min_by_key(|node| {
-        (
-            Some(&node.name) != working,
-            Some(&node.revision) != revision,
-            node.name.clone(),
-        )
-    });
+    let rank = |node: &ReadyNode| (Some(&node.name) != working, Some(&node.revision) != revision);
+    let least = observed.nodes.iter().map(rank).min();
+    let mut equals: Vec<_> = observed
+        .nodes
+        .iter()
+        .filter(|node| Some(rank(node)) == least)
+        .collect();
+    equals.sort_by_key(|node| &node.name);
+    let pending = status.filter(|status| status.phase == BackupPhase::Pending);
+    let failures = pending.map_or(0, |status| status.attempts.clamp(0, ATTEMPTS_MAX).unsigned_abs());
+    let best = equals.into_iter().cycle().nth(failures as usize);
     best.map(|node| node.name.as_str())
         .ok_or_else(|| Report::new(&causes::NO_BACKUP_NODE, format!("no node of {name} is ready")))
 }

@@ -98,15 +98,15 @@ fn neither_a_wrong_clock_nor_a_rewind_expires_backups() {
 }
 
 #[test]
-fn an_interrupted_backup_is_retried_twice() {
+fn an_interrupted_backup_is_retried_twice_on_the_next_node() {
     for (restarts, phase) in [(2, BackupPhase::Completed), (3, BackupPhase::Failed)] {
         let mut world = World::new(json!({}));
         world.apply(Event::BackUp);
-        for _ in 0..restarts {
+        for node in [0, 1, 0].into_iter().take(restarts) {
             world.reconcile_all();
-            world.apply(Event::RestartNode(0));
+            world.apply(Event::RestartNode(node));
             world.reconcile_all();
-            assert!(reason(&world.backups()[0]).starts_with("TIM-K142 chat-0 "));
+            assert!(reason(&world.backups()[0]).starts_with(&format!("TIM-K142 chat-{node} ")));
             let requests = world.requests;
             world.reconcile_all();
             assert_eq!(world.requests, requests, "no attempt starts during the backoff");
