@@ -44,8 +44,12 @@ fn fields(sources: &[Source]) -> Vec<Field> {
         .filter(|source| source.path.starts_with("node/shared/config/src"))
     {
         let mut owner = "";
-        for line in source.text.lines() {
-            if let Some(rest) = line.strip_prefix("pub struct ") {
+        let mut lines = source.text.lines();
+        while let Some(line) = lines.next() {
+            if line.trim() == "#[serde(skip)]" {
+                // That field is no key.
+                lines.next();
+            } else if let Some(rest) = line.strip_prefix("pub struct ") {
                 owner = rest.trim_end_matches(" {");
             } else if let Some((name, kind)) = line
                 .strip_prefix("    pub ")
