@@ -166,6 +166,8 @@ pub struct NodeRow {
     pub pid: Option<u32>,
     /// `serving`, `joining`, `draining`, `left`, `silent` (running but unresponsive) or `stopped`.
     pub state: String,
+    /// Whether the node cannot use a database or service that another node reaches. `note` names it.
+    pub cut_off: bool,
     /// Number of connected clients.
     pub sessions: Option<u64>,
     /// Messages stored per second for the node's clients, over the last 10 seconds.
@@ -300,6 +302,7 @@ impl NodeRow {
             name: node.name.clone(),
             pid: node.pid,
             state: state_word(node).into(),
+            cut_off: node.cutoff().is_some(),
             sessions: reply.map(|reply| reply.n_sessions),
             messages_per_second: reply.map(|reply| reply.messages_per_second),
             ack_p99_milliseconds: reply.and_then(|reply| reply.ack_p99_milliseconds),

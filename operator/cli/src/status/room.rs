@@ -18,6 +18,13 @@ pub fn reason_against(observed: &Observation) -> Option<String> {
     let Some(group) = observed.control_group() else {
         return Some("control group status unknown".into());
     };
+    let cut_off: Vec<_> = observed
+        .serving()
+        .filter(|node| node.cutoff().is_some())
+        .collect();
+    if let Some(node) = cut_off.first().filter(|_| serving - cut_off.len() < NODES_MIN) {
+        return Some(format!("{} is cut off", node.name));
+    }
     let voters = group.voters.len();
     let alive = group
         .voters

@@ -139,7 +139,7 @@ fn nodes(status: &StatusDocument, detail: Detail) -> Vec<String> {
         let cells = [
             node.name.clone(),
             or_dash(node.pid),
-            Painted::new(node.state.clone(), state_colour(node)).to_string(),
+            Painted::new(shown_state(node).to_owned(), state_colour(node)).to_string(),
             node.zone.clone().unwrap_or_else(dash),
             node.version.clone().unwrap_or_else(dash),
             node.sessions.map_or_else(dash, count),
@@ -177,8 +177,12 @@ fn addresses(status: &StatusDocument) -> Vec<String> {
     table.lines()
 }
 
+fn shown_state(node: &NodeRow) -> &str {
+    if node.cut_off { "cut off" } else { &node.state }
+}
+
 fn state_colour(node: &NodeRow) -> Colour {
-    match node.state.as_str() {
+    match shown_state(node) {
         "serving" => Colour::Good,
         "joining" | "draining" | "left" => Colour::Caution,
         _ => Colour::Bad,

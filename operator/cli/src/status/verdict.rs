@@ -1,5 +1,6 @@
 //! Derives the verdict from an observation. Checks run in order of their impact on users.
 
+mod cutoffs;
 mod operator;
 
 use super::document::Verdict;
@@ -221,6 +222,7 @@ fn of_nodes(observed: &Observation) -> Assessment {
         .or_else(|| databases(observed))
         .or_else(|| data_center_not_active(observed))
         .or_else(|| troubled_nodes(observed))
+        .or_else(|| cutoffs::assess(observed))
         .or_else(|| split_view(observed))
         .or_else(|| control_group(observed))
         .or_else(|| pending_repair(observed))

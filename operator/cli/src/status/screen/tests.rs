@@ -4,6 +4,7 @@ use crate::terminal::width;
 
 fn node(name: &str, state: &str, note: &str) -> NodeRow {
     NodeRow {
+        cut_off: false,
         name: name.into(),
         pid: Some(41_220),
         state: state.into(),

@@ -99,6 +99,7 @@ fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
     // These concern the machine, other clusters, and rewinds, which nodes of 0.3.0 do not report.
     let unrelated = [
         CLOCK_JUMP.code,
+        tim_catalogue::node::LINK_BROKEN.code,
         tim_catalogue::storage::SLOW_COMMITS.code,
         DIRECTORY_WITHOUT_PEERS.code,
         REWOUND.code,
