@@ -9,24 +9,21 @@ mod encryption_keys;
 mod profile;
 mod record;
 
-use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::border::account::{CredentialChange, NameBinding, Stamps};
-use tim_core::id::{AccountId, Epoch, Slot};
+use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::{self, ACCOUNT};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
-use crate::schema::ACCOUNT;
 use crate::seal::Place;
-use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use address::ADDRESS_CREDENTIAL;
 pub use devices::{DeviceAccess, DeviceChange};
@@ -195,7 +192,7 @@ impl Database {
                     return Ok(Created::Exists);
                 }
             }
-            let made = transaction.insert_absent(&ACCOUNT, vec![row.clone()]).await?;
+            let made = transaction.insert_absent(vec![row.clone()]).await?;
             if made == 1 {
                 transaction
                     .index_subjects(Vec::from_iter(self.index_row_of(account, 1)))
@@ -233,9 +230,7 @@ impl Database {
                 .await?;
             let text = "SELECT 1 FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
             let values = vec![slot.into(), key.to_vec().into()];
-            let rows = transaction
-                .rows(summary("SELECT", ACCOUNT.name), text, values)
-                .await?;
+            let rows = transaction.rows(ACCOUNT.select(), text, values).await?;
             Ok(!rows.is_empty())
         })
         .await
@@ -302,7 +297,7 @@ impl Database {
         account: &Account,
         stamps: Option<&Stamps>,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Account, StoreError> {
         let key = self.keys().account(&account.id);
         let credential =
             Credential::encode(account, stamps).map_err(|_| self.corrupt(&ACCOUNT, "encoding failed"))?;
@@ -314,29 +309,26 @@ impl Database {
             };
             self.seal(place, plain)
         };
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(account.id.as_bytes()).0)),
-            Cell::bytes(&key),
-            Cell::Bytes(seal("credential", &credential)?),
-            Cell::Bytes(seal("profile", &account.profile)?),
-            Cell::Number(version),
-        ])
+        Ok(entity::Account {
+            slot: RowSlot(placement::slot(account.id.as_bytes())),
+            account: KeyedId(key),
+            credential: seal("credential", &credential)?,
+            profile: seal("profile", &account.profile)?,
+            version,
+        })
     }
 
-    /// Decodes the credential, profile and version from `column` on. Returns `None` for a deleted account, whose
-    /// credential is empty.
+    /// Decrypts an account's columns. Returns `None` if the account is deleted.
     fn opened_account(
         &self,
         key: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        (credential, profile, version): (Sealed, Sealed, i64),
     ) -> Result<Option<Stored>, StoreError> {
         let Some((credential, revoked_ms, stamps, name, domain)) =
-            self.opened_credential(key, row, column)?
+            self.decrypt_credential(key, credential)?
         else {
             return Ok(None);
         };
-        let profile = row.try_get_by_index::<Vec<u8>>(column + 1);
         let place = Place {
             table: &ACCOUNT,
             column: "profile",
@@ -346,30 +338,16 @@ impl Database {
             id: credential.id,
             password_hash: credential.password_hash,
             created_ns: credential.created_ns,
-            profile: self.open_sealed(place, profile.map_err(|error| self.error(error))?)?,
+            profile: self.open_sealed(place, profile)?,
             revoked_ms,
             name,
             domain,
         };
-        let version = row.try_get_by_index(column + 2);
         Ok(Some(Stored {
             account,
             stamps,
-            version: version.map_err(|error| self.error(error))?,
+            version,
         }))
-    }
-
-    /// Decrypts the credential in `column` and the fields after it; `None` for a deleted account.
-    fn opened_credential(
-        &self,
-        key: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<Option<CredentialFields>, StoreError> {
-        let sealed = row
-            .try_get_by_index::<Vec<u8>>(column)
-            .map_err(|error| self.error(error))?;
-        self.decrypt_credential(key, sealed)
     }
 
     /// Decrypts a credential column. Returns `None` if the account is deleted or damaged.
@@ -415,23 +393,11 @@ impl Transaction {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<SecurityStamp>>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", ACCOUNT.name), || {
-                format!(
-                    "SELECT k.place, a.credential FROM {keys} {join} tim_account a \
-                     ON a.slot = k.slot AND a.account = k.account",
-                    keys = key_rows(engine, &BY_ACCOUNT),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut found) = self
-            .admit_each::<Option<SecurityStamp>, 1>(&wanted, query)
-            .await?;
-        for row in rows {
-            let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
-            let opened = self.database.opened_credential(&wanted[place].keys[0], &row, 1)?;
+        let (rows, mut found) = self.admit_rows(&wanted, &ACCOUNT, "t.credential", "").await?;
+        for (place, credential) in rows {
+            let opened = self
+                .database
+                .decrypt_credential(&wanted[place].keys[0], credential)?;
             found[place] = Ok(opened
                 .map(|(credential, revoked_ms, ..)| SecurityStamp::of(credential.created_ns, revoked_ms)));
         }
@@ -440,23 +406,9 @@ impl Transaction {
 
     async fn account(&self, id: &AccountId, suffix: &str) -> Result<Option<Stored>, StoreError> {
         let (slot, key) = (placement::slot(id.as_bytes()), self.database.keys().account(id));
-        let row = self.account_columns(slot, &key, suffix).await?;
-        row.map_or(Ok(None), |row| self.database.opened_account(&key, &row, 0))
-    }
-
-    /// Returns the credential, the profile and the version of an account's row, even if the account is deleted.
-    async fn account_columns(
-        &self,
-        slot: Slot,
-        key: &RowKey,
-        suffix: &str,
-    ) -> Result<Option<QueryResult>, StoreError> {
-        let text = format!(
-            "SELECT credential, profile, version FROM tim_account WHERE slot = ? AND account = ?{suffix}"
-        );
-        let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", "tim_account"), &text, values).await?;
-        Ok(rows.into_iter().next())
+        let row = self.find_with::<entity::Account>((slot, key), suffix).await?;
+        let columns = row.map(|row| (row.credential, row.profile, row.version));
+        columns.map_or(Ok(None), |columns| self.database.opened_account(&key, columns))
     }
 
     async fn accounts(
@@ -464,21 +416,10 @@ impl Transaction {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<AccountRow>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", "tim_account"), || {
-                format!(
-                    "SELECT k.place, a.credential, a.profile, a.version FROM {keys} {join} tim_account a \
-                     ON a.slot = k.slot AND a.account = k.account",
-                    keys = key_rows(engine, &BY_ACCOUNT),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut found) = self.admit_each::<AccountRow, 1>(&wanted, query).await?;
-        for row in rows {
-            let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
-            let account = self.database.opened_account(&wanted[place].keys[0], &row, 1)?;
+        let columns = "t.credential, t.profile, t.version";
+        let (rows, mut found) = self.admit_rows(&wanted, &ACCOUNT, columns, "").await?;
+        for (place, columns) in rows {
+            let account = self.database.opened_account(&wanted[place].keys[0], columns)?;
             found[place] =
                 Ok(account.map_or(AccountRow::Deleted, |stored| AccountRow::There(stored.account)));
         }

@@ -4,18 +4,20 @@
 
 mod read;
 
+use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _};
 use tim_core::conversation::Annotations;
 use tim_core::id::{Seq, Slot};
 
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::annotation::{Column, Entity};
+use crate::entity::{self, ANNOTATION};
 use crate::erase::Deletion;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::replication::rows::{place, signed};
-use crate::schema::ANNOTATION;
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use read::Annotated;
 
@@ -31,12 +33,14 @@ pub(crate) struct AnnotationRow {
 }
 
 impl AnnotationRow {
-    fn key(&self) -> Row {
-        vec![
-            Cell::Number(i64::from(self.slot.0)),
-            Cell::bytes(&self.conversation),
-            Cell::Number(signed(self.seq.0)),
-        ]
+    fn model(&self, sealed: Sealed) -> entity::Annotation {
+        entity::Annotation {
+            slot: RowSlot(self.slot),
+            conversation: KeyedId(self.conversation),
+            seq: signed(self.seq.0),
+            sealed,
+            version: self.version,
+        }
     }
 }
 
@@ -62,21 +66,21 @@ impl Database {
     }
 
     /// Decodes all columns of a row.
-    pub(crate) fn decode_annotation_row(&self, row: &[Cell]) -> Result<AnnotationRow, StoreError> {
-        let conversation = RowKey::try_from(row[1].as_bytes());
-        let conversation =
-            conversation.map_err(|_| self.corrupt(&ANNOTATION, "a key has the wrong length"))?;
-        let seq = Seq(row[2].as_number().unsigned_abs());
+    pub(crate) fn decode_annotation_row(&self, row: entity::Annotation) -> Result<AnnotationRow, StoreError> {
+        let seq = Seq(row.seq.unsigned_abs());
         Ok(AnnotationRow {
-            slot: Slot(row[0].as_number() as u32),
-            conversation,
+            slot: row.slot.0,
+            conversation: row.conversation.0,
             seq,
-            annotations: self.decrypt_annotations(&conversation, seq, row[3].as_bytes().to_vec())?,
-            version: row[4].as_number(),
+            annotations: self.decrypt_annotations(&row.conversation.0, seq, row.sealed)?,
+            version: row.version,
         })
     }
 
-    pub(crate) fn encode_annotation_row(&self, row: &AnnotationRow) -> Result<Row, StoreError> {
+    pub(crate) fn encode_annotation_row(
+        &self,
+        row: &AnnotationRow,
+    ) -> Result<entity::Annotation, StoreError> {
         let reactions = row.annotations.reactions.values();
         let fields = (
             row.seq,
@@ -84,9 +88,7 @@ impl Database {
             Vec::from_iter(reactions.map(|reaction| reaction.seq)),
         );
         let sealed = self.encrypt(place(&ANNOTATION, &[&row.conversation]), &fields)?;
-        let mut cells = row.key();
-        cells.extend([Cell::Bytes(sealed), Cell::Number(row.version)]);
-        Ok(cells)
+        Ok(row.model(sealed))
     }
 }
 
@@ -95,17 +97,16 @@ impl Transaction {
     /// their conversations.
     pub(crate) async fn write_annotations(&mut self, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
         let (mut deleted, mut updated) = (Vec::new(), Vec::new());
-        for mut row in rows {
+        for row in rows {
             // A repartition does not copy deletions, so there an empty row stays until retention removes it.
             if row.annotations.is_empty() && self.is_quiet(row.slot) {
-                deleted.push([row.key(), vec![Cell::Number(row.version)]].concat());
+                deleted.push(row.model(Sealed::new()));
             } else {
-                row.version += 1;
                 updated.push(self.database.encode_annotation_row(&row)?);
             }
         }
-        self.delete_unchanged(&ANNOTATION, &deleted).await?;
-        self.upsert(&ANNOTATION, updated).await
+        self.delete_all(deleted).await?;
+        self.update(updated).await
     }
 
     /// Deletes the annotations of a conversation's messages up to `seq`.
@@ -115,10 +116,11 @@ impl Transaction {
         conversation: &RowKey,
         seq: i64,
     ) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_annotation WHERE slot = ? AND conversation = ? AND seq <= ?";
-        let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), seq.into()];
-        self.run(summary("DELETE", ANNOTATION.name), text, values).await?;
-        Ok(())
+        let rows = Entity::delete_many()
+            .filter(Column::Slot.eq(RowSlot(slot)))
+            .filter(Column::Conversation.eq(KeyedId(*conversation)))
+            .filter(Column::Seq.lte(seq));
+        self.delete(rows).await.map(drop)
     }
 
     /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of
@@ -135,9 +137,9 @@ impl Transaction {
             let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
             values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
             let condition = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
-            let piece = self.read_where(&ANNOTATION, condition, "seq", values).await?;
+            let piece = self.find_piece(condition, "seq", values).await?;
             let mut changed = Vec::new();
-            for row in &piece.rows {
+            for row in piece.rows {
                 let mut row = self.database.decode_annotation_row(row)?;
                 after = row.seq;
                 if erased.contains(&row.seq) {

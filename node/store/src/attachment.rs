@@ -13,21 +13,20 @@ use std::fmt;
 
 use sea_orm::{QueryResult, Value};
 use serde::{Deserialize, Serialize};
-use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey};
+use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey, Slot};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::{self, ATTACHMENT};
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::ATTACHMENT;
 use crate::seal::Place;
 use crate::sql::key_state::key_of;
-use crate::statement::{Cell, Row};
+use crate::statement::Cell;
 use crate::store::{Database, Store};
-use crate::transaction::summary;
 
 pub use copies::{Obstacle, Replication};
 pub use parts::Parts;
@@ -177,12 +176,20 @@ impl Key {
         ]
     }
 
-    fn cells(&self) -> Row {
-        vec![
-            Cell::Number(self.slot.into()),
-            Cell::bytes(&self.account),
-            Cell::bytes(&self.attachment),
-        ]
+    fn primary(&self) -> (Slot, RowKey, RowKey) {
+        (Slot(self.slot.cast_unsigned()), self.account, self.attachment)
+    }
+
+    fn row(&self, size: i64, sealed: Sealed, version: i64) -> entity::Attachment {
+        let (slot, account, attachment) = self.primary();
+        entity::Attachment {
+            slot: RowSlot(slot),
+            account: KeyedId(account),
+            attachment: KeyedId(attachment),
+            size,
+            sealed,
+            version,
+        }
     }
 }
 
@@ -246,8 +253,7 @@ impl Database {
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;
             let text = format!("SELECT {COLUMNS} FROM tim_attachment WHERE {BY_KEY}");
-            let what = summary("SELECT", ATTACHMENT.name);
-            let rows = transaction.rows(what, &text, key.values()).await?;
+            let rows = transaction.rows(ATTACHMENT.select(), &text, key.values()).await?;
             rows.first().map(|row| self.attachment_of(row)).transpose()
         })
         .await
@@ -266,18 +272,8 @@ impl Database {
         self.transact(Access::Write, async |transaction| {
             let owner = attachment.owner.as_bytes();
             transaction.admit_one(owner, epoch, Access::Write).await?;
-            let text = format!(
-                "UPDATE tim_attachment SET size = ?, sealed = ?, version = ? WHERE {BY_KEY} AND version = ?"
-            );
-            let sealed = transaction.with_active_key(place(&[&key.account, &key.attachment]), sealed.clone());
-            let mut values = vec![attachment.charged_bytes().into(), sealed.into(), version.into()];
-            values.extend(key.values());
-            values.push(attachment.version.into());
-            let what = summary("UPDATE", ATTACHMENT.name);
-            let is_written = transaction.run(what, &text, values).await? == 1;
-            if is_written {
-                transaction.note_change(&ATTACHMENT, &key.cells(), version);
-            }
+            let row = key.row(attachment.charged_bytes(), sealed.clone(), version);
+            let is_written = transaction.replace(row, attachment.version).await?;
             Ok(is_written.then_some(version))
         })
         .await
@@ -295,9 +291,9 @@ impl Database {
             if !transaction.may_remove(owner.as_bytes(), epoch).await? {
                 return Ok(Removal::Copying);
             }
-            let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
-            let what = summary("DELETE", ATTACHMENT.name);
-            transaction.run(what, &text, key.values()).await?;
+            transaction
+                .delete_by_key::<entity::Attachment>(key.primary())
+                .await?;
             Ok(Removal::Done)
         })
         .await
@@ -320,17 +316,12 @@ impl Database {
     }
 
     fn attachment_of(&self, row: &QueryResult) -> Result<Attachment, StoreError> {
-        let error = |error| self.error(error);
-        let (account, attachment) = (
-            read::key(row, 0).map_err(error)?,
-            read::key(row, 1).map_err(error)?,
-        );
-        let sealed = row.try_get_by_index(2).map_err(error)?;
+        let (account, attachment, sealed, version): (RowKey, RowKey, Sealed, i64) = self.decode(row)?;
         let plain = self.open_sealed(place(&[&account, &attachment]), sealed)?;
         let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&ATTACHMENT));
         let record: Attachment = fields.required().map_err(undecodable)?;
         Ok(Attachment {
-            version: row.try_get_by_index(3).map_err(error)?,
+            version,
             replication: fields.added().map_err(undecodable)?,
             ..record
         })

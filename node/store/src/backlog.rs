@@ -4,22 +4,27 @@ use tim_core::conversation::Entry;
 use tim_core::id::{ConversationId, Epoch, Seq};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::MESSAGE;
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::model::{Cells as _, cells, columns};
 use crate::page::SMALL_BYTES;
 use crate::read::ENTRY_COLUMNS;
-use crate::schema::{Column, Kind, LANE, MESSAGE};
-use crate::sql::conditional::parameter;
-use crate::statement::{Cell, Row, join, row_source};
+use crate::schema::LANE;
+use crate::statement::{join, row_source};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
-const COLUMNS: [Column; 4] = [
-    parameter("slot", Kind::Int),
-    parameter("conversation", Kind::Key),
-    parameter("seq", Kind::Big),
-    parameter("place", Kind::Big),
-];
+columns! {
+    struct WantedEntry {
+        slot: RowSlot,
+        conversation: KeyedId,
+        seq: i64,
+        place: i64,
+    }
+}
 
 impl Database {
     /// Returns, for each conversation, up to the given number of entries that directly follow the given one. The caller
@@ -49,31 +54,30 @@ impl Transaction {
         }
         let admitted = self.admit(&uses, Access::Read).await?;
         // One row per entry: with the whole primary key, no plan can scan a conversation.
-        let mut rows: Vec<Row> = Vec::new();
+        let mut rows = Vec::new();
         for (index, (_, _, after, count)) in ranges.iter().enumerate() {
-            rows.extend((1..=*count).map(|offset| {
-                vec![
-                    Cell::Number(i64::from(uses[index].0.0)),
-                    Cell::bytes(&keys[index]),
-                    Cell::Number((after.0 + offset).cast_signed()),
-                    Cell::Number(index as i64),
-                ]
+            rows.extend((1..=*count).map(|offset| WantedEntry {
+                slot: RowSlot(uses[index].0),
+                conversation: KeyedId(keys[index]),
+                seq: (after.0 + offset).cast_signed(),
+                place: index as i64,
             }));
         }
-        rows.sort_unstable();
-        let (source, values) = row_source(self.engine(), &COLUMNS, rows);
+        rows.sort_unstable_by_key(|row| (row.slot.0, row.conversation.0, row.seq));
+        let (source, values) = row_source(self.engine(), WantedEntry::COLUMNS, cells(rows));
         let text = format!(
             "SELECT k.place, {ENTRY_COLUMNS} FROM {source} {join} tim_message m \
              ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq \
              WHERE LENGTH(m.sealed) <= {SMALL_BYTES}",
             join = join(self.engine()),
         );
-        let found = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let found = self.rows(MESSAGE.select(), &text, values).await?;
         let mut pages: Vec<Vec<Entry>> = vec![Vec::new(); ranges.len()];
         for row in &found {
-            let index = self.database.index_of(row)?;
-            if admitted[index].is_ok() {
-                pages[index].extend(self.database.entry(&keys[index], row, 1).ok());
+            if let Ok((index, stored)) = self.database.decode::<(usize, StoredEntry)>(row)
+                && admitted[index].is_ok()
+            {
+                pages[index].extend(self.database.decrypt_entry(&keys[index], stored).ok());
             }
         }
         for (page, (_, _, after, _)) in pages.iter_mut().zip(ranges) {

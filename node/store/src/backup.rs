@@ -13,9 +13,10 @@ use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 use zeroize::Zeroizing;
 
+use crate::entity::ATTACHMENT;
 use crate::fence::Access;
-use crate::repartition::integrity::{authenticate_row, shown_key};
-use crate::schema::{ATTACHMENT, KEY_BYTES, Kind, Table};
+use crate::schema::{KEY_BYTES, Kind, Table};
+use crate::sql::integrity::{authenticate_row, shown_key};
 use crate::store::Store;
 
 pub use crate::statement::Cell;
@@ -141,7 +142,7 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::TRIMMED;
+    use crate::entity::TRIMMED;
 
     #[test]
     fn rows_that_do_not_fit_the_schema_are_recognised() {

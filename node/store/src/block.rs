@@ -4,18 +4,15 @@ use sea_orm::QueryResult;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_ACCOUNT};
-use crate::dsn::Engine;
+use crate::admit::Admitted;
+use crate::column::{KeyedId, RowSlot, Sealed};
+use crate::entity::{self, ACCOUNT_BLOCK};
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
-use crate::schema::ACCOUNT_BLOCK;
 use crate::seal::Place;
-use crate::statement::{Cell, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most blocks in one page.
 pub const MAX_LISTED_BLOCKS: u32 = 1_000;
@@ -97,21 +94,10 @@ impl Database {
     ) -> Result<Vec<Admitted<i64>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
-            let query = |transaction: &Transaction, keys| {
-                let engine = transaction.engine();
-                Query::over(keys, summary("SELECT", ACCOUNT_BLOCK.name), || {
-                    format!(
-                        "SELECT k.place, b.until_ms FROM {keys} {join} tim_account_block b \
-                         ON b.slot = k.slot AND b.account = k.account",
-                        keys = key_rows(engine, &BY_ACCOUNT),
-                        join = join(engine),
-                    )
-                })
-            };
-            let (rows, mut found) = transaction.admit_each::<i64, 1>(wanted, query).await?;
-            for row in &rows {
-                let until_ms: i64 = row.try_get_by_index(1).map_err(|error| self.error(error))?;
-                found[self.index_of(row)?] = Ok(until_ms);
+            let ends = transaction.admit_rows(wanted, &ACCOUNT_BLOCK, "t.until_ms", "");
+            let (rows, mut found) = ends.await?;
+            for (index, until_ms) in rows {
+                found[index] = Ok(until_ms);
             }
             Ok(found)
         })
@@ -128,11 +114,7 @@ impl Database {
     }
 
     fn block_of(&self, row: &QueryResult) -> Result<(BlockCursor, Block), StoreError> {
-        let error = |error| self.error(error);
-        let slot = row.try_get_by_index::<i32>(0).map_err(error)?;
-        let key = read::key(row, 1).map_err(error)?;
-        let until_ms = row.try_get_by_index::<i64>(2).map_err(error)?;
-        let sealed = row.try_get_by_index::<Vec<u8>>(3).map_err(error)?;
+        let (slot, key, until_ms, sealed): (i32, RowKey, i64, Sealed) = self.decode(row)?;
         let plain = self.open_sealed(place(&[&key]), sealed)?;
         let account = std::str::from_utf8(&plain)
             .ok()
@@ -158,16 +140,9 @@ impl Transaction {
     /// Returns the end of an account's block, even if it has passed.
     pub(crate) async fn stored_block(&self, account: &AccountId) -> Result<Option<i64>, StoreError> {
         let key = self.database.keys().account(account);
-        let slot = placement::slot(account.as_bytes()).0 as i32;
-        let text = "SELECT until_ms FROM tim_account_block WHERE slot = ? AND account = ?";
-        let values = vec![slot.into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_BLOCK.name), text, values)
-            .await?;
-        rows.first()
-            .map(|row| row.try_get_by_index::<i64>(0))
-            .transpose()
-            .map_err(|error| self.database.error(error))
+        let slot = placement::slot(account.as_bytes());
+        let row = self.find::<entity::AccountBlock>((slot, key)).await?;
+        Ok(row.map(|row| row.until_ms))
     }
 
     pub(crate) async fn write_block(
@@ -177,35 +152,18 @@ impl Transaction {
         now_ms: i64,
     ) -> Result<(), StoreError> {
         let key = self.database.keys().account(account);
-        let slot = placement::slot(account.as_bytes()).0 as i32;
-        let before = self.block_version(slot, &key).await?;
-        let row = vec![
-            Cell::Number(i64::from(slot)),
-            Cell::bytes(&key),
-            Cell::Number(until_ms),
-            Cell::Bytes(self.database.seal(place(&[&key]), account.as_bytes())?),
+        let slot = placement::slot(account.as_bytes());
+        let before = self.lock::<entity::AccountBlock>((slot, key)).await?;
+        let row = entity::AccountBlock {
+            slot: RowSlot(slot),
+            account: KeyedId(key),
+            until_ms,
+            sealed: self.database.seal(place(&[&key]), account.as_bytes())?,
             // The version is a timestamp, so it exceeds that of a swept row, whose copy in another database must not
             // win.
-            Cell::Number(before.map_or(now_ms, |before| now_ms.max(before + 1))),
-        ];
-        self.upsert(&ACCOUNT_BLOCK, vec![row]).await
-    }
-
-    async fn block_version(&self, slot: i32, key: &RowKey) -> Result<Option<i64>, StoreError> {
-        let lock = if self.engine() == Engine::Sqlite {
-            ""
-        } else {
-            " FOR UPDATE"
+            version: before.map_or(now_ms, |before| now_ms.max(before.version + 1)),
         };
-        let text = format!("SELECT version FROM tim_account_block WHERE slot = ? AND account = ?{lock}");
-        let values = vec![slot.into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_BLOCK.name), &text, values)
-            .await?;
-        rows.first()
-            .map(|row| row.try_get_by_index::<i64>(0))
-            .transpose()
-            .map_err(|error| self.database.error(error))
+        self.upsert(vec![row]).await
     }
 
     async fn blocks(&self, query: BlockQuery) -> Result<(Vec<Block>, Option<BlockCursor>), StoreError> {
@@ -233,9 +191,7 @@ impl Transaction {
             query.now_ms.into(),
             query.set_after_ms.into(),
         ];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_BLOCK.name), &text, values)
-            .await?;
+        let rows = self.rows(ACCOUNT_BLOCK.select(), &text, values).await?;
         let mut last = None;
         let mut blocks = Vec::with_capacity(rows.len());
         for row in &rows {

@@ -5,28 +5,24 @@
 
 mod count;
 
-use sea_orm::Value;
 use tim_core::budget::{Charge, Lease, ROW_BYTES, Usage};
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement::{self, SLOT_COUNT};
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::{self, ATTACHMENT, MAILBOX, MAILBOX_ENTRY, REMOTE_USAGE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::replication::rows::place;
-use crate::schema::{ATTACHMENT, MAILBOX, MAILBOX_ENTRY, REMOTE_USAGE, Table};
-use crate::statement::{Cell, Row};
+use crate::schema::Table;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use count::CountPosition;
 
 /// A sum covers whole slots, up to about this many rows of each table.
 const SUM_ROWS: usize = 20_000;
-
-// Indexes into the columns of `REMOTE_USAGE`.
-const SEALED: usize = 4;
-const VERSION: usize = 5;
 
 /// Data with a ceiling for the whole cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,33 +33,15 @@ pub enum Pool {
     Mailboxes,
 }
 
-/// The primary key of a counter.
-struct Key {
-    slot: i32,
-    subject: RowKey,
-    item: RowKey,
-}
-
-impl Key {
-    fn cells(&self) -> Row {
-        vec![
-            Cell::Number(self.slot.into()),
-            Cell::bytes(&self.subject),
-            Cell::bytes(&self.item),
-        ]
-    }
-}
-
 impl Database {
     /// Returns an account's counter.
     pub async fn storage_usage(&self, epoch: Epoch, account: &AccountId) -> Result<Usage, StoreError> {
-        let key = &self.counter_key(account);
+        let key = self.counter_key(account);
         self.transact(Access::Read, async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
-            let rows = transaction.rows_by_key(&REMOTE_USAGE, &[key.cells()]).await?;
-            Ok(self.counter_of(key, rows.first()))
+            Ok(self.counter_of(transaction.find(key).await?))
         })
         .await
     }
@@ -116,21 +94,17 @@ impl Database {
         .await
     }
 
-    fn counter_key(&self, account: &AccountId) -> Key {
+    fn counter_key(&self, account: &AccountId) -> (Slot, RowKey, RowKey) {
         let subject = self.keys().account(account);
-        Key {
-            slot: placement::slot(account.as_bytes()).0 as i32,
-            subject,
-            item: self.keys().usage_item(&subject, "budget", &[]),
-        }
+        let item = self.keys().usage_item(&subject, "budget", &[]);
+        (placement::slot(account.as_bytes()), subject, item)
     }
 
-    fn counter_of(&self, key: &Key, row: Option<&Row>) -> Usage {
+    fn counter_of(&self, row: Option<entity::RemoteUsage>) -> Usage {
         let Some(row) = row else {
             return Usage::default();
         };
-        let (keys, sealed) = ([&key.subject, &key.item], row[SEALED].as_bytes().to_vec());
-        let usage: Result<Usage, StoreError> = self.decrypt(place(&REMOTE_USAGE, &keys), sealed);
+        let usage = self.decrypt(place(&REMOTE_USAGE, &[&row.subject.0, &row.item.0]), row.sealed);
         usage.unwrap_or_default()
     }
 }
@@ -139,25 +113,16 @@ impl Transaction {
     /// Deletes an account's counter. The caller has checked [`Self::may_remove`].
     pub(crate) async fn delete_counter(&self, account: &AccountId) -> Result<(), StoreError> {
         let key = self.database.counter_key(account);
-        let text = "DELETE FROM tim_remote_usage WHERE slot = ? AND subject = ? AND item = ?";
-        let values: Vec<Value> = vec![
-            key.slot.into(),
-            key.subject.to_vec().into(),
-            key.item.to_vec().into(),
-        ];
-        self.run(summary("DELETE", REMOTE_USAGE.name), text, values)
-            .await?;
-        Ok(())
+        self.delete_by_key::<entity::RemoteUsage>(key).await
     }
 
     /// Returns the counter, and the version of its row or 0.
     async fn lock_counter(&mut self, epoch: Epoch, account: &AccountId) -> Result<(Usage, i64), StoreError> {
         self.admit_one(account.as_bytes(), epoch, Access::Write).await?;
         let key = self.database.counter_key(account);
-        let rows = self.lock_in_order(&REMOTE_USAGE, vec![key.cells()]).await?;
-        let row = rows.values().next();
-        let version = row.map_or(0, |row| row[VERSION].as_number());
-        Ok((self.database.counter_of(&key, row), version))
+        let row = self.lock::<entity::RemoteUsage>(key).await?;
+        let version = row.as_ref().map_or(0, |row| row.version);
+        Ok((self.database.counter_of(row), version))
     }
 
     async fn write_counter(
@@ -166,16 +131,21 @@ impl Transaction {
         usage: Usage,
         version: i64,
     ) -> Result<(), StoreError> {
-        let key = self.database.counter_key(account);
-        let sealed = self
-            .database
-            .encrypt(place(&REMOTE_USAGE, &[&key.subject, &key.item]), &usage)?;
-        let mut row = key.cells();
-        row.extend([Cell::Number(0), Cell::Bytes(sealed), Cell::Number(version + 1)]);
+        let (slot, subject, item) = self.database.counter_key(account);
+        let row = entity::RemoteUsage {
+            slot: RowSlot(slot),
+            subject: KeyedId(subject),
+            item: KeyedId(item),
+            bytes: 0,
+            sealed: self
+                .database
+                .encrypt(place(&REMOTE_USAGE, &[&subject, &item]), &usage)?,
+            version: version + 1,
+        };
         match version {
             // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
-            0 => self.insert_new(&REMOTE_USAGE, vec![row]).await,
-            _ => self.upsert(&REMOTE_USAGE, vec![row]).await,
+            0 => self.insert_new(vec![row]).await,
+            _ => self.upsert(vec![row]).await,
         }
     }
 

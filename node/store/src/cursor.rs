@@ -9,17 +9,18 @@ use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Epo
 use tim_core::placement;
 
 use crate::admit::Admitted;
+use crate::column::{KeyedId, RowSlot};
 use crate::dsn::Engine;
+use crate::entity::{self, MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::replication::{CursorId, Subject};
-use crate::schema::MEMBER;
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// One cursor update.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,15 +116,15 @@ struct MemberKey {
 }
 
 impl MemberKey {
-    /// Returns the key's columns, followed by `numbers`.
-    fn row<const N: usize>(&self, numbers: [i64; N]) -> Row {
-        let key = [
-            Cell::Number(i64::from(self.slot.0)),
-            Cell::bytes(&self.conversation),
-            Cell::bytes(&self.account),
-            Cell::Number(i64::from(self.class)),
-        ];
-        key.into_iter().chain(numbers.map(Cell::Number)).collect()
+    fn row(&self, position: Seq, version: i64) -> entity::Member {
+        entity::Member {
+            slot: RowSlot(self.slot),
+            conversation: KeyedId(self.conversation),
+            account: KeyedId(self.account),
+            class: self.class.into(),
+            position: position.0 as i64,
+            version,
+        }
     }
 }
 
@@ -184,9 +185,9 @@ impl Transaction {
             .collect();
         let writes = writes
             .into_iter()
-            .map(|(key, (position, version))| key.row([position.0 as i64, version]))
+            .map(|(key, (position, version))| key.row(position, version))
             .collect();
-        self.upsert(&MEMBER, writes).await?;
+        self.upsert(writes).await?;
         self.owe_cursors(&moved, rule).await?;
         Ok(answers)
     }
@@ -248,7 +249,7 @@ impl Transaction {
             KeyColumn::Bytes("account"),
             KeyColumn::Number("class"),
         ];
-        Query::over(keys, summary("SELECT", "tim_member"), || {
+        Query::over(keys, MEMBER.select(), || {
             format!(
                 "SELECT {selected} FROM {keys} {join} tim_member m ON m.slot = k.slot \
                  AND m.conversation = k.conversation AND m.account = k.account AND m.class = k.class{suffix}",

@@ -27,24 +27,24 @@ mod marker;
 mod removal;
 mod room;
 
-use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{ConversationState, Relations, Room, SentMessages, next_key_epoch};
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch, Slot};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
-use crate::dsn::Engine;
+use crate::decode::Length;
+use crate::entity::{self, ACCOUNT, ACCOUNT_DELETION, CONVERSATION, REPLICA};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::grant::key_epoch_row;
 use crate::keys::RowKey;
 use crate::read;
-use crate::schema::{ACCOUNT, ACCOUNT_DELETION, CONVERSATION, REPLICA};
+use crate::read::StoredState;
 use crate::seal::Place;
-use crate::statement::Cell;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use removal::Removal;
 pub use room::Detached;
@@ -130,11 +130,7 @@ impl Database {
         .await
     }
 
-    fn deletion(&self, row: &QueryResult, column: usize) -> Result<Deletion, StoreError> {
-        let error = |error| self.error(error);
-        let key = read::key(row, column).map_err(error)?;
-        let begun_ms = row.try_get_by_index::<i64>(column + 1).map_err(error)?;
-        let sealed = row.try_get_by_index::<Vec<u8>>(column + 2).map_err(error)?;
+    fn deletion(&self, (key, begun_ms, sealed): (RowKey, i64, Sealed)) -> Result<Deletion, StoreError> {
         let plain = self.open_sealed(place(&[&key]), sealed)?;
         let mut fields = Fields(&plain);
         let undecodable = |_| self.undecodable(&ACCOUNT_DELETION);
@@ -164,28 +160,11 @@ impl Transaction {
             "SELECT version, LENGTH(credential) FROM tim_account WHERE slot = ? AND account = ?{lock}"
         );
         let values = vec![slot.into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT.name), &text, values.clone())
-            .await?;
-        let error = |error| self.database.error(error);
-        let account = match rows.first() {
-            None => None,
-            Some(row) => {
-                let version = row.try_get_by_index::<i64>(0).map_err(error)?;
-                Some((version, self.length(row, 1)?))
-            }
-        };
-        let text = format!(
-            "SELECT account, begun_ms, sealed, version FROM tim_account_deletion WHERE slot = ? AND account = ?{lock}"
-        );
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, values)
-            .await?;
-        let task_version = rows.first().map_or(Ok(0), |row| row.try_get_by_index::<i64>(3));
-        let task_version = task_version.map_err(error)? + 1;
-        let task = rows
-            .first()
-            .map(|row| self.database.deletion(row, 0))
+        let account: Option<(i64, Length)> = self.first(ACCOUNT.select(), &text, values).await?;
+        let row: Option<entity::AccountDeletion> = self.lock((Slot(slot.cast_unsigned()), key)).await?;
+        let task_version = row.as_ref().map_or(0, |row| row.version) + 1;
+        let task = row
+            .map(|row| self.database.deletion((key, row.begun_ms, row.sealed)))
             .transpose()?;
         if let Some(mut begun) = task.filter(|task| !task.is_reservation()) {
             if wanted.sent > begun.sent {
@@ -199,7 +178,7 @@ impl Transaction {
             return Ok(Some(begun));
         }
         let version = match account {
-            Some((_, 0)) if !unknown_too => return Ok(None),
+            Some((_, Length(0))) if !unknown_too => return Ok(None),
             None if !unknown_too => return Ok(None),
             None => 1,
             Some((version, _)) => version + 1,
@@ -215,7 +194,7 @@ impl Transaction {
         };
         if state.relations != Relations::default() {
             let row = self.conversation_row(conversation, &state, 0);
-            self.upsert(&CONVERSATION, vec![row]).await?;
+            self.upsert(vec![row]).await?;
             // An external user database may give the ID to a new account.
             self.change_key_epoch(conversation, &state, &conversation.0)
                 .await?;
@@ -282,35 +261,25 @@ impl Transaction {
                 .encrypt(place(&[key]), &(task, deletion.foreign, deletion.is_lost))?,
             false => self.database.encrypt(place(&[key]), &task)?,
         };
-        let row = vec![
-            Cell::Number(i64::from(slot)),
-            Cell::bytes(key),
-            Cell::Number(deletion.begun_ms),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ];
-        self.upsert(&ACCOUNT_DELETION, vec![row]).await
+        let row = entity::AccountDeletion {
+            slot: RowSlot(Slot(slot.cast_unsigned())),
+            account: KeyedId(*key),
+            begun_ms: deletion.begun_ms,
+            sealed,
+            version,
+        };
+        self.upsert(vec![row]).await
     }
 
     async fn deletions(&self) -> Result<Vec<Deletion>, StoreError> {
         let mut values = Vec::new();
         let served = self.and_served(&mut values).await?;
         let text = format!(
-            "SELECT slot, account, begun_ms, sealed FROM tim_account_deletion WHERE begun_ms >= 0{served} \
+            "SELECT account, begun_ms, sealed FROM tim_account_deletion WHERE begun_ms >= 0{served} \
              ORDER BY slot, account LIMIT {MAX_LISTED_DELETIONS}"
         );
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, values)
-            .await?;
-        rows.iter().map(|row| self.database.deletion(row, 1)).collect()
-    }
-
-    /// Returns the suffix that makes a SELECT lock its rows for writing.
-    pub(crate) fn row_lock(&self) -> &'static str {
-        match self.engine() {
-            Engine::Sqlite => "",
-            Engine::Postgres | Engine::MySql => " FOR UPDATE",
-        }
+        let rows = self.query(ACCOUNT_DELETION.select(), &text, values).await?;
+        rows.into_iter().map(|row| self.database.deletion(row)).collect()
     }
 
     /// Locks and reads a conversation's row with its replica, but without its room. Also returns whether it is a room.
@@ -324,15 +293,14 @@ impl Transaction {
             self.row_lock()
         );
         let values = self.conversation_key(conversation);
-        let rows = self
-            .rows(summary("SELECT", CONVERSATION.name), &text, values)
-            .await?;
-        let Some(row) = rows.first() else {
+        let Some(row) = self
+            .first::<StoredState>(CONVERSATION.select(), &text, values)
+            .await?
+        else {
             return Ok(None);
         };
-        let error = |error| self.database.error(error);
-        let (mut state, is_room) = read::conversation_state(row, 0).map_err(error)?;
-        if read::is_replicated(row, 3).map_err(error)? {
+        let mut state = row.state();
+        if row.relations.is_replicated {
             let key = self.database.keys().conversation(conversation);
             let stored = self.replica_of(placement::slot(&conversation.0), &key).await?;
             state.replica = Some(
@@ -342,14 +310,14 @@ impl Transaction {
                     .into(),
             );
         }
-        if read::is_encrypted(row, 3).map_err(error)? {
+        if row.relations.is_encrypted {
             let key = self.database.keys().conversation(conversation);
             let epochs = self
                 .key_epochs(&[(placement::slot(&conversation.0), key)])
                 .await?;
             state.key_epoch = epochs[0];
         }
-        Ok(Some((state, is_room)))
+        Ok(Some((state, row.relations.is_room())))
     }
 
     /// Returns the next version of a conversation's row, with new relations. Its home then gets a conflict and reloads
@@ -359,14 +327,14 @@ impl Transaction {
         conversation: &ConversationId,
         state: &ConversationState,
         relations: i16,
-    ) -> Vec<Cell> {
-        vec![
-            Cell::Number(i64::from(placement::slot(&conversation.0).0)),
-            Cell::bytes(&self.database.keys().conversation(conversation)),
-            Cell::Number(state.head.0 as i64),
-            Cell::Number(state.last_timestamp_ns),
-            Cell::Number(i64::from(relations | read::flags(state))),
-            Cell::Number(state.version.next().0 as i64),
-        ]
+    ) -> entity::Conversation {
+        entity::Conversation {
+            slot: RowSlot(placement::slot(&conversation.0)),
+            conversation: KeyedId(self.database.keys().conversation(conversation)),
+            head: state.head.0 as i64,
+            last_timestamp_ns: state.last_timestamp_ns,
+            relations: relations | read::flags(state),
+            version: state.version.next().0 as i64,
+        }
     }
 }

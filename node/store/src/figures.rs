@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use sea_orm::DbErr;
-
+use crate::decode::FromColumns;
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
 use crate::fence::{STATE_CLOSING, STATE_OPEN};
-use crate::read::number;
 use crate::store::Database;
 use crate::transaction::summary;
 
@@ -30,17 +28,14 @@ impl Database {
                  FROM information_schema.tables WHERE table_schema = DATABASE()",
             ),
         };
-        let row = self.figures(timeout, table, text, 1).await?;
-        Ok(row.first().copied().unwrap_or(0))
+        self.figures(timeout, table, text).await
     }
 
     /// Returns the schema version, which is the number of applied migrations. Fails with [`StoreError::Timeout`] after
     /// `timeout`.
     pub async fn schema_number(&self, timeout: Duration) -> Result<u64, StoreError> {
-        let row = self
-            .figures(timeout, "tim_migration", "SELECT COUNT(*) FROM tim_migration", 1)
-            .await?;
-        Ok(row.first().copied().unwrap_or(0))
+        self.figures(timeout, "tim_migration", "SELECT COUNT(*) FROM tim_migration")
+            .await
     }
 
     /// Returns the number of messages, including friend requests. Fails with [`StoreError::Timeout`] after `timeout`.
@@ -57,30 +52,20 @@ impl Database {
              WHERE from_slot <= slot AND slot < to_slot AND state IN ({STATE_OPEN}, {STATE_CLOSING})) LIMIT {})",
             COUNTED_CONVERSATIONS_MAX + 1
         );
-        let row = self.figures(timeout, "tim_conversation", &text, 2).await?;
-        Ok(match row[..] {
-            [conversations, messages] if conversations <= COUNTED_CONVERSATIONS_MAX => Some(messages),
-            _ => None,
-        })
+        let (conversations, messages): (u64, u64) = self.figures(timeout, "tim_conversation", &text).await?;
+        Ok((conversations <= COUNTED_CONVERSATIONS_MAX).then_some(messages))
     }
 
-    /// Returns the first columns of a query's only row.
-    async fn figures(
+    /// Returns a query's only row.
+    async fn figures<T: FromColumns + Default + Send>(
         &self,
         timeout: Duration,
         table: &'static str,
         text: &str,
-        columns: usize,
-    ) -> Result<Vec<u64>, StoreError> {
+    ) -> Result<T, StoreError> {
         let read = self.read_once(async |transaction| {
-            let rows = transaction
-                .rows(summary("SELECT", table), text, Vec::new())
-                .await?;
-            let read: Result<Vec<u64>, DbErr> = match rows.first() {
-                Some(row) => (0..columns).map(|column| number(row, column)).collect(),
-                None => Ok(Vec::new()),
-            };
-            read.map_err(|error| self.error(error))
+            let row = transaction.first::<T>(summary("SELECT", table), text, Vec::new());
+            Ok(row.await?.unwrap_or_default())
         });
         tokio::time::timeout(timeout, read)
             .await

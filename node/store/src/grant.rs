@@ -17,20 +17,20 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{
-    ConversationState, Grants, MemberList, RoomBody, shown_key_epoch, stored_key_epoch,
+    ConversationState, Grants, MemberList, RoomBody as _, shown_key_epoch, stored_key_epoch,
 };
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::{self, GRANT, KEY_EPOCH};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
+use crate::model::Model;
 use crate::replication::rows::{place, signed};
-use crate::schema::{GRANT, KEY_EPOCH};
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub(crate) use removal::Retained;
 
@@ -40,11 +40,8 @@ const NO_KEY: RowKey = [0; 16];
 /// The `timestamp_ns` of the member list, which retention never deletes.
 const NEVER_EXPIRES: i64 = i64::MAX;
 
-// Columns of `GRANT`.
-const SESSION: usize = 2;
-const ACCOUNT: usize = 3;
-const SEALED: usize = 6;
-const VERSION: usize = 7;
+/// The slot, conversation, session and account of a row.
+type GrantKey = <entity::Grant as Model>::Key;
 
 /// A session's header, and its key for one account.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,22 +82,18 @@ pub(crate) enum KeyMaterial {
 /// A conversation's slot and key.
 type Key = (Slot, RowKey);
 
-fn conversation_cells((slot, conversation): Key) -> Row {
-    vec![Cell::Number(i64::from(slot.0)), Cell::bytes(&conversation)]
-}
-
-fn primary_key(of: Key, session: &RowKey, account: &RowKey) -> Row {
-    [
-        conversation_cells(of),
-        vec![Cell::bytes(session), Cell::bytes(account)],
-    ]
-    .concat()
+fn primary_key((slot, conversation): Key, session: &RowKey, account: &RowKey) -> GrantKey {
+    (slot, conversation, *session, *account)
 }
 
 /// Returns a row for [`Transaction::write_key_epochs`].
-pub(crate) fn key_epoch_row(of: Key, state: &ConversationState) -> Row {
-    let values = [state.key_epoch, state.version.0].map(|value| Cell::Number(signed(value)));
-    [conversation_cells(of), values.to_vec()].concat()
+pub(crate) fn key_epoch_row((slot, conversation): Key, state: &ConversationState) -> entity::KeyEpoch {
+    entity::KeyEpoch {
+        slot: RowSlot(slot),
+        conversation: KeyedId(conversation),
+        key_epoch: signed(state.key_epoch),
+        version: signed(state.version.0),
+    }
 }
 
 impl Database {
@@ -117,14 +110,14 @@ impl Database {
             let session = self.keys().session(conversation, sender, session);
             [NO_KEY, account].map(|account| primary_key(of, &session, &account))
         };
-        let keys: Vec<Row> = sessions.iter().flat_map(pair).collect();
+        let keys: Vec<GrantKey> = sessions.iter().flat_map(pair).collect();
         let mut found = HashMap::new();
         for row in self.grant_rows(epoch, conversation, &keys).await? {
             if let Contents::Session { data, .. } = self.grant_contents(&row)? {
-                found.insert(row[..GRANT.key_columns].to_vec(), data);
+                found.insert(row.key(), data);
             }
         }
-        let grant = |((sender, session), keys): (&(AccountId, String), &[Row])| {
+        let grant = |((sender, session), keys): (&(AccountId, String), &[GrantKey])| {
             Some(Grant {
                 sender: sender.clone(),
                 session: session.clone(),
@@ -153,13 +146,14 @@ impl Database {
         &self,
         epoch: Epoch,
         conversation: &ConversationId,
-        keys: &[Row],
-    ) -> Result<Vec<Row>, StoreError> {
+        keys: &[GrantKey],
+    ) -> Result<Vec<entity::Grant>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
-            transaction.rows_by_key(&GRANT, keys).await
+            let rows = transaction.find_all::<entity::Grant>(keys).await?;
+            Ok(rows.into_values().collect())
         })
         .await
     }
@@ -171,13 +165,9 @@ impl Database {
         )
     }
 
-    fn grant_contents(&self, row: &[Cell]) -> Result<Contents, StoreError> {
-        let key = |column: usize| {
-            RowKey::try_from(row[column].as_bytes())
-                .map_err(|_| self.corrupt(&GRANT, "a key has the wrong length"))
-        };
-        let keys = [&key(1)?, &key(SESSION)?, &key(ACCOUNT)?];
-        self.decrypt(place(&GRANT, &keys), row[SEALED].as_bytes().to_vec())
+    fn grant_contents(&self, row: &entity::Grant) -> Result<Contents, StoreError> {
+        let keys = [&row.conversation.0, &row.session.0, &row.account.0];
+        self.decrypt(place(&GRANT, &keys), row.sealed.clone())
     }
 }
 
@@ -187,26 +177,27 @@ impl Transaction {
         if conversations.is_empty() {
             return Ok(Vec::new());
         }
-        let keys: Vec<Row> = conversations.iter().copied().map(conversation_cells).collect();
-        let rows = self.rows_by_key(&KEY_EPOCH, &keys).await?;
-        let found: HashMap<&[Cell], i64> = rows.iter().map(|row| (&row[..2], row[2].as_number())).collect();
-        let epoch = |key: &Row| match found.get(key.as_slice()) {
-            Some(epoch) if *epoch > 0 => Ok(shown_key_epoch(epoch.unsigned_abs(), self.rewind_epoch())),
+        let found = self.find_all::<entity::KeyEpoch>(conversations).await?;
+        let epoch = |key: &Key| match found.get(key).map(|row| row.key_epoch) {
+            Some(epoch) if epoch > 0 => Ok(shown_key_epoch(epoch.unsigned_abs(), self.rewind_epoch())),
             // A default would admit unencrypted messages.
             _ => Err(self
                 .database
                 .corrupt(&KEY_EPOCH, "an encrypted conversation has no key epoch")),
         };
-        keys.iter().map(epoch).collect()
+        conversations.iter().map(epoch).collect()
     }
 
     /// Writes rows of [`key_epoch_row`], so that [`Self::key_epochs`] returns their values until the next rewind.
-    pub(crate) async fn write_key_epochs(&mut self, mut rows: Vec<Row>) -> Result<(), StoreError> {
+    pub(crate) async fn write_key_epochs(
+        &mut self,
+        mut rows: Vec<entity::KeyEpoch>,
+    ) -> Result<(), StoreError> {
         for row in &mut rows {
-            let stored = stored_key_epoch(row[2].as_number().unsigned_abs(), self.rewind_epoch());
-            row[2] = Cell::Number(signed(stored));
+            let stored = stored_key_epoch(row.key_epoch.unsigned_abs(), self.rewind_epoch());
+            row.key_epoch = signed(stored);
         }
-        self.upsert(&KEY_EPOCH, rows).await
+        self.upsert(rows).await
     }
 
     /// Returns the key material of the entry at `seq`, without the parts that were stored earlier, replaced or deleted.
@@ -215,14 +206,10 @@ impl Transaction {
         conversation: &RowKey,
         seq: Seq,
     ) -> Result<Option<KeyMaterial>, StoreError> {
-        let text = format!(
-            "SELECT {} FROM tim_grant WHERE conversation = ? AND seq = ?",
-            GRANT.column_list()
-        );
         let values = vec![conversation.to_vec().into(), signed(seq.0).into()];
-        let rows = self.rows(summary("SELECT", GRANT.name), &text, values).await?;
+        let rows: Vec<entity::Grant> = self.find_where("conversation = ? AND seq = ?", values).await?;
         let mut found: Option<Grants> = None;
-        for row in self.database.decode_rows(&GRANT, &rows)? {
+        for row in rows {
             match self.database.grant_contents(&row)? {
                 Contents::MemberList { list, .. } => return Ok(Some(KeyMaterial::MemberList(list))),
                 Contents::Session {
@@ -257,9 +244,7 @@ impl Transaction {
                     (SELECT e.seq FROM tim_event e WHERE e.slot = g.slot AND e.conversation = g.conversation \
                     AND e.seq = g.seq) IS NULL ORDER BY g.seq LIMIT 1";
         let values = vec![conversation.to_vec().into(), signed(after.0).into()];
-        let rows = self.rows(summary("SELECT", GRANT.name), text, values).await?;
-        let seq = rows.first().map(|row| read::number(row, 0).map(Seq));
-        seq.transpose().map_err(|error| self.database.error(error))
+        self.first(GRANT.select(), text, values).await
     }
 }
 

@@ -3,20 +3,23 @@
 use tim_core::id::{ConversationId, Epoch, Seq};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::CONVERSATION;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{Column, Kind};
-use crate::sql::conditional::parameter;
-use crate::statement::{Cell, Row, join, row_source};
+use crate::model::{Cells as _, cells, columns};
+use crate::statement::{join, row_source};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
-const COLUMNS: [Column; 4] = [
-    parameter("slot", Kind::Int),
-    parameter("conversation", Kind::Key),
-    parameter("known", Kind::Big),
-    parameter("place", Kind::Big),
-];
+columns! {
+    struct KnownHead {
+        slot: RowSlot,
+        conversation: KeyedId,
+        known: i64,
+        place: i64,
+    }
+}
 
 impl Database {
     /// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal gives `false`.
@@ -33,28 +36,26 @@ impl Transaction {
             .map(|(id, epoch, _)| (placement::slot(&id.0), *epoch));
         let uses: Vec<_> = uses.collect();
         let admitted = self.admit(&uses, Access::Read).await?;
-        let mut rows: Vec<Row> = Vec::with_capacity(known.len());
+        let mut rows = Vec::with_capacity(known.len());
         for (index, ((conversation, _, seq), (slot, _))) in known.iter().zip(&uses).enumerate() {
-            rows.push(vec![
-                Cell::Number(i64::from(slot.0)),
-                Cell::bytes(&self.database.keys().conversation(conversation)),
-                Cell::Number(seq.0.cast_signed()),
-                Cell::Number(index as i64),
-            ]);
+            rows.push(KnownHead {
+                slot: RowSlot(*slot),
+                conversation: KeyedId(self.database.keys().conversation(conversation)),
+                known: seq.0.cast_signed(),
+                place: index as i64,
+            });
         }
-        rows.sort_unstable();
-        let (keys, values) = row_source(self.engine(), &COLUMNS, rows);
+        rows.sort_unstable_by_key(|row| (row.slot.0, row.conversation.0));
+        let (keys, values) = row_source(self.engine(), KnownHead::COLUMNS, cells(rows));
         let text = format!(
             "SELECT k.place FROM {keys} {join} tim_conversation c \
              ON c.slot = k.slot AND c.conversation = k.conversation AND c.head > k.known",
             join = join(self.engine()),
         );
-        let grown = self
-            .rows(summary("SELECT", "tim_conversation"), &text, values)
-            .await?;
+        let grown: Vec<usize> = self.query(CONVERSATION.select(), &text, values).await?;
         let mut ends: Vec<bool> = admitted.iter().map(Result::is_ok).collect();
-        for row in &grown {
-            ends[self.database.index_of(row)?] = false;
+        for index in grown {
+            ends[index] = false;
         }
         Ok(ends)
     }

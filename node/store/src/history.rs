@@ -15,14 +15,14 @@ use tim_core::inbox::Visibility;
 use tim_core::placement;
 
 use crate::admit::BY_CONVERSATION;
+use crate::entity::{CONVERSATION, MESSAGE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::page::{Allowance, MAX_ENTRIES, Piece, Reading};
-use crate::read;
-use crate::schema::{CONVERSATION, LANE, MESSAGE};
+use crate::schema::{LANE, REPLICATED};
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 use search::MomentSearch;
 use walk::Walk;
 
@@ -202,15 +202,9 @@ impl Transaction {
     ) -> Result<(Seq, Option<Replica>), StoreError> {
         let text = "SELECT head, relations FROM tim_conversation WHERE slot = ? AND conversation = ?";
         let values = self.conversation_key(conversation);
-        let rows = self
-            .rows(summary("SELECT", CONVERSATION.name), text, values)
-            .await?;
-        let Some(row) = rows.first() else {
-            return Ok((Seq(0), None));
-        };
-        let error = |error| self.database.error(error);
-        let head = Seq(read::number(row, 0).map_err(error)?);
-        if !read::is_replicated(row, 1).map_err(error)? {
+        let row: Option<(Seq, i16)> = self.first(CONVERSATION.select(), text, values).await?;
+        let (head, relations) = row.unwrap_or_default();
+        if relations & REPLICATED == 0 {
             return Ok((head, None));
         }
         let key = self.database.keys().conversation(conversation);
@@ -273,13 +267,12 @@ impl Transaction {
             for place in &places {
                 keys.row().number(place.0 as i64).number(slot).bytes(&key);
             }
-            let what = summary("SELECT", MESSAGE.name);
-            let rows = self.rows(what, &text, vec![keys.finish()]).await?;
-            let (mut times, error) = (Vec::new(), |error| self.database.error(error));
-            for row in &rows {
-                let place = Seq(read::number(row, 0).map_err(error)?);
-                times.push((place, row.try_get_by_index::<i64>(1).map_err(error)?));
-                let kind = EntryKind::from_code(row.try_get_by_index(2).map_err(error)?);
+            let mut times = Vec::new();
+            for (place, timestamp_ns, kind) in
+                self.query(MESSAGE.select(), &text, vec![keys.finish()]).await?
+            {
+                times.push((place, timestamp_ns));
+                let kind = EntryKind::from_code(kind);
                 notices.extend((!kind.is_some_and(EntryKind::is_message)).then_some(place));
             }
             search.narrow(&places, &times);

@@ -3,24 +3,22 @@
 //! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written first. Either counts as
 //! ownership only together with the other.
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::Value;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 use tim_federation::{Address, HostRecord, Signed};
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::entity::{self, HOST};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::hosting_task::{Task, Work};
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
-use crate::schema::HOST;
 use crate::seal::Place;
-use crate::statement::{Cell, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most addresses that [`Database::hosted_addresses`] returns.
 pub const HOSTED_PAGE: usize = 500;
@@ -115,21 +113,9 @@ impl Database {
     ) -> Result<Vec<Admitted<Option<Host>>>, StoreError> {
         let wanted = &self.wanted_accounts(addresses);
         self.transact(Access::Read, async |transaction| {
-            let query = |transaction: &Transaction, keys| {
-                let engine = transaction.engine();
-                Query::over(keys, summary("SELECT", HOST.name), || {
-                    format!(
-                        "SELECT k.place, h.sealed FROM {keys} {join} tim_host h \
-                         ON h.slot = k.slot AND h.account = k.account",
-                        keys = key_rows(engine, &BY_ACCOUNT),
-                        join = join(engine),
-                    )
-                })
-            };
-            let (rows, mut found) = transaction.admit_each::<Option<Host>, 1>(wanted, query).await?;
-            for row in rows {
-                let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], &row, 1)?)?);
+            let (rows, mut found) = transaction.admit_rows(wanted, &HOST, "t.sealed", "").await?;
+            for (index, sealed) in rows {
+                found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], sealed)?)?);
             }
             Ok(found)
         })
@@ -240,12 +226,8 @@ impl Database {
                  ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
             );
             let mut hosts = Vec::new();
-            for row in transaction
-                .rows(summary("SELECT", HOST.name), &text, values)
-                .await?
-            {
-                let key = read::key(&row, 0).map_err(|error| self.error(error))?;
-                hosts.extend(self.host_of(self.host_contents(&key, &row, 1)?)?);
+            for (key, sealed) in transaction.query(HOST.select(), &text, values).await? {
+                hosts.extend(self.host_of(self.host_contents(&key, sealed)?)?);
             }
             Ok(hosts)
         })
@@ -258,17 +240,12 @@ impl Database {
             let mut values = Vec::new();
             let served = transaction.and_served(&mut values).await?;
             let text = format!("SELECT COUNT(*) FROM tim_host WHERE hosted = 1{served}");
-            let rows = transaction
-                .rows(summary("SELECT", HOST.name), &text, values)
-                .await?;
-            let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-            count.map_err(|error| self.error(error))
+            transaction.number(&HOST, &text, values).await
         })
         .await
     }
 
-    fn host_contents(&self, key: &RowKey, row: &QueryResult, column: usize) -> Result<Contents, StoreError> {
-        let sealed = row.try_get_by_index(column).map_err(|error| self.error(error))?;
+    fn host_contents(&self, key: &RowKey, sealed: Sealed) -> Result<Contents, StoreError> {
         self.decrypt(place(&[key]), sealed)
     }
 
@@ -294,17 +271,10 @@ impl Transaction {
     /// Returns a row's contents and version.
     async fn host_row(&self, id: &AccountId, lock: &str) -> Result<Option<(Contents, i64)>, StoreError> {
         let key = self.database.keys().account(id);
-        let text = format!("SELECT sealed, version FROM tim_host WHERE slot = ? AND account = ?{lock}");
-        let slot = placement::slot(id.as_bytes()).0 as i32;
-        let values = vec![slot.into(), key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", HOST.name), &text, values).await?;
-        let Some(row) = rows.first() else {
-            return Ok(None);
-        };
-        let version = row
-            .try_get_by_index(1)
-            .map_err(|error| self.database.error(error))?;
-        Ok(Some((self.database.host_contents(&key, row, 0)?, version)))
+        let slot = placement::slot(id.as_bytes());
+        let row = self.find_with::<entity::Host>((slot, key), lock).await?;
+        row.map(|row| Ok((self.database.host_contents(&key, row.sealed)?, row.version)))
+            .transpose()
     }
 
     /// Replaces the locked row of version `previous`, or inserts the first.
@@ -315,16 +285,16 @@ impl Transaction {
         previous: Option<i64>,
     ) -> Result<(), StoreError> {
         let key = self.database.keys().account(id);
-        let row = vec![
-            Cell::Number(i64::from(placement::slot(id.as_bytes()).0)),
-            Cell::bytes(&key),
-            Cell::Number(i64::from(matches!(contents, Contents::Address(_, Some(_))))),
-            Cell::Bytes(self.database.encrypt(place(&[&key]), contents)?),
-            Cell::Number(previous.map_or(1, |version| version + 1)),
-        ];
+        let row = entity::Host {
+            slot: RowSlot(placement::slot(id.as_bytes())),
+            account: KeyedId(key),
+            hosted: Flag(matches!(contents, Contents::Address(_, Some(_)))),
+            sealed: self.database.encrypt(place(&[&key]), contents)?,
+            version: previous.map_or(1, |version| version + 1),
+        };
         match previous {
-            None => self.insert_new(&HOST, vec![row]).await,
-            Some(_) => self.upsert(&HOST, vec![row]).await,
+            None => self.insert_new(vec![row]).await,
+            Some(_) => self.upsert(vec![row]).await,
         }
     }
 }

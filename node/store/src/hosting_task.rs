@@ -11,21 +11,24 @@ use sea_orm::Value;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_federation::{Conversation, Scope};
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::{self, HOSTING_TASK};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::model::Model;
 use crate::replication::rows::place;
-use crate::schema::HOSTING_TASK;
-use crate::statement::{Cell, Row, read_row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use task::{FileTally, FilesPass, Kind, Subject, Task, Work};
 
 /// The `kind` of a finished task in a range that is being copied, where rows cannot be deleted.
-const FINISHED: i64 = 0;
+const FINISHED: i16 = 0;
 /// When the deletion of such a row is attempted again.
 const DELETE_AFTER_MS: i64 = 60_000;
+
+type TaskKey = <entity::HostingTask as Model>::Key;
 
 /// A task as it was read from the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,20 +39,20 @@ pub struct Queued {
     pub since_ms: i64,
     /// When it should run, in Unix milliseconds.
     pub due_ms: i64,
-    row: Row,
+    row: entity::HostingTask,
 }
 
 impl Queued {
     /// Returns the slot of its subject.
     #[must_use]
     pub fn slot(&self) -> Slot {
-        Slot(u32::try_from(self.row[0].as_number()).unwrap_or_default())
+        self.row.slot.0
     }
 
     /// Returns bytes that identify the task, also after it has been replaced.
     #[must_use]
     pub fn key(&self) -> &[u8] {
-        self.row[2].as_bytes()
+        &self.row.task.0
     }
 }
 
@@ -139,13 +142,14 @@ impl Database {
         let Some(first) = like.first() else {
             return Ok(Vec::new());
         };
-        let keys: &Vec<Row> = &like.iter().map(|task| self.task_key(task)).collect();
+        let keys: &Vec<TaskKey> = &like.iter().map(|task| self.task_key(task)).collect();
         self.transact(Access::Read, async |transaction| {
             transaction
                 .admit_slot(first.subject().slot(), epoch, Access::Read)
                 .await?;
-            let rows = transaction.rows_by_key(&HOSTING_TASK, keys).await?;
-            let tasks = rows.into_iter().filter_map(|row| self.queued(row).task).collect();
+            let rows = transaction.find_all::<entity::HostingTask>(keys).await?;
+            let found = keys.iter().filter_map(|key| rows.get(key).cloned());
+            let tasks = found.filter_map(|row| self.queued(row).task).collect();
             Ok(tasks)
         })
         .await
@@ -158,49 +162,42 @@ impl Database {
         }
     }
 
-    fn task_key(&self, task: &Task) -> Row {
+    fn task_key(&self, task: &Task) -> TaskKey {
         let subject = self.task_subject_key(task.subject());
-        vec![
-            Cell::Number(i64::from(task.subject().slot().0)),
-            Cell::bytes(&subject),
-            Cell::bytes(&self.keys().hosting_task(&subject, &task.identity())),
-        ]
+        let id = self.keys().hosting_task(&subject, &task.identity());
+        (task.subject().slot(), subject, id)
     }
 
     fn task_row(
         &self,
-        mut key: Row,
+        (slot, subject, id): TaskKey,
         task: Option<&Task>,
         (since_ms, due_ms): (i64, i64),
         version: i64,
-    ) -> Result<Row, StoreError> {
-        let [subject, id] = row_keys(&key);
-        let sealed = self.encrypt(place(&HOSTING_TASK, &[&subject, &id]), &(task, since_ms))?;
-        key.extend([
-            Cell::Number(task.map_or(FINISHED, |task| task.work.kind() as i64)),
-            Cell::Number(due_ms),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ]);
-        Ok(key)
+    ) -> Result<entity::HostingTask, StoreError> {
+        Ok(entity::HostingTask {
+            slot: RowSlot(slot),
+            subject: KeyedId(subject),
+            task: KeyedId(id),
+            kind: task.map_or(FINISHED, |task| task.work.kind() as i16),
+            due_ms,
+            sealed: self.encrypt(place(&HOSTING_TASK, &[&subject, &id]), &(task, since_ms))?,
+            version,
+        })
     }
 
     /// A damaged row counts as finished, so that it blocks no other task.
-    fn queued(&self, row: Row) -> Queued {
-        let ([subject, id], sealed) = (row_keys(&row), row[5].as_bytes().to_vec());
-        let contents = self.decrypt(place(&HOSTING_TASK, &[&subject, &id]), sealed);
+    fn queued(&self, row: entity::HostingTask) -> Queued {
+        let keys = [&row.subject.0, &row.task.0];
+        let contents = self.decrypt(place(&HOSTING_TASK, &keys), row.sealed.clone());
         let (task, since_ms) = contents.unwrap_or((None, 0));
         Queued {
             task,
             since_ms,
-            due_ms: row[4].as_number(),
+            due_ms: row.due_ms,
             row,
         }
     }
-}
-
-fn row_keys(row: &[Cell]) -> [RowKey; 2] {
-    [&row[1], &row[2]].map(|cell| cell.as_bytes().try_into().unwrap_or_default())
 }
 
 pub(crate) fn now_ms() -> i64 {
@@ -211,22 +208,21 @@ pub(crate) fn now_ms() -> i64 {
 impl Transaction {
     /// Queues tasks, due at once. The caller holds the fences of their subjects.
     pub(crate) async fn queue_tasks(&mut self, tasks: &[Task]) -> Result<(), StoreError> {
-        let keyed: BTreeMap<Row, &Task> = tasks
+        let keyed: BTreeMap<TaskKey, &Task> = tasks
             .iter()
             .map(|task| (self.database.task_key(task), task))
             .collect();
-        let stored = self
-            .lock_in_order(&HOSTING_TASK, keyed.keys().cloned().collect())
-            .await?;
+        let keys = Vec::from_iter(keyed.keys().copied());
+        let stored = self.lock_all::<entity::HostingTask>(&keys).await?;
         let (mut rows, now_ms) = (Vec::with_capacity(keyed.len()), now_ms());
         for (key, task) in keyed {
-            let version = stored.get(&key).map_or(0, |row| row[6].as_number()) + 1;
+            let version = stored.get(&key).map_or(0, |row| row.version);
             rows.push(
                 self.database
                     .task_row(key, Some(task), (now_ms, now_ms), version)?,
             );
         }
-        self.upsert(&HOSTING_TASK, rows).await
+        self.update(rows).await
     }
 
     /// Queues the replication of a hosted address's account to its other host. It ignores all other accounts.
@@ -246,28 +242,15 @@ impl Transaction {
     }
 
     async fn tasks_where(&self, condition: &str, values: Vec<Value>) -> Result<Vec<Queued>, StoreError> {
-        let text = format!(
-            "SELECT {} FROM tim_hosting_task WHERE {condition}",
-            HOSTING_TASK.column_list()
-        );
-        let found = self
-            .rows(summary("SELECT", HOSTING_TASK.name), &text, values)
-            .await?;
-        let rows = found.iter().map(|row| read_row(&HOSTING_TASK, row));
-        rows.map(|row| {
-            Ok(self
-                .database
-                .queued(row.map_err(|error| self.database.error(error))?))
-        })
-        .collect()
+        let rows = self.find_where(condition, values).await?;
+        Ok(rows.into_iter().map(|row| self.database.queued(row)).collect())
     }
 
     async fn settle_task(&mut self, queued: &Queued, next: &Next) -> Result<(), StoreError> {
-        let key = queued.row[..HOSTING_TASK.key_columns].to_vec();
-        let stored = self.lock_in_order(&HOSTING_TASK, vec![key.clone()]).await?;
+        let stored = self.lock::<entity::HostingTask>(queued.row.key()).await?;
         // The due time distinguishes a new row from a deleted one that had the same version.
-        let is_unchanged = |row: &&Row| row[4] == queued.row[4] && row[6] == queued.row[6];
-        let Some(row) = stored.get(&key).filter(is_unchanged) else {
+        let expected = (queued.row.due_ms, queued.row.version);
+        let Some(row) = stored.filter(|row| (row.due_ms, row.version) == expected) else {
             return Ok(());
         };
         let (task, times) = match next {
@@ -277,11 +260,10 @@ impl Transaction {
             Next::ContinueAt(task, due_ms) => (Some(&**task), (*due_ms, *due_ms)),
         };
         if task.is_none() && self.is_quiet(queued.slot()) {
-            self.delete_unchanged(&HOSTING_TASK, std::slice::from_ref(row))
-                .await?;
+            self.delete_all(vec![row]).await?;
         } else {
-            let row = self.database.task_row(key, task, times, row[6].as_number() + 1)?;
-            self.upsert(&HOSTING_TASK, vec![row]).await?;
+            let row = self.database.task_row(row.key(), task, times, row.version)?;
+            self.update(vec![row]).await?;
         }
         match next {
             Next::Done(followers) => self.queue_tasks(followers).await,

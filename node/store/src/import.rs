@@ -18,14 +18,16 @@ use tracing::Instrument;
 
 use crate::admit::Admitted;
 use crate::annotation::AnnotationRow;
+use crate::column::{KeyedId, RowSlot};
+use crate::entity;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::member_state::MemberStateId;
-use crate::schema::{CONVERSATION, LANE, MEMBER_STATE, MESSAGE, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::index_row::IndexRow;
 use crate::sql::marks::CONVERSATION_KINDS;
-use crate::statement::{Cell, KeyRows, Row};
+use crate::statement::KeyRows;
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
 pub use compare::{GAP_MESSAGES_MAX, Gap};
@@ -74,15 +76,15 @@ impl Prepared {
 /// The rows of all conversations, grouped by statement.
 #[derive(Default)]
 struct Writes {
-    new_conversations: Vec<Row>,
-    conversations: Vec<Row>,
-    messages: Vec<Row>,
+    new_conversations: Vec<entity::Conversation>,
+    conversations: Vec<entity::Conversation>,
+    messages: Vec<entity::Message>,
     annotations: Vec<AnnotationRow>,
-    rooms: Vec<Row>,
+    rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
-    members: Vec<Row>,
-    new_readers: Vec<Row>,
-    readers: Vec<Row>,
+    members: Vec<entity::RoomMember>,
+    new_readers: Vec<entity::MemberState>,
+    readers: Vec<entity::MemberState>,
 }
 
 impl Store {
@@ -215,15 +217,15 @@ impl Transaction {
             results[index] = Ok(decision.verdicts);
         }
         // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
-        self.insert_new(&CONVERSATION, writes.new_conversations).await?;
-        self.upsert(&CONVERSATION, writes.conversations).await?;
-        self.insert_new(&MESSAGE, writes.messages).await?;
+        self.insert_new(writes.new_conversations).await?;
+        self.upsert(writes.conversations).await?;
+        self.insert_new(writes.messages).await?;
         self.write_annotations(writes.annotations).await?;
-        self.upsert(&ROOM, writes.rooms).await?;
+        self.upsert(writes.rooms).await?;
         self.index_subjects(writes.indexed).await?;
-        self.upsert(&ROOM_MEMBER, writes.members).await?;
-        self.insert_new(&MEMBER_STATE, writes.new_readers).await?;
-        self.upsert(&MEMBER_STATE, writes.readers).await?;
+        self.upsert(writes.members).await?;
+        self.insert_new(writes.new_readers).await?;
+        self.upsert(writes.readers).await?;
         Ok(results)
     }
 }
@@ -270,14 +272,14 @@ impl Writes {
             Some(_) => ROOM_RELATIONS,
             None => i16::from(state.relations.to_byte()),
         };
-        let row = vec![
-            Cell::Number(i64::from(one.slot.0)),
-            Cell::bytes(&one.key),
-            Cell::Number(state.head.0.cast_signed()),
-            Cell::Number(state.last_timestamp_ns),
-            Cell::Number(i64::from(relations)),
-            Cell::Number(version),
-        ];
+        let row = entity::Conversation {
+            slot: RowSlot(one.slot),
+            conversation: KeyedId(one.key),
+            head: state.head.0.cast_signed(),
+            last_timestamp_ns: state.last_timestamp_ns,
+            relations,
+            version,
+        };
         match versions.has_row {
             true => self.conversations.push(row),
             false => self.new_conversations.push(row),
@@ -343,17 +345,22 @@ fn reply(entry: &Entry, numbered: &Numbered, options: ImportOptions) -> Entry {
     entry
 }
 
-fn message_row(one: &Prepared, (entry, numbered): (&Entry, &Numbered), sealed: Vec<u8>, version: i64) -> Row {
-    vec![
-        Cell::Number(i64::from(one.slot.0)),
-        Cell::bytes(&one.key),
-        Cell::Number(i64::from(LANE)),
-        Cell::Number(numbered.seq.0.cast_signed()),
-        Cell::bytes(&entry.key.0),
-        Cell::Nothing,
-        Cell::Number(i64::from(entry.kind.to_code())),
-        Cell::Number(numbered.timestamp_ns),
-        Cell::Bytes(sealed),
-        Cell::Number(version),
-    ]
+fn message_row(
+    one: &Prepared,
+    (entry, numbered): (&Entry, &Numbered),
+    sealed: Vec<u8>,
+    version: i64,
+) -> entity::Message {
+    entity::Message {
+        slot: RowSlot(one.slot),
+        conversation: KeyedId(one.key),
+        lane: LANE,
+        seq: numbered.seq.0.cast_signed(),
+        message: KeyedId(entry.key.0),
+        client_key: None,
+        kind: entry.kind.to_code(),
+        timestamp_ns: numbered.timestamp_ns,
+        sealed,
+        version,
+    }
 }

@@ -19,12 +19,13 @@ use crate::admit::{Admitted, BY_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 
+use crate::entity::CONVERSATION;
 use crate::read;
-use crate::schema::{CONVERSATION, ENCRYPTED, REPLICATED, ROOM_RELATIONS};
+use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS};
 use crate::sql::packed::{Packed, conversation_rows, narrow};
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const _: () = assert!(ROOM_RELATIONS == 256);
 
@@ -137,9 +138,7 @@ impl Transaction {
             columns = columns.list(engine),
             join = join(engine),
         );
-        let rows = self
-            .rows(summary("SELECT", CONVERSATION.name), &text, values.clone())
-            .await?;
+        let rows = self.rows(CONVERSATION.select(), &text, values.clone()).await?;
         let mut summaries: Vec<_> = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| None))

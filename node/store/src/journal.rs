@@ -4,19 +4,19 @@ mod trim;
 
 use std::fmt::Write as _;
 
-use sea_orm::{DbErr, QueryResult, Value};
+use sea_orm::{QueryResult, Value};
 use tim_core::journal::{PAGE_ROWS, Query, Reader, Record, Row, START_ROWS, Update};
 use tim_core::time::Moment;
 
 use crate::Priority;
+use crate::column::Sealed;
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::read;
 use crate::schema::JOURNAL;
 use crate::sql::timeline::mark_column;
 use crate::statement::{KeyColumn, KeyRows, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary, with_journal_place};
+use crate::transaction::{Transaction, with_journal_place};
 
 pub use trim::JournalTrimmer;
 
@@ -37,15 +37,15 @@ impl Database {
         }
     }
 
-    fn journal_row(&self, row: &QueryResult) -> Result<Row, DbErr> {
-        let tag = row.try_get_by_index::<i64>(1)?.cast_unsigned();
-        let sealed: Option<Vec<u8>> = row.try_get_by_index(3)?;
+    fn journal_row(&self, row: &QueryResult) -> Result<Row, StoreError> {
+        let (id, tag, step, sealed): (u64, i64, u64, Option<Sealed>) = self.decode(row)?;
+        let tag = tag.cast_unsigned();
         let plain =
             sealed.and_then(|sealed| with_journal_place(tag, |place| self.open_sealed(place, sealed)).ok());
         Ok(Row {
-            id: read::number(row, 0)?,
+            id,
             tag,
-            step: read::number(row, 2)?,
+            step,
             record: plain.and_then(|plain| Record::decode(&plain)),
         })
     }
@@ -55,11 +55,11 @@ impl Transaction {
     /// Returns the rewind epoch and the rows.
     async fn journal_page(&self, query: &Query) -> Result<(u64, Vec<Row>), StoreError> {
         let (text, values) = page_statement(self.engine(), query);
-        let (error, mut rows) = (|error| self.database.error(error), Vec::new());
-        for row in self.rows(summary("SELECT", JOURNAL.name), &text, values).await? {
-            match read::number(&row, 0).map_err(error)? {
-                0 => self.check_mark(&row, 1)?,
-                _ => rows.push(self.database.journal_row(&row).map_err(error)?),
+        let mut rows = Vec::new();
+        for row in self.rows(JOURNAL.select(), &text, values).await? {
+            match self.database.decode::<(u64, Option<i64>)>(&row)? {
+                (0, mark) => self.check_mark(mark)?,
+                _ => rows.push(self.database.journal_row(&row)?),
             }
         }
         Ok((self.rewind_epoch(), rows))
@@ -71,7 +71,7 @@ impl Transaction {
             let text = "SELECT setval(name, id) FROM pg_get_serial_sequence('tim_journal', 'id') AS name, \
                 (SELECT max(id) AS id FROM tim_journal) AS newest \
                 WHERE CASE WHEN has_sequence_privilege(name, 'UPDATE') THEN id > nextval(name) END";
-            self.run_plain(summary("SELECT", JOURNAL.name), text).await?;
+            self.run_plain(JOURNAL.select(), text).await?;
         }
         Ok(())
     }

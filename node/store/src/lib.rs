@@ -48,6 +48,7 @@ pub mod outbox;
 mod peer;
 mod probe;
 pub mod push;
+mod reference;
 pub mod repartition;
 pub mod replication;
 pub mod report;
@@ -63,7 +64,10 @@ pub mod token;
 
 #[cfg(feature = "explain")]
 pub use sql::explain;
-use sql::{admit, contents, entry, page, projection, queries, read, schema, statement, transaction};
+use sql::{
+    admit, column, contents, decode, entity, entry, model, page, projection, queries, read, schema,
+    statement, transaction,
+};
 pub use sql::{connection, dsn, error, fence, keys, seal, store};
 
 pub use account::{
@@ -97,6 +101,7 @@ pub use outbox::{
 };
 pub use peer::{DIRECTORY_PEERS_ID, Peer};
 pub use probe::RareRows;
+pub use reference::schema_reference;
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, RetentionCursor, TrimmedPage};
 pub use rewind::{ChangedConversation, ScanPosition, ScannedPage};

@@ -5,21 +5,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Epoch, Seq};
 use tim_core::placement;
 
 use crate::admit::Admitted;
+use crate::decode::{FromColumns, Length};
+use crate::entity::MESSAGE;
+use crate::entry::SizedEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::page::SIZED_COLUMNS;
 use crate::queries::Query;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{LANE, MESSAGE};
+use crate::schema::LANE;
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// An entry's position, and the expected epoch of its range.
 type Wanted = ((ConversationId, Seq), Epoch);
@@ -38,7 +40,7 @@ impl Database {
     /// Returns whether each entry is live, without reading its content.
     pub async fn are_live(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
         self.transact(Access::Read, async |transaction| {
-            let rows = transaction.live_rows(wanted, "m.seq").await?.into_iter();
+            let rows = transaction.live_rows::<Seq>(wanted, "m.seq").await?.into_iter();
             let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
             Ok(found)
         })
@@ -65,24 +67,19 @@ impl Database {
 
 impl Transaction {
     async fn live_sizes(&mut self, wanted: &[Wanted]) -> Result<Vec<Admitted<usize>>, StoreError> {
-        let mut sizes = Vec::with_capacity(wanted.len());
-        for row in self.live_rows(wanted, "LENGTH(m.sealed)").await? {
-            sizes.push(match row {
-                Ok(Some(row)) => Ok(self.size(&row, 2)?),
-                other => other.map(|_| 0),
-            });
-        }
-        Ok(sizes)
+        let lengths = self.live_rows(wanted, "LENGTH(m.sealed)").await?;
+        let size = |length: Option<Length>| length.map_or(0, |length| length.0);
+        Ok(lengths.into_iter().map(|row| row.map(size)).collect())
     }
 
     async fn live_entries(&mut self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
-        let rows = self.live_rows(wanted, SIZED_COLUMNS).await?;
+        let rows = self.live_rows::<SizedEntry>(wanted, SIZED_COLUMNS).await?;
         let mut found = Vec::with_capacity(rows.len());
-        for (index, row) in rows.into_iter().enumerate() {
+        for (index, mut row) in rows.into_iter().enumerate() {
             let ((id, _), _) = &wanted[index];
-            let stored = match &row {
-                Ok(Some(row)) => self.stored_entry(id, row, 2).await?,
-                Ok(None) | Err(_) => None,
+            let stored = match row.as_mut().ok().and_then(Option::take) {
+                Some(sized) => self.stored_entry(id, sized).await?,
+                None => None,
             };
             let key = self.database.keys().conversation(id);
             let entry = stored.and_then(|stored| self.database.decrypt_entry(&key, stored).ok());
@@ -92,11 +89,11 @@ impl Transaction {
     }
 
     /// Returns a row for each live entry: its index, its kind, and `columns` of `tim_message m`.
-    async fn live_rows(
+    async fn live_rows<T: FromColumns>(
         &mut self,
         wanted: &[Wanted],
         columns: &str,
-    ) -> Result<Vec<Admitted<Option<QueryResult>>>, StoreError> {
+    ) -> Result<Vec<Admitted<Option<T>>>, StoreError> {
         let slots = wanted
             .iter()
             .map(|((id, _), epoch)| (placement::slot(&id.0), *epoch));
@@ -110,7 +107,7 @@ impl Transaction {
                     .number(signed(seq.0));
             }
         }
-        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             format!(
                 "SELECT k.place, m.kind AS entry_kind, {columns} FROM {keys} {join} tim_message m \
                  ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
@@ -119,11 +116,7 @@ impl Transaction {
             )
         });
         let (mut rows, mut rooms) = (BTreeMap::new(), BTreeSet::new());
-        for row in self.rows_found(query).await? {
-            let index = self.database.index_of(&row)?;
-            let code = row
-                .try_get_by_index(1)
-                .map_err(|error| self.database.error(error))?;
+        for (index, code, row) in self.fetch::<(usize, i16, T)>(query).await? {
             if let Some(kind) = EntryKind::from_code(code).filter(|kind| kind.has_content()) {
                 rooms.extend(kind.ends_with_room().then_some(wanted[index].0.0));
                 rows.insert(index, row);

@@ -3,7 +3,6 @@
 //! Every call checks the fences of the rows it reads. A refusal by a fence affects only the items in
 //! its range.
 
-use sea_orm::QueryResult;
 use tim_core::conversation::import::Unread;
 use tim_core::conversation::{
     ConversationState, Entry, MemberCursor, Prefix, Relations, SettledNotices, Windows, initial_cursor,
@@ -12,16 +11,19 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::admit::{Admitted, Wanted};
+use crate::column::Sealed;
+use crate::decode::Skip;
+use crate::entity::CONVERSATION;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::page::{Allowance, MAX_ENTRIES, Piece, Reading};
 use crate::queries::Query;
-use crate::read;
+use crate::read::{StoredRelations, StoredState};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Which entries of a conversation to read, oldest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -166,28 +168,16 @@ impl Transaction {
                 keys: [self.database.keys().conversation(id)],
             })
             .collect();
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", "tim_conversation"), || {
-                format!(
-                    "SELECT k.place, c.head, c.version, c.last_timestamp_ns, c.relations FROM {keys} \
-                     {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation",
-                    keys = key_rows(engine, &BY_CONVERSATION),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut states) = self.admit_each::<ConversationState, 1>(&wanted, query).await?;
+        let columns = "t.head, t.version, t.last_timestamp_ns, t.relations";
+        let rows = self.admit_rows::<ConversationState, StoredState, 1>(&wanted, &CONVERSATION, columns, "");
+        let (rows, mut states) = rows.await?;
         let (mut rooms, mut encrypted) = (KeyRows::new(), Vec::new());
-        for row in rows {
-            let error = |error| self.database.error(error);
-            let place = read::place(&row, 0).map_err(error)?;
-            let (state, is_room) = read::conversation_state(&row, 1).map_err(error)?;
-            states[place] = Ok(state);
-            if read::is_encrypted(&row, 4).map_err(error)? {
+        for (place, row) in rows {
+            states[place] = Ok(row.state());
+            if row.relations.is_encrypted {
                 encrypted.push(place);
             }
-            if is_room {
+            if row.relations.is_room() {
                 let slot = i64::from(wanted[place].slot.0);
                 rooms
                     .row()
@@ -247,32 +237,38 @@ impl Transaction {
             .collect();
         let query = |transaction: &Self, keys| transaction.position_query(keys, with_cleared);
         let (rows, mut positions) = self.admit_each::<Position, 2>(&wanted, query).await?;
+        type Columns = (
+            usize,
+            Seq,
+            Option<(i8, Seq)>,
+            StoredRelations,
+            Option<(i16, Sealed)>,
+        );
         for row in rows {
-            let error = |error| self.database.error(error);
-            let place = read::place(&row, 0).map_err(error)?;
+            let (place, head, cursor, relations, member): Columns = self.database.decode(&row)?;
             let Ok(position) = &mut positions[place] else {
                 continue;
             };
-            position.head = Seq(read::number(&row, 1).map_err(error)?);
-            let windows = self.windows(&wanted[place].keys, &row, 5)?;
-            if let Some(relations) = read::relations(&row, 4).map_err(error)? {
+            position.head = head;
+            let windows = self.windows(&wanted[place].keys, member)?;
+            if let Some(relations) = relations.direct {
                 (position.relations, position.hidden_until) = (relations, windows.floor());
             } else {
                 position.room_head = position.head;
                 position.head = windows.last_shown(position.head);
                 position.windows = Some(windows);
             }
-            if with_cleared && let Some(sealed) = row.try_get_by_index::<Option<Vec<u8>>>(7).map_err(error)? {
+            if with_cleared && let (_, Some(sealed)) = self.database.decode::<(Skip<Columns>, _)>(&row)? {
                 let [conversation, account] = &wanted[place].keys;
                 let (_, state) = self.database.member_state(conversation, account, sealed)?;
                 position.cleared = (state.cleared != Prefix::default()).then(|| Box::new(state.cleared));
                 position.unread_import = state.unread_import;
             }
-            if row.try_get_by_index::<Option<i16>>(2).map_err(error)?.is_some() {
+            if let Some((class, cursor)) = cursor {
                 position.cursors.push(MemberCursor {
                     account: queries[place].account.clone(),
-                    class: DeviceClass(read::small(&row, 2).map_err(error)?),
-                    cursor: Seq(read::number(&row, 3).map_err(error)?),
+                    class: DeviceClass(class),
+                    cursor,
                 });
             }
         }
@@ -295,7 +291,7 @@ impl Transaction {
             KeyColumn::Bytes("conversation"),
             KeyColumn::Bytes("account"),
         ];
-        Query::over(keys, summary("SELECT", "tim_conversation"), || {
+        Query::over(keys, CONVERSATION.select(), || {
             format!(
                 "SELECT k.place, c.head, m.class, m.position, c.relations, r.standing, r.sealed{state} FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
@@ -309,17 +305,16 @@ impl Transaction {
         })
     }
 
-    /// Decodes the ranges of a room that an account can see from its member row, if it has one.
+    /// Returns the visible ranges in the `standing` and `sealed` of a member's row, if there is one.
     fn windows(
         &self,
         [conversation, account]: &[RowKey; 2],
-        row: &QueryResult,
-        column: usize,
+        member: Option<(i16, Sealed)>,
     ) -> Result<Windows, StoreError> {
-        let standing = row.try_get_by_index::<Option<i16>>(column);
-        if standing.map_err(|error| self.database.error(error))?.is_none() {
+        let Some((standing, sealed)) = member else {
             return Ok(Windows::default());
-        }
-        Ok(self.database.member(conversation, account, row, column)?.windows)
+        };
+        let member = self.database.member(conversation, (*account, standing, sealed))?;
+        Ok(member.windows)
     }
 }

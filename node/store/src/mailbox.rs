@@ -8,25 +8,20 @@ use tim_core::mailbox::{Mailbox, MailboxId, Stamp};
 use tim_core::placement::{self, SLOT_COUNT};
 use zeroize::Zeroizing;
 
+use crate::entity::{self, MAILBOX};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::repartition::rows::{Behind, SlotRange};
+use crate::model::Model;
 use crate::replication::rows::{place, signed};
-use crate::schema::MAILBOX;
-use crate::sql::key_state::key_of;
-use crate::statement::{Cell, Row};
+use crate::sql::rows::{Behind, SlotRange};
 use crate::store::{Database, Store};
 
 pub use pages::MailboxRead;
 
-// Indexes into the columns of `MAILBOX`.
-const SEALED: usize = 2;
-const VERSION: usize = 3;
-
 /// Where the next page of a scan begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MailboxCursor(Row);
+pub struct MailboxCursor((Slot, RowKey));
 
 /// One page of a scan.
 #[derive(Debug)]
@@ -42,14 +37,12 @@ pub struct MailboxScan {
 struct Location(Slot, RowKey);
 
 impl Location {
-    fn key(&self) -> Row {
-        vec![Cell::Number(i64::from(self.0.0)), Cell::bytes(&self.1)]
+    fn key(&self) -> (Slot, RowKey) {
+        (self.0, self.1)
     }
 
-    fn entry_key(&self, stamp: Stamp) -> Row {
-        let mut key = self.key();
-        key.extend([Cell::Number(stamp.origin.into()), Cell::Number(signed(stamp.seq))]);
-        key
+    fn entry_key(&self, stamp: Stamp) -> (Slot, RowKey, i16, i64) {
+        (self.0, self.1, stamp.origin.into(), signed(stamp.seq))
     }
 }
 
@@ -65,7 +58,7 @@ impl Store {
 impl Database {
     /// Reads a page of this database's mailboxes. It may include copies from ranges that another database serves.
     pub async fn scan_mailboxes(&self, after: Option<&MailboxCursor>) -> Result<MailboxScan, StoreError> {
-        let behind = &Behind(after.map(|cursor| cursor.0.clone()));
+        let behind = &Behind::key::<entity::Mailbox>(after.map(|cursor| cursor.0));
         let piece = self
             .transact(Access::Read, async |transaction| {
                 let all = SlotRange {
@@ -75,10 +68,11 @@ impl Database {
                 transaction.read_piece(&MAILBOX, all, behind).await
             })
             .await?;
-        let last = piece.rows.last().filter(|_| !piece.last);
+        let rows: Vec<entity::Mailbox> = self.models(piece.rows)?;
+        let last = rows.last().filter(|_| !piece.last);
         Ok(MailboxScan {
-            next: last.map(|row| MailboxCursor(MAILBOX.key_of(row).to_vec())),
-            mailboxes: piece.rows.iter().filter_map(|row| self.mailbox(row)).collect(),
+            next: last.map(Model::key).map(MailboxCursor),
+            mailboxes: rows.iter().filter_map(|row| self.mailbox(row)).collect(),
         })
     }
 
@@ -87,9 +81,8 @@ impl Database {
     }
 
     /// Decrypts a row. A damaged one must not fail the other mailboxes of its transaction.
-    fn mailbox(&self, row: &Row) -> Option<(MailboxId, Mailbox)> {
-        let sealed = row[SEALED].as_bytes().to_vec();
-        let contents = self.decrypt(place(&MAILBOX, &[&key_of(&row[1])]), sealed);
+    fn mailbox(&self, row: &entity::Mailbox) -> Option<(MailboxId, Mailbox)> {
+        let contents = self.decrypt(place(&MAILBOX, &[&row.mailbox.0]), row.sealed.clone());
         contents.inspect_err(report_damage).ok()
     }
 }

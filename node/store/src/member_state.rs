@@ -6,24 +6,24 @@ mod position;
 mod receipts;
 mod write;
 
-use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::MemberState;
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
 use crate::admit::{Admitted, BY_MEMBER, Wanted};
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
 use crate::dsn::Engine;
+use crate::entity::{self, MEMBER_STATE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::replication::rows::place;
-use crate::schema::MEMBER_STATE;
-use crate::statement::{Cell, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use receipts::{MAX_RECEIPTS, ReceiptPage};
 pub use write::MemberStateOutcome;
@@ -48,9 +48,9 @@ impl Database {
             let (rows, mut found) = transaction
                 .admit_each::<Option<MemberState>, 2>(wanted, query)
                 .await?;
-            for row in &rows {
-                let index = self.index_of(row)?;
-                found[index] = Ok(Some(self.member_state_at(&wanted[index].keys, row, 1)?.1));
+            for (index, sealed) in self.decode_all::<(usize, Sealed)>(&rows)? {
+                let [conversation, account] = &wanted[index].keys;
+                found[index] = Ok(Some(self.member_state(conversation, account, sealed)?.1));
             }
             Ok(found)
         })
@@ -71,35 +71,24 @@ impl Database {
             .ok_or_else(|| self.undecodable(&MEMBER_STATE))
     }
 
-    /// Decodes the `sealed` column at `column`, given the keys of its conversation and account.
-    pub(crate) fn member_state_at(
-        &self,
-        [conversation, account]: &[RowKey; 2],
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<(MemberStateId, MemberState), StoreError> {
-        let sealed = row.try_get_by_index(column).map_err(|error| self.error(error))?;
-        self.member_state(conversation, account, sealed)
-    }
-
     /// Returns the row of a state, given the keys of its conversation and account.
     pub(crate) fn member_state_row(
         &self,
         (id, [conversation, account]): (&MemberStateId, &[RowKey; 2]),
         state: MemberState,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::MemberState, StoreError> {
         let encoded = postcard::to_stdvec(id).map_err(|_| self.corrupt(&MEMBER_STATE, "encoding failed"))?;
         let plain = [encoded, state.encode()].concat();
         let sealed = self.seal(place(&MEMBER_STATE, &[conversation, account]), &plain)?;
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(&id.conversation.0).0)),
-            Cell::bytes(conversation),
-            Cell::bytes(account),
-            Cell::Number(i64::from(state.pinned.is_set)),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ])
+        Ok(entity::MemberState {
+            slot: RowSlot(placement::slot(&id.conversation.0)),
+            conversation: KeyedId(*conversation),
+            account: KeyedId(*account),
+            pinned: Flag(state.pinned.is_set),
+            sealed,
+            version,
+        })
     }
 
     fn wanted_state(&self, id: &MemberStateId, epoch: Epoch) -> Wanted<2> {
@@ -124,7 +113,7 @@ impl Transaction {
             (_, Engine::Postgres) => " ORDER BY s.slot, s.conversation, s.account FOR UPDATE OF s",
             (_, Engine::MySql) => " FOR UPDATE",
         };
-        Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
+        Query::over(keys, MEMBER_STATE.select(), || {
             format!(
                 "SELECT k.place, s.sealed, s.version FROM {keys} {join} tim_member_state s \
                  ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account{suffix}",

@@ -173,7 +173,7 @@ impl Transaction {
             let rows = self
                 .rows(summary("SELECT", "tim_migration"), text, Vec::new())
                 .await?;
-            if rows.first().and_then(|row| row.try_get_by_index::<i64>(0).ok()) == Some(1) {
+            if rows.first().and_then(|row| self.database.decode::<i64>(row).ok()) == Some(1) {
                 return Ok(());
             }
             tokio::time::sleep(NAMED_LOCK_INTERVAL).await;
@@ -224,11 +224,8 @@ impl Transaction {
 
     async fn applied_steps(&self) -> Result<Vec<String>, StoreError> {
         let text = "SELECT version FROM tim_migration";
-        let rows = self
-            .rows(summary("SELECT", "tim_migration"), text, Vec::new())
-            .await?;
-        let names: Result<_, _> = rows.iter().map(|row| row.try_get_by_index(0)).collect();
-        names.map_err(|error| self.database.error(error))
+        self.query(summary("SELECT", "tim_migration"), text, Vec::new())
+            .await
     }
 
     async fn migrate_and_bind(&self) -> Result<(), StoreError> {

@@ -17,18 +17,18 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
 use crate::dsn::Engine;
+use crate::entity::{self, OUTBOX};
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::OUTBOX;
 use crate::seal::Place;
 use crate::sql::lookup::target_row;
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, key_rows};
+use crate::statement::{KeyColumn, KeyRows, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 pub(crate) use departure::Departure;
 
 pub use crate::sql::announce::{Announce, MessageChanges};
@@ -313,7 +313,7 @@ impl Database {
         &self,
         conversation: &ConversationId,
         stored: &Stored<'_>,
-    ) -> Result<Option<Row>, StoreError> {
+    ) -> Result<Option<entity::Outbox>, StoreError> {
         let mut announce = self.inner.shared.announce;
         if !self.features().enables(Feature::Messenger) {
             announce.changes = MessageChanges::default();
@@ -336,20 +336,20 @@ impl Database {
         target: i64,
         at_ns: i64,
         happened: &EventBody,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Outbox, StoreError> {
         let sealed = match happened.mid() {
             None => self.encrypt(place(&[&id]), happened)?,
             mid => self.encrypt(place(&[&id]), &(happened, mid))?,
         };
-        Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(&id),
-            Cell::Number(target),
-            Cell::Number(0),
-            Cell::Number(at_ns),
-            Cell::Bytes(sealed),
-            Cell::Number(1),
-        ])
+        Ok(entity::Outbox {
+            slot: RowSlot(slot),
+            event: KeyedId(id),
+            target: i16::try_from(target).map_err(|_| self.corrupt(&OUTBOX, "unknown target"))?,
+            sent: Flag(false),
+            made_ns: at_ns,
+            sealed,
+            version: 1,
+        })
     }
 
     /// Returns up to `limit` of the oldest events that are queued for a recipient.
@@ -380,14 +380,7 @@ impl Database {
                  ORDER BY made_ns, event LIMIT {}) AS waiting",
                 u64::from(at_most) + 1
             );
-            let rows = transaction
-                .rows(summary("SELECT", OUTBOX.name), &text, values)
-                .await?;
-            let count = rows.first().map(|row| row.try_get_by_index::<i64>(0));
-            let count = count
-                .transpose()
-                .map_err(|error| transaction.database.error(error))?;
-            Ok(count.map_or(0, |count| count.max(0) as u64))
+            transaction.number(&OUTBOX, &text, values).await
         })
         .await
     }
@@ -417,11 +410,7 @@ impl Database {
     }
 
     fn event(&self, row: &QueryResult) -> Result<Event, StoreError> {
-        let error = |error| self.error(error);
-        let slot = row.try_get_by_index::<i32>(0).map_err(error)?;
-        let id = read::key(row, 1).map_err(error)?;
-        let at_ns = row.try_get_by_index::<i64>(2).map_err(error)?;
-        let sealed = row.try_get_by_index::<Vec<u8>>(3).map_err(error)?;
+        let (slot, id, at_ns, sealed): (Slot, RowKey, i64, Sealed) = self.decode(row)?;
         // One damaged row must not make the rows around it unreadable.
         let happened = self.open_sealed(place(&[&id]), sealed).ok().and_then(|plain| {
             let mut fields = Fields(&plain);
@@ -435,7 +424,7 @@ impl Database {
             id,
             at_ns,
             happened,
-            slot: Slot(slot.max(0) as u32),
+            slot,
         })
     }
 }
@@ -454,7 +443,7 @@ impl Transaction {
         }
         let (target, at_ns) = (announce.recipient().code(), now_ms.saturating_mul(1_000_000));
         let row = self.database.event_row(slot, id, target, at_ns, event)?;
-        self.insert_new(&OUTBOX, vec![row]).await
+        self.insert_new(vec![row]).await
     }
 
     /// Returns the oldest unsent rows of a target, after a position.
@@ -475,7 +464,7 @@ impl Transaction {
         text.push_str(&self.and_served(&mut values).await?);
         let limit = limit.min(MAX_EVENTS_READ);
         let _ = write!(text, " ORDER BY made_ns, event LIMIT {limit}");
-        let rows = self.rows(summary("SELECT", OUTBOX.name), &text, values).await?;
+        let rows = self.rows(OUTBOX.select(), &text, values).await?;
         rows.iter().map(|row| self.database.event(row)).collect()
     }
 
@@ -487,7 +476,7 @@ impl Transaction {
         for event in events {
             let fence = self.fences.iter().find(|fence| fence.covers(event.slot));
             match fence.filter(|fence| fence.state == FenceState::Open) {
-                Some(fence) if fence.copying => sent.push(event),
+                Some(fence) if fence.copying => sent.push((event.slot, event.id)),
                 Some(_) => {
                     gone.row().number(i64::from(event.slot.0)).bytes(&event.id);
                 }
@@ -496,17 +485,13 @@ impl Transaction {
         }
         if !gone.is_empty() {
             let text = remove_text(self.engine());
-            self.run(summary("DELETE", OUTBOX.name), &text, vec![gone.finish()])
-                .await?;
+            self.run(OUTBOX.delete(), &text, vec![gone.finish()]).await?;
         }
-        for event in sent {
-            let text = "UPDATE tim_outbox SET sent = 1, version = 2 WHERE slot = ? AND event = ?";
-            let values = vec![(event.slot.0 as i32).into(), event.id.to_vec().into()];
-            self.run(summary("UPDATE", OUTBOX.name), text, values).await?;
-            let key = [Cell::Number(i64::from(event.slot.0)), Cell::bytes(&event.id)];
-            self.note_change(&OUTBOX, &key, 2);
+        let mut rows = Vec::from_iter(self.lock_all::<entity::Outbox>(&sent).await?.into_values());
+        for row in &mut rows {
+            row.sent = Flag(true);
         }
-        Ok(())
+        self.update(rows).await
     }
 }
 

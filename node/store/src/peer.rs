@@ -5,15 +5,15 @@ use tim_core::id::Epoch;
 use tim_core::placement;
 use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Signed};
 
+use crate::column::{KeyedId, RowSlot};
 use crate::contents::Fields;
+use crate::entity::{self, PEER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::schema::PEER;
 use crate::seal::Place;
-use crate::statement::Cell;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The ID that places the row with the directory's peers. No cluster has an ID of this length.
 pub const DIRECTORY_PEERS_ID: &[u8] = b"directory peers";
@@ -157,17 +157,13 @@ impl Transaction {
         decode: Decode<T>,
     ) -> Result<(T, i64), StoreError> {
         let key = self.database.keys().peer_cluster(id);
-        let text = format!("SELECT sealed, version FROM tim_peer WHERE slot = ? AND peer = ?{lock}");
-        let values = vec![(placement::slot(id).0 as i32).into(), key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", PEER.name), &text, values).await?;
-        let Some(row) = rows.first() else {
+        let row: Option<entity::Peer> = self.find_with((placement::slot(id), key), lock).await?;
+        let Some(row) = row else {
             return Ok((T::default(), 0));
         };
-        let error = |error| self.database.error(error);
-        let sealed = row.try_get_by_index(0).map_err(error)?;
-        let plain = self.database.open_sealed(place(&[&key]), sealed)?;
+        let plain = self.database.open_sealed(place(&[&key]), row.sealed)?;
         let contents = decode(Fields(&plain)).map_err(|_| self.database.undecodable(&PEER))?;
-        Ok((contents, row.try_get_by_index(1).map_err(error)?))
+        Ok((contents, row.version))
     }
 
     async fn write_peer_row(
@@ -177,15 +173,15 @@ impl Transaction {
         previous: i64,
     ) -> Result<(), StoreError> {
         let key = self.database.keys().peer_cluster(id);
-        let row = vec![
-            Cell::Number(i64::from(placement::slot(id).0)),
-            Cell::bytes(&key),
-            Cell::Bytes(self.database.encrypt(place(&[&key]), contents)?),
-            Cell::Number(previous + 1),
-        ];
+        let row = entity::Peer {
+            slot: RowSlot(placement::slot(id)),
+            peer: KeyedId(key),
+            sealed: self.database.encrypt(place(&[&key]), contents)?,
+            version: previous + 1,
+        };
         match previous {
-            0 => self.insert_new(&PEER, vec![row]).await,
-            _ => self.upsert(&PEER, vec![row]).await,
+            0 => self.insert_new(vec![row]).await,
+            _ => self.upsert(vec![row]).await,
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::dsn::Engine;
+use crate::entity::MESSAGE;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::sql::timeline;
@@ -23,9 +24,6 @@ const STATE: &str = "b.cluster, b.name, b.key_check, b.schema_minimum, s.require
     (SELECT version FROM tim_account_keys WHERE pending = 1 LIMIT 1), \
     (SELECT NULLIF(COUNT(*), 0) FROM tim_data_center) \
     FROM tim_timeline t CROSS JOIN tim_binding b LEFT JOIN tim_storage_key s ON s.id = 1 WHERE t.id = 1 AND b.id = 1";
-const BINDING: usize = timeline::COLUMN_COUNT;
-const KEY_STATE: usize = BINDING + 4;
-const RARE_ROWS: usize = KEY_STATE + 3;
 
 /// Rows that a task waits for. The probe looks for them, so that the task need not poll.
 #[derive(Debug, Clone, Copy)]
@@ -108,19 +106,16 @@ impl Transaction {
             .rows_unexplained(summary("SELECT", "tim_binding"), &text, Vec::new())
             .await?;
         let row = rows.first().ok_or_else(|| database.damaged(timeline::TABLE))?;
-        let is_null = |column| match row.try_get_by_index::<Option<i64>>(column) {
-            Ok(value) => Ok(value.is_none()),
-            Err(error) => Err(database.error(error)),
-        };
-        self.adopt_binding(row, BINDING)?;
-        self.adopt_key_state((!is_null(KEY_STATE)?).then_some(row), KEY_STATE)?;
-        self.probe_timeline(row)?;
-        for (index, lacks) in database.inner.lacks.iter().enumerate() {
-            lacks.store(is_null(RARE_ROWS + index)?, Ordering::Relaxed);
+        let (timeline, binding, key_state, deletions, rekeys, data_center) = database.decode(row)?;
+        self.adopt_binding(binding)?;
+        self.adopt_key_state(key_state)?;
+        self.probe_timeline(timeline)?;
+        let rare_rows: [Option<i64>; 3] = [deletions, rekeys, data_center];
+        for (lacks, found) in database.inner.lacks.iter().zip(rare_rows) {
+            lacks.store(found.is_none(), Ordering::Relaxed);
         }
         if self.engine() == Engine::MySql {
-            self.run_plain(summary("INSERT", "tim_message"), &EMPTY_WRITES.join("; "))
-                .await?;
+            self.run_plain(MESSAGE.insert(), &EMPTY_WRITES.join("; ")).await?;
         }
         Ok(())
     }

@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 
 use sea_orm::Value;
 use serde::{Deserialize, Serialize};
-use tim_core::id::{AccountId, DeviceClass, Epoch};
+use tim_core::id::{AccountId, DeviceClass, Epoch, Slot};
 use tim_core::placement;
 use tim_core::push::{Change, Provider, Registration};
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
+use crate::column::{KeyedId, RowSlot, Sealed};
+use crate::decode::Length;
+use crate::entity::{self, ACCOUNT, PUSH};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::queries::Query;
-use crate::read;
+use crate::keys::RowKey;
 use crate::replication::rows::place;
-use crate::schema::{ACCOUNT, PUSH};
-use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub(crate) use notices::NoticeWrites;
 pub use notices::{Checked, QueuedNotice};
@@ -101,21 +101,12 @@ impl Database {
     ) -> Result<Vec<Admitted<Vec<(DeviceId, Registration)>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
-            let query = |transaction: &Transaction, keys| {
-                let engine = transaction.engine();
-                Query::over(keys, summary("SELECT", PUSH.name), || {
-                    format!(
-                        "SELECT k.place, p.account, p.device, p.sealed FROM {keys} {join} tim_push p \
-                         ON p.slot = k.slot AND p.account = k.account",
-                        keys = key_rows(engine, &BY_ACCOUNT),
-                        join = join(engine),
-                    )
-                })
-            };
-            let (rows, mut found) = transaction.admit_each::<Vec<_>, 1>(wanted, query).await?;
-            for row in &rows {
-                if let Ok(of_account) = &mut found[self.index_of(row)?] {
-                    let stored = self.push_at(row, 1);
+            let columns = "t.account, t.device, t.sealed";
+            let rows = transaction.admit_rows::<Vec<_>, _, 1>(wanted, &PUSH, columns, "");
+            let (rows, mut found) = rows.await?;
+            for (index, columns) in rows {
+                if let Ok(of_account) = &mut found[index] {
+                    let stored = self.push_contents(columns);
                     of_account.extend(stored.filter(|(_, stored)| stored.expires_ms() > now_ms));
                 }
             }
@@ -139,33 +130,26 @@ impl Database {
                  ORDER BY due_ms, device LIMIT {limit}"
             );
             transaction.order_by_index().await?;
-            let rows = transaction
-                .rows(summary("SELECT", PUSH.name), &text, values)
-                .await?;
-            let due: Vec<_> = rows.iter().filter_map(|row| self.push_at(row, 0)).collect();
-            Ok(due)
+            let rows = transaction.rows(PUSH.select(), &text, values).await?;
+            let due = rows
+                .iter()
+                .filter_map(|row| self.push_contents(self.decode(row).ok()?));
+            Ok(due.collect::<Vec<_>>())
         })
         .await
     }
 
-    /// Decodes `account`, `device` and `sealed`, from `column` on.
-    fn push_at(&self, row: &sea_orm::QueryResult, column: usize) -> Contents {
-        let (account, device) = (read::key(row, column).ok()?, read::key(row, column + 1).ok()?);
-        self.push_contents(&account, &device, row.try_get_by_index(column + 2).ok()?)
-    }
-
     /// A damaged row counts as absent, so that it blocks no other wake. The device's next registration replaces it.
-    fn push_contents(&self, account: &[u8], device: &[u8], sealed: Vec<u8>) -> Contents {
-        let keys = [account.try_into().ok()?, device.try_into().ok()?];
-        self.decrypt(place(&PUSH, &keys), sealed).ok()?
+    fn push_contents(&self, (account, device, sealed): (RowKey, RowKey, Sealed)) -> Contents {
+        self.decrypt(place(&PUSH, &[&account, &device]), sealed).ok()?
     }
 
-    fn push_key(&self, device: &DeviceId) -> Row {
-        vec![
-            Cell::Number(i64::from(placement::slot(device.account.as_bytes()).0)),
-            Cell::bytes(&self.keys().account(&device.account)),
-            Cell::bytes(&self.keys().device_class(&device.account, device.class)),
-        ]
+    fn push_key(&self, device: &DeviceId) -> (Slot, RowKey, RowKey) {
+        (
+            placement::slot(device.account.as_bytes()),
+            self.keys().account(&device.account),
+            self.keys().device_class(&device.account, device.class),
+        )
     }
 
     fn push_row(
@@ -173,7 +157,7 @@ impl Database {
         device: &DeviceId,
         registration: Option<&Registration>,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Push, StoreError> {
         let (queue, due_ms) = registration.map_or((0, 0), |stored| match stored.pending {
             Some(pending) => (queue(stored.provider), pending.due_ms),
             None => (0, stored.expires_ms()),
@@ -181,22 +165,22 @@ impl Database {
         let account = self.keys().account(&device.account);
         let key = self.keys().device_class(&device.account, device.class);
         let contents = registration.map(|registration| (device, registration));
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(device.account.as_bytes()).0)),
-            Cell::bytes(&account),
-            Cell::bytes(&key),
-            Cell::Number(queue.into()),
-            Cell::Number(due_ms),
-            Cell::Bytes(self.encrypt(place(&PUSH, &[&account, &key]), &contents)?),
-            Cell::Number(version),
-        ])
+        Ok(entity::Push {
+            slot: RowSlot(placement::slot(device.account.as_bytes())),
+            account: KeyedId(account),
+            device: KeyedId(key),
+            queue,
+            due_ms,
+            sealed: self.encrypt(place(&PUSH, &[&account, &key]), &contents)?,
+            version,
+        })
     }
 }
 
 /// A row that a transaction has locked or is about to create.
 struct Locked<'a> {
     device: &'a DeviceId,
-    row: Option<Row>,
+    row: Option<entity::Push>,
     before: Option<Registration>,
     after: Option<Registration>,
 }
@@ -226,28 +210,26 @@ impl Transaction {
         let slot = placement::slot(device.account.as_bytes()).0 as i32;
         let key = self.database.keys().account(&device.account);
         let values = vec![slot.into(), key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", ACCOUNT.name), &text, values).await?;
-        let credential_bytes = rows.first().map(|row| self.length(row, 0)).transpose()?;
+        let credential = self.first(ACCOUNT.select(), &text, values).await?;
         let (list, _) = self.device_list(&device.account).await?;
         let identity = list.identity_of(device.class);
-        Ok(credential_bytes != Some(0) && !identity.is_some_and(|identity| list.was_removed(&identity.id)))
+        Ok(credential != Some(Length(0)) && !identity.is_some_and(|identity| list.was_removed(&identity.id)))
     }
 
     /// Locks the devices' rows and writes those that `update` changes. The caller holds their fences.
     async fn update_push(&mut self, devices: &[&DeviceId], update: &Update<'_>) -> Result<(), StoreError> {
-        let keys: Vec<Row> = devices
+        let keys: Vec<_> = devices
             .iter()
             .map(|device| self.database.push_key(device))
             .collect();
-        let mut rows = self.lock_in_order(&PUSH, keys.clone()).await?;
-        let mut locked: BTreeMap<Row, Locked<'_>> = BTreeMap::new();
+        let mut rows = self.lock_all::<entity::Push>(&keys).await?;
+        let mut locked: BTreeMap<_, Locked<'_>> = BTreeMap::new();
         for (index, (key, device)) in keys.into_iter().zip(devices).enumerate() {
             let one = locked.entry(key).or_insert_with_key(|key| {
                 let row = rows.remove(key);
                 let contents = row.as_ref().and_then(|row| {
-                    let sealed = row[5].as_bytes().to_vec();
                     self.database
-                        .push_contents(row[1].as_bytes(), row[2].as_bytes(), sealed)
+                        .push_contents((row.account.0, row.device.0, row.sealed.clone()))
                 });
                 let before = contents.map(|(_, registration)| registration);
                 Locked {
@@ -264,17 +246,11 @@ impl Transaction {
             if one.after.is_none() && self.is_quiet(placement::slot(one.device.account.as_bytes())) {
                 deleted.extend(one.row);
             } else if one.after != one.before {
-                let version = one
-                    .row
-                    .and_then(|mut row| row.pop())
-                    .map_or(0, |cell| cell.as_number());
-                written.push(
-                    self.database
-                        .push_row(one.device, one.after.as_ref(), version + 1)?,
-                );
+                let version = one.row.map_or(0, |row| row.version);
+                written.push(self.database.push_row(one.device, one.after.as_ref(), version)?);
             }
         }
-        self.delete_unchanged(&PUSH, &deleted).await?;
-        self.upsert(&PUSH, written).await
+        self.delete_all(deleted).await?;
+        self.update(written).await
     }
 }

@@ -19,14 +19,12 @@ mod compatibility;
 mod copy;
 mod count;
 mod cutover;
-pub(crate) mod integrity;
 mod join;
 mod marks;
 mod open;
 mod prepare;
 mod recovery;
 mod rewind;
-pub(crate) mod rows;
 mod standbys;
 mod verify;
 
@@ -37,9 +35,9 @@ use tracing::Instrument;
 
 use crate::error::{Retry, StoreError};
 use crate::fence::{Access, Fence, FenceState, Moving};
+use crate::sql::rows::SlotRange;
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
-use rows::SlotRange;
 
 pub use count::Estimate;
 pub use rewind::FenceRepair;

@@ -3,20 +3,22 @@
 
 mod model;
 
-use sea_orm::Value;
+use sea_orm::sea_query::Expr;
+use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _, QuerySelect as _, Value};
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::entity::report::{Column, Entity};
+use crate::entity::{self, REPORT};
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::outbox::EventBody;
 use crate::replication::rows::place;
-use crate::schema::{ACCOUNT, REPORT};
-use crate::statement::{Cell, Row, read_row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use model::{AbuseReport, Evidence, Filed, Filing, Position, Query, ReportId, Resolution, Terms};
 
@@ -24,29 +26,18 @@ const DAY_MS: i64 = 86_400_000;
 /// Limits a query to a range, but keeps the planner from preferring the primary key to the query's own index.
 const IN_RANGE: &str = "slot + 0 >= ? AND slot + 0 < ?";
 
-// Indexes into the columns of `REPORT`.
-const RESOLVED: usize = 6;
-const CREATED: usize = 7;
-const EXPIRES: usize = 8;
-const SEALED: usize = 9;
-const VERSION: usize = 10;
-
 /// A row of a list. A damaged one has only its position.
 pub type Listed = (Position, Option<Filed>);
 
-fn key_of(id: ReportId) -> Row {
-    vec![Cell::Number(i64::from(id.slot)), Cell::bytes(&id.key)]
+/// Returns the columns to which the encrypted content is bound.
+fn row_keys(row: &entity::Report) -> [&RowKey; 5] {
+    [&row.report, &row.account, &row.accused, &row.tenant, &row.digest].map(|key| &key.0)
 }
 
-/// Returns all key columns, to which the encrypted content is bound.
-fn row_keys(row: &[Cell]) -> [RowKey; 5] {
-    std::array::from_fn(|index| row[index + 1].as_bytes().try_into().unwrap_or_default())
-}
-
-fn position(row: &[Cell]) -> Position {
+fn position(row: &entity::Report) -> Position {
     Position {
-        created_ms: row[CREATED].as_number(),
-        key: row_keys(row)[0],
+        created_ms: row.created_ms,
+        key: row.report.0,
     }
 }
 
@@ -76,8 +67,8 @@ impl Database {
     ) -> Result<Option<Filed>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction.admit_slot(id.slot(), epoch, Access::Read).await?;
-            let row = transaction.rows_by_key(&REPORT, &[key_of(id)]).await?.pop();
-            let row = row.filter(|row| row[EXPIRES].as_number() > now_ms);
+            let row = transaction.find::<entity::Report>((id.slot(), id.key)).await?;
+            let row = row.filter(|row| row.expires_ms > now_ms);
             row.map(|row| self.filed(&row)).transpose()
         })
         .await
@@ -92,16 +83,14 @@ impl Database {
     ) -> Result<Option<Filed>, StoreError> {
         self.transact(Access::Write, async |transaction| {
             transaction.admit_slot(id.slot(), epoch, Access::Write).await?;
-            let mut stored = transaction.lock_in_order(&REPORT, vec![key_of(id)]).await?;
-            let Some((_, mut row)) = stored.pop_first() else {
+            let Some(mut row) = transaction.lock::<entity::Report>((id.slot(), id.key)).await? else {
                 return Ok(None);
             };
             let mut filed = self.filed(&row)?;
             filed.resolution = Some(resolution.clone());
-            row[RESOLVED] = Cell::Number(1);
-            row[SEALED] = self.seal_report(&row, &filed.report, Some(resolution))?;
-            row[VERSION] = Cell::Number(row[VERSION].as_number() + 1);
-            transaction.upsert(&REPORT, vec![row]).await?;
+            row.resolved = Flag(true);
+            row.sealed = self.seal_report(&row, &filed.report, Some(resolution))?;
+            transaction.update(vec![row]).await?;
             Ok(Some(filed))
         })
         .await
@@ -131,19 +120,15 @@ impl Database {
                 of_tenant = " AND tenant = ?";
                 values.push(self.keys().report_tenant(domain).to_vec().into());
             }
-            let text = format!(
-                "SELECT {} FROM tim_report WHERE resolved = ? AND created_ms >= ? AND (created_ms > ? OR report > ?) \
+            let clauses = format!(
+                "resolved = ? AND created_ms >= ? AND (created_ms > ? OR report > ?) \
                  AND expires_ms > ? AND {IN_RANGE}{of_tenant} ORDER BY created_ms, report LIMIT {}",
-                REPORT.column_list(),
                 query.limit
             );
             transaction.order_by_index().await?;
-            let mut listed = Vec::new();
-            for row in transaction.rows(summary("SELECT", REPORT.name), &text, values).await? {
-                let row = read_row(&REPORT, &row).map_err(|error| self.error(error))?;
-                listed.push((position(&row), self.filed(&row).ok()));
-            }
-            Ok((listed, until))
+            let rows: Vec<entity::Report> = transaction.find_where(&clauses, values).await?;
+            let listed = rows.iter().map(|row| (position(row), self.filed(row).ok()));
+            Ok((listed.collect(), until))
         })
         .await
     }
@@ -165,9 +150,7 @@ impl Database {
             .transact(Access::Read, async |transaction| {
                 let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
                 let text = format!("SELECT report {rows} LIMIT 1");
-                let found = transaction
-                    .rows(summary("SELECT", REPORT.name), &text, values(until))
-                    .await?;
+                let found = transaction.rows(REPORT.select(), &text, values(until)).await?;
                 Ok((found.is_empty(), until))
             })
             .await?;
@@ -182,9 +165,7 @@ impl Database {
                 return Ok((Removal::Copying, until));
             }
             let text = format!("DELETE {rows}");
-            transaction
-                .run(summary("DELETE", REPORT.name), &text, values(until))
-                .await?;
+            transaction.run(REPORT.delete(), &text, values(until)).await?;
             Ok((Removal::Done, until))
         })
         .await
@@ -192,25 +173,20 @@ impl Database {
 
     fn seal_report(
         &self,
-        row: &[Cell],
+        row: &entity::Report,
         report: &AbuseReport,
         resolution: Option<&Resolution>,
-    ) -> Result<Cell, StoreError> {
-        self.encrypt(place(&REPORT, &row_keys(row).each_ref()), &(report, resolution))
-            .map(Cell::Bytes)
+    ) -> Result<Sealed, StoreError> {
+        self.encrypt(place(&REPORT, &row_keys(row)), &(report, resolution))
     }
 
-    fn filed(&self, row: &[Cell]) -> Result<Filed, StoreError> {
-        let Position { created_ms, key } = position(row);
-        let (report, resolution) = self.decrypt(
-            place(&REPORT, &row_keys(row).each_ref()),
-            row[SEALED].as_bytes().to_vec(),
-        )?;
-        let slot = u32::try_from(row[0].as_number()).unwrap_or_default();
+    fn filed(&self, row: &entity::Report) -> Result<Filed, StoreError> {
+        let (report, resolution) = self.decrypt(place(&REPORT, &row_keys(row)), row.sealed.clone())?;
+        let (Slot(slot), key) = (row.slot.0, row.report.0);
         Ok(Filed {
             id: ReportId { slot, key },
-            created_ms,
-            expires_ms: row[EXPIRES].as_number(),
+            created_ms: row.created_ms,
+            expires_ms: row.expires_ms,
             report,
             resolution,
         })
@@ -245,24 +221,27 @@ impl Transaction {
             .account
             .as_ref()
             .map_or(id.key, |account| keys.account(account));
-        let mut row = key_of(id);
-        row.extend(
-            [reporter, accused, keys.report_tenant(&report.domain), digest].map(|key| Cell::bytes(&key)),
-        );
-        row.extend([0, terms.now_ms, terms.expires_ms].map(Cell::Number));
-        let sealed = self.database.seal_report(&row, report, None)?;
-        row.extend([sealed, Cell::Number(1)]);
+        let mut row = entity::Report {
+            slot: RowSlot(id.slot()),
+            report: KeyedId(id.key),
+            account: KeyedId(reporter),
+            accused: KeyedId(accused),
+            tenant: KeyedId(keys.report_tenant(&report.domain)),
+            digest: KeyedId(digest),
+            resolved: Flag(false),
+            created_ms: terms.now_ms,
+            expires_ms: terms.expires_ms,
+            sealed: Sealed::new(),
+            version: 1,
+        };
+        row.sealed = self.database.seal_report(&row, report, None)?;
 
         // The reporter's row serialises its reports.
-        self.lock_in_order(&ACCOUNT, vec![vec![row[0].clone(), Cell::bytes(&reporter)]])
-            .await?;
-        if let Some(refusal) = self
-            .check_earlier_reports(id.slot(), [reporter, digest], terms)
-            .await?
-        {
+        self.lock::<entity::Account>((id.slot(), reporter)).await?;
+        if let Some(refusal) = self.check_earlier_reports(&row, terms).await? {
             return Ok(refusal);
         }
-        self.insert_new(&REPORT, vec![row]).await?;
+        self.insert_new(vec![row]).await?;
         let event = EventBody::Reported {
             id: id.to_string(),
             kind: report.kind().to_owned(),
@@ -279,22 +258,25 @@ impl Transaction {
 
     async fn check_earlier_reports(
         &self,
-        slot: Slot,
-        [reporter, digest]: [RowKey; 2],
+        new: &entity::Report,
         terms: Terms,
     ) -> Result<Option<Filing>, StoreError> {
-        let what = || summary("SELECT", REPORT.name);
-        let own: Vec<Value> = vec![(slot.0 as i32).into(), reporter.to_vec().into()];
-        let text = "SELECT report FROM tim_report WHERE slot = ? AND account = ? AND digest = ? AND resolved + 0 = 0 AND expires_ms > ?";
-        let values = [own.clone(), vec![digest.to_vec().into(), terms.now_ms.into()]].concat();
-        if !self.rows(what(), text, values).await?.is_empty() {
+        let own = Entity::find()
+            .select_only()
+            .column(Column::CreatedMs)
+            .filter(Column::Slot.eq(new.slot))
+            .filter(Column::Account.eq(new.account));
+        // `+ 0` keeps the planner from searching the queue of all open reports.
+        let equal = own
+            .clone()
+            .filter(Column::Digest.eq(new.digest))
+            .filter(Expr::cust("resolved + 0 = 0"))
+            .filter(Column::ExpiresMs.gt(terms.now_ms));
+        if !self.select::<i64, _>(equal).await?.is_empty() {
             return Ok(Some(Filing::Repeated));
         }
-        let text = "SELECT created_ms FROM tim_report WHERE slot = ? AND account = ? AND created_ms > ?";
-        let values = [own, vec![(terms.now_ms - DAY_MS).into()]].concat();
-        let recent = self.rows(what(), text, values).await?;
-        let times: Result<Vec<i64>, _> = recent.iter().map(|row| row.try_get_by_index::<i64>(0)).collect();
-        let mut times = times.map_err(|error| self.database.error(error))?;
+        let recent = own.filter(Column::CreatedMs.gt(terms.now_ms - DAY_MS));
+        let mut times: Vec<i64> = self.select(recent).await?;
         times.sort_unstable();
         let blocking = times.iter().nth_back(terms.per_day.saturating_sub(1) as usize);
         Ok(blocking.map(|created_ms| Filing::TooMany {

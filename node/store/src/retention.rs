@@ -17,23 +17,24 @@
 
 use std::collections::BTreeMap;
 
-use sea_orm::QueryResult;
 use tim_core::conversation::EntryKind;
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Address, OWED_FOR_NS};
 
+use crate::column::{KeyedId, RowSlot};
+use crate::decode::from_columns;
+use crate::entity::{self, CONVERSATION, EVENT, MEMBER, MESSAGE, TRIMMED};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::grant::Retained;
 use crate::keys::RowKey;
 use crate::read;
-use crate::repartition::rows::{Behind, SlotRange, condition};
-use crate::schema::{CONVERSATION, EVENT, LANE, MEMBER, MESSAGE, ROOM_RELATIONS, SIGNED, TRIMMED};
-use crate::statement::Cell;
+use crate::schema::{ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Conversations in one page of a scan.
 pub const PAGE_CONVERSATIONS: u32 = 200;
@@ -210,11 +211,8 @@ impl Transaction {
     pub(crate) async fn trimmed_up_to(&self, conversation: &ConversationId) -> Result<Seq, StoreError> {
         let text = "SELECT up_to FROM tim_trimmed WHERE slot = ? AND conversation = ?";
         let values = self.conversation_key(conversation);
-        let rows = self.rows(summary("SELECT", TRIMMED.name), text, values).await?;
-        let up_to = rows.first().map(|row| read::number(row, 0)).transpose();
-        Ok(Seq(up_to
-            .map_err(|error| self.database.error(error))?
-            .unwrap_or(0)))
+        let up_to = self.first(TRIMMED.select(), text, values).await?;
+        Ok(up_to.unwrap_or(Seq(0)))
     }
 
     /// Returns the conversations of the next page whose oldest entry has expired, those with expired grants, and the
@@ -229,13 +227,9 @@ impl Transaction {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
         };
-        let behind = behind.map(|cursor| {
-            vec![
-                Cell::Number(i64::from(cursor.slot)),
-                Cell::bytes(&cursor.conversation),
-            ]
-        });
-        let (condition, values) = condition(self.engine(), &CONVERSATION, all, &Behind(behind));
+        let behind = behind.map(|cursor| (Slot(cursor.slot.cast_unsigned()), cursor.conversation));
+        let behind = Behind::key::<entity::Conversation>(behind);
+        let (condition, values) = condition(self.engine(), &CONVERSATION, all, &behind);
         // Selects the page and then the first entry of each conversation, both by primary key.
         let text = format!(
             "SELECT page.slot, page.conversation, page.head, page.relations, m.seq, m.timestamp_ns, m.kind FROM \
@@ -246,16 +240,13 @@ impl Transaction {
              AND o.conversation = page.conversation AND o.lane = {LANE} ORDER BY o.seq LIMIT 1) \
              ORDER BY page.slot, page.conversation"
         );
-        let rows = self
-            .rows(summary("SELECT", CONVERSATION.name), &text, values)
-            .await?;
+        let rows: Vec<Scanned> = self.query(CONVERSATION.select(), &text, values).await?;
         let (mut candidates, mut encrypted) = (Vec::new(), Vec::new());
         let mut last = None;
         let expires_signed = self.database.features().enables(Feature::FederatedStorage);
         for row in &rows {
-            let found = candidate(row, retention, now_ns).map_err(|error| self.database.error(error))?;
-            let (cursor, candidate) = found;
-            last = Some(cursor);
+            let candidate = candidate(row, retention, now_ns);
+            last = Some(row.cursor);
             let candidate = candidate.filter(|(candidate, _)| expires_signed || !candidate.is_signed);
             if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
                 candidate.kept_from = self.count(&candidate).await?;
@@ -265,7 +256,7 @@ impl Transaction {
                     candidates.push(candidate);
                 }
             }
-            encrypted.extend(retained(row, cursor, now_ns).map_err(|error| self.database.error(error))?);
+            encrypted.extend(retained(row, now_ns));
         }
         let is_full = rows.len() == PAGE_CONVERSATIONS as usize;
         let expired = self.with_expired_grants(&encrypted).await?;
@@ -315,9 +306,7 @@ impl Transaction {
             max.saturating_sub(1),
         );
         let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let seq = rows.first().map(|row| read::number(row, 0)).transpose();
-        Ok(seq.map_err(|error| self.database.error(error))?.unwrap_or(0))
+        self.number(&MESSAGE, &text, values).await
     }
 
     /// Lowers `kept_from` to the first message that is newer than a kept one. An import can have appended old messages before
@@ -341,11 +330,8 @@ impl Transaction {
             candidate.kept_from.cast_signed().into(),
         ];
         values.extend_from_within(..);
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let seq = rows
-            .first()
-            .map_or(Ok(candidate.kept_from), |row| read::number(row, 0));
-        seq.map_err(|error| self.database.error(error))
+        let seq = self.first(MESSAGE.select(), &text, values).await?;
+        Ok(seq.unwrap_or(candidate.kept_from))
     }
 
     /// Deletes a batch of a conversation's expired entries, and returns their number.
@@ -367,16 +353,13 @@ impl Transaction {
             "SELECT seq, timestamp_ns FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
              ORDER BY seq LIMIT {MAX_REMOVED_ENTRIES}"
         );
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, key()).await?;
+        let rows: Vec<(u64, i64)> = self.query(MESSAGE.select(), &text, key()).await?;
         let confirmed = match candidate.keep.undelivered_ns {
             Some(_) => Some(self.confirmed_by_all(candidate, hosted).await?),
             None => None,
         };
         let (mut first, mut up_to) = (None, None);
-        for row in &rows {
-            let error = |error| self.database.error(error);
-            let seq = read::number(row, 0).map_err(error)?;
-            let timestamp_ns = row.try_get_by_index::<i64>(1).map_err(error)?;
+        for (seq, timestamp_ns) in rows {
             // Otherwise another cluster could suspend the policy by never acknowledging.
             let is_overdue = candidate.is_signed && timestamp_ns < now_ns.saturating_sub(OWED_FOR_NS);
             if (seq > last && !is_overdue) || !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
@@ -392,17 +375,17 @@ impl Transaction {
         );
         let mut values = key();
         values.push(up_to.into());
-        let removed = self.run(summary("DELETE", MESSAGE.name), &text, values).await?;
+        let removed = self.run(MESSAGE.delete(), &text, values).await?;
         self.delete_annotations(slot, &candidate.conversation, up_to)
             .await?;
-        let trimmed = vec![
-            Cell::Number(i64::from(candidate.slot)),
-            Cell::bytes(&candidate.conversation),
-            Cell::Number(up_to),
-            // The version. It works as one because `up_to` only grows.
-            Cell::Number(up_to),
-        ];
-        self.upsert(&TRIMMED, vec![trimmed]).await?;
+        let trimmed = entity::Trimmed {
+            slot: RowSlot(slot),
+            conversation: KeyedId(candidate.conversation),
+            up_to,
+            // It works as a version because it only grows.
+            version: up_to,
+        };
+        self.upsert(vec![trimmed]).await?;
         if candidate.is_signed {
             Box::pin(self.expire_events((slot, &candidate.conversation), (first, up_to))).await?;
         } else if candidate.is_replicated {
@@ -422,8 +405,7 @@ impl Transaction {
             self.row_lock()
         );
         let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        self.rows(summary("SELECT", CONVERSATION.name), &text, values)
-            .await?;
+        self.rows(CONVERSATION.select(), &text, values).await?;
         let first = self.first_owed(slot, &candidate.conversation).await?;
         Ok(first.map_or(u64::MAX, |first| first.unsigned_abs().saturating_sub(1)))
     }
@@ -431,9 +413,7 @@ impl Transaction {
     async fn trim_events(&mut self, slot: Slot, conversation: &RowKey, up_to: i64) -> Result<(), StoreError> {
         let text = "SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
         let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), up_to.into()];
-        let rows = self.rows(summary("SELECT", EVENT.name), text, values).await?;
-        let mids: Result<Vec<Mid>, _> = rows.iter().map(|row| read::number(row, 0).map(Mid)).collect();
-        let mids = mids.map_err(|error| self.database.error(error))?;
+        let mids: Vec<Mid> = self.query(EVENT.select(), text, values).await?;
         self.delete_events(slot, conversation, up_to).await?;
         self.update_replica(slot, conversation, |replica| {
             mids.into_iter().for_each(|mid| replica.floor.raise(mid))
@@ -446,14 +426,10 @@ impl Transaction {
     async fn confirmed_by_all(&self, candidate: &Candidate, hosted: &[Address]) -> Result<u64, StoreError> {
         let text = "SELECT account, position FROM tim_member WHERE slot = ? AND conversation = ?";
         let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        let rows = self.rows(summary("SELECT", MEMBER.name), text, values).await?;
-        let error = |error| self.database.error(error);
+        let rows: Vec<(RowKey, u64)> = self.query(MEMBER.select(), text, values).await?;
         let mut lowest: BTreeMap<RowKey, u64> = BTreeMap::new();
-        for row in &rows {
-            let position = read::number(row, 1).map_err(error)?;
-            let known = lowest
-                .entry(read::key(row, 0).map_err(error)?)
-                .or_insert(position);
+        for (account, position) in rows {
+            let known = lowest.entry(account).or_insert(position);
             *known = position.min(*known);
         }
         let Some(addresses) = candidate.addresses else {
@@ -470,36 +446,39 @@ impl Transaction {
 }
 
 /// Returns where the log of an encrypted conversation begins, once it has lost entries.
-fn retained(row: &QueryResult, of: RetentionCursor, now_ns: i64) -> Result<Option<Retained>, sea_orm::DbErr> {
-    let next = row.try_get_by_index::<i64>(2)? + 1;
-    let retained = Retained {
-        slot: Slot(of.slot.cast_unsigned()),
-        conversation: of.conversation,
-        seq: row.try_get_by_index::<Option<i64>>(4)?.unwrap_or(next),
-        timestamp_ns: row.try_get_by_index::<Option<i64>>(5)?.unwrap_or(now_ns),
-    };
-    Ok((read::is_encrypted(row, 3)? && retained.seq > 1).then_some(retained))
+fn retained(row: &Scanned, now_ns: i64) -> Option<Retained> {
+    let (seq, timestamp_ns) = row.oldest.map_or((row.head + 1, now_ns), |(oldest, _)| oldest);
+    (row.relations & ENCRYPTED != 0 && seq > 1).then_some(Retained {
+        slot: Slot(row.cursor.slot.cast_unsigned()),
+        conversation: row.cursor.conversation,
+        seq: seq.cast_signed(),
+        timestamp_ns,
+    })
+}
+
+/// A conversation in a page of the scan.
+struct Scanned {
+    cursor: RetentionCursor,
+    head: u64,
+    relations: i16,
+    /// Its first entry, and that entry's kind.
+    oldest: Option<(Oldest, i16)>,
+}
+
+from_columns! {
+    Scanned: |(slot, conversation, head, relations, oldest)| as (i32, RowKey, u64, i16, Option<(Oldest, i16)>) =>
+        Scanned { cursor: RetentionCursor { slot, conversation }, head, relations, oldest };
 }
 
 /// The `seq` and the timestamp of a conversation's oldest entry.
 type Oldest = (u64, i64);
 
-fn candidate(
-    row: &QueryResult,
-    retention: &Retention,
-    now_ns: i64,
-) -> Result<(RetentionCursor, Option<(Candidate, Oldest)>), sea_orm::DbErr> {
-    let cursor = RetentionCursor {
-        slot: row.try_get_by_index(0)?,
-        conversation: read::key(row, 1)?,
-    };
-    let Some(oldest) = row.try_get_by_index::<Option<i64>>(4)? else {
-        return Ok((cursor, None));
-    };
-    let relations = row.try_get_by_index::<i16>(3)?;
+fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<(Candidate, Oldest)> {
+    let (cursor, head, relations) = (row.cursor, row.head, row.relations);
+    let (oldest, kind) = row.oldest?;
     let is_room = relations & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.
-    let is_system = row.try_get_by_index::<i16>(6)? == EntryKind::System.to_code();
+    let is_system = kind == EntryKind::System.to_code();
     let keep = match (is_room, is_system) {
         (true, _) => Keep {
             undelivered_ns: None,
@@ -508,7 +487,6 @@ fn candidate(
         (false, true) => retention.system,
         (false, false) => retention.direct,
     };
-    let head = read::number(row, 2)?;
     let candidate = Candidate {
         slot: cursor.slot,
         conversation: cursor.conversation,
@@ -516,13 +494,12 @@ fn candidate(
         kept_from: keep.entries_max.map_or(0, |max| (head + 1).saturating_sub(max)),
         keep,
         is_direct: !is_room && !is_system,
-        is_replicated: read::is_replicated(row, 3)?,
+        is_replicated: relations & REPLICATED != 0,
         is_signed: relations & SIGNED != 0,
         addresses: None,
     };
-    let oldest = (oldest.max(0) as u64, row.try_get_by_index(5)?);
     let goes = candidate.goes(oldest.0, oldest.1, None, now_ns);
-    Ok((cursor, goes.then_some((candidate, oldest))))
+    goes.then_some((candidate, oldest))
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@ mod scan;
 
 use std::sync::atomic::Ordering;
 
-use sea_orm::QueryResult;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
 use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
@@ -12,8 +11,7 @@ use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
-use crate::sql::timeline::TABLE;
+use crate::sql::timeline::{TABLE, TimelineColumns};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -62,10 +60,10 @@ impl Database {
             let Some(row) = rows.first() else {
                 return Ok(None);
             };
-            let number = |column: usize| read::number(row, column).map_err(|error| self.error(error));
-            let epoch = Mark(number(0)?).epoch();
+            let (mark, rewind_epoch, repair_since_ms): (u64, u64, i64) = self.decode(row)?;
+            let epoch = Mark(mark).epoch();
             // Every other rewind has something to scan.
-            let is_restored = epoch > 0 && number(1)? == epoch && number(2)? == i64::MAX.unsigned_abs();
+            let is_restored = epoch > 0 && rewind_epoch == epoch && repair_since_ms == i64::MAX;
             Ok(Some((epoch, is_restored)))
         })
         .await
@@ -201,9 +199,8 @@ impl Transaction {
             Engine::Postgres => "SELECT floor(extract(epoch FROM clock_timestamp()))::bigint",
             Engine::MySql => "SELECT CAST(UNIX_TIMESTAMP() AS SIGNED)",
         };
-        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
-        let seconds = rows.first().map_or(Ok(0), |row| row.try_get_by_index::<i64>(0));
-        Ok(seconds.map_err(|error| self.database.error(error))? * 1_000)
+        let seconds: Option<i64> = self.first(summary("SELECT", TABLE), text, Vec::new()).await?;
+        Ok(seconds.unwrap_or(0) * 1_000)
     }
 
     fn known(&self) -> Known {
@@ -260,8 +257,8 @@ impl Transaction {
     }
 
     /// Adopts the row, or fails with [`StoreError::ServerChanged`].
-    pub(crate) fn probe_timeline(&self, row: &QueryResult) -> Result<(), StoreError> {
-        let (row, server) = self.decode_timeline(row)?;
+    pub(crate) fn probe_timeline(&self, columns: TimelineColumns) -> Result<(), StoreError> {
+        let (row, server) = self.decode_timeline(columns);
         if !row.is_intact(&server, self.mark) {
             return Err(self.database.server_changed());
         }

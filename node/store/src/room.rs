@@ -5,7 +5,6 @@ mod load;
 
 pub use load::StandingQuery;
 
-use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::replica::Register;
 use tim_core::conversation::{
@@ -13,13 +12,12 @@ use tim_core::conversation::{
 };
 use tim_core::id::{AccountId, Seq, Slot};
 
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::{self, ROOM, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::{ROOM, ROOM_MEMBER};
 use crate::seal::Place;
-use crate::statement::{Cell, Row};
 use crate::store::Database;
 
 /// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the pending join
@@ -30,6 +28,9 @@ struct Secret<'a> {
     windows: Vec<Window>,
 }
 
+/// The `account`, `standing` and `sealed` of a member's row.
+pub(crate) type MemberColumns = (RowKey, i16, Sealed);
+
 impl Database {
     /// Returns a room's row. Its version is that of the conversation.
     pub(crate) fn room_row(
@@ -38,7 +39,7 @@ impl Database {
         conversation: &RowKey,
         room: &Room,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Room, StoreError> {
         let (keys, settings) = ([conversation], room.settings);
         let newer = (
             settings.announcement,
@@ -55,12 +56,12 @@ impl Database {
         } else {
             self.encrypt(room_place(&keys), &(room, settings, settings.locks, newer))?
         };
-        Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(conversation),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ])
+        Ok(entity::Room {
+            slot: RowSlot(slot),
+            conversation: KeyedId(*conversation),
+            sealed,
+            version,
+        })
     }
 
     /// Decrypts and decodes a room.
@@ -87,7 +88,7 @@ impl Database {
         conversation: &RowKey,
         member: &RoomMember,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::RoomMember, StoreError> {
         let account = self.keys().account(&member.account);
         let secret = Secret {
             account: member.account.as_str(),
@@ -122,30 +123,25 @@ impl Database {
             Some(_) => self.encrypt(member_place(&keys), &(secret, member.applied, member.registers))?,
             None => self.encrypt(member_place(&keys), &(secret, member.applied))?,
         };
-        Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(conversation),
-            Cell::bytes(&account),
-            Cell::Number(i64::from(member.standing.to_byte())),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ])
+        Ok(entity::RoomMember {
+            slot: RowSlot(slot),
+            conversation: KeyedId(*conversation),
+            account: KeyedId(account),
+            standing: member.standing.to_byte().into(),
+            sealed,
+            version,
+        })
     }
 
-    /// Decodes a member's `standing` and `sealed`, from `column` on.
+    /// Decrypts a member's row.
     pub(crate) fn member(
         &self,
         conversation: &RowKey,
-        account: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        (account, standing, sealed): MemberColumns,
     ) -> Result<RoomMember, StoreError> {
-        let error = |error| self.error(error);
-        let standing = row.try_get_by_index::<i16>(column).map_err(error)?;
-        let sealed: Vec<u8> = row.try_get_by_index(column + 1).map_err(error)?;
         let damaged = |reason| self.corrupt(&ROOM_MEMBER, reason);
         let standing = u8::try_from(standing).ok().and_then(Standing::from_byte);
-        let plain = self.open_sealed(member_place(&[conversation, account]), sealed)?;
+        let plain = self.open_sealed(member_place(&[conversation, &account]), sealed)?;
         let mut fields = Fields(&plain);
         let secret: Secret<'_> = fields.required().map_err(|_| self.undecodable(&ROOM_MEMBER))?;
         // A join request in the oldest format does not decode, and nothing follows it.
@@ -172,15 +168,14 @@ impl Database {
         })
     }
 
-    /// [`Self::member`] of a row that begins with the account's key at `column`.
-    pub(crate) fn keyed_member(
+    /// Decrypts members' rows, and returns each with its account's key.
+    pub(crate) fn members(
         &self,
         conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<RoomMember, StoreError> {
-        let account = read::key(row, column).map_err(|error| self.error(error))?;
-        self.member(conversation, &account, row, column + 1)
+        rows: Vec<MemberColumns>,
+    ) -> Result<Vec<(RowKey, RoomMember)>, StoreError> {
+        let member = |row: MemberColumns| Ok((row.0, self.member(conversation, row)?));
+        rows.into_iter().map(member).collect()
     }
 }
 

@@ -11,17 +11,17 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, RoomId, Slot};
 use tim_core::placement;
 
 use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::column::{KeyedId, RowSlot, Sealed};
+use crate::entity::{self, ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
+use crate::model::Model;
 use crate::replication::Subject;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::seal::Place;
-use crate::statement::{Cell, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// One entry of an account's list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,11 +66,11 @@ pub struct AccountList {
 }
 
 /// `listed` of a conversation.
-pub(crate) const CONVERSATION: i64 = 1;
+pub(crate) const CONVERSATION: i16 = 1;
 /// `listed` of a device class.
-pub(crate) const DEVICE_CLASS: i64 = 2;
+pub(crate) const DEVICE_CLASS: i16 = 2;
 /// `listed` of the row that holds the named devices.
-pub(crate) const DEVICES: i64 = 3;
+pub(crate) const DEVICES: i16 = 3;
 
 /// The result of adding to a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,7 +102,7 @@ impl Database {
         let rows = entries
             .iter()
             .map(|entry| self.list_row(entry))
-            .collect::<Result<Vec<Row>, StoreError>>()?;
+            .collect::<Result<Vec<entity::AccountConversation>, StoreError>>()?;
         let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
         self.list(&owners.collect::<Vec<_>>(), &rows, needs_previous, &[])
             .await
@@ -113,7 +113,7 @@ impl Database {
         let rows = entries
             .iter()
             .map(|entry| self.class_row(&entry.account, entry.class))
-            .collect::<Result<Vec<Row>, StoreError>>()?;
+            .collect::<Result<Vec<entity::AccountConversation>, StoreError>>()?;
         let owners = entries.iter().map(|entry| (&entry.account, entry.epoch));
         self.list(&owners.collect::<Vec<_>>(), &rows, &[], entries).await
     }
@@ -122,7 +122,7 @@ impl Database {
     async fn list(
         &self,
         owners: &[(&AccountId, Epoch)],
-        rows: &[Row],
+        rows: &[entity::AccountConversation],
         needs_previous: &[bool],
         classes: &[ClassEntry],
     ) -> Result<Vec<Admitted<Listing>>, StoreError> {
@@ -148,17 +148,15 @@ impl Database {
                     answers[place] = answers[place - 1].clone();
                 }
             }
-            let mut admitted_rows: Vec<Row> = rows
+            let mut admitted_rows: Vec<entity::AccountConversation> = rows
                 .iter()
                 .zip(&answers)
                 .filter(|(_, answer)| **answer == Ok(Listing::Listed))
                 .map(|(row, _)| row.clone())
                 .collect();
-            admitted_rows.sort_by_key(|row| (row[0].as_number(), ACCOUNT_CONVERSATION.row_key(row)));
-            admitted_rows.dedup_by(|one, other| one[..3] == other[..3]);
-            transaction
-                .insert_absent(&ACCOUNT_CONVERSATION, admitted_rows)
-                .await?;
+            admitted_rows.sort_by_key(Model::key);
+            admitted_rows.dedup_by_key(|row| row.key());
+            transaction.insert_absent(admitted_rows).await?;
             let listed = classes
                 .iter()
                 .zip(&answers)
@@ -210,12 +208,16 @@ impl Database {
             .await
     }
 
-    fn list_row(&self, entry: &ListEntry) -> Result<Row, StoreError> {
+    fn list_row(&self, entry: &ListEntry) -> Result<entity::AccountConversation, StoreError> {
         let key = self.keys().conversation(&entry.listed.conversation);
         self.row_of(&entry.account, &key, CONVERSATION, &entry.listed)
     }
 
-    pub(crate) fn class_row(&self, account: &AccountId, class: DeviceClass) -> Result<Row, StoreError> {
+    pub(crate) fn class_row(
+        &self,
+        account: &AccountId,
+        class: DeviceClass,
+    ) -> Result<entity::AccountConversation, StoreError> {
         let key = self.keys().device_class(account, class);
         self.row_of(account, &key, DEVICE_CLASS, &class)
     }
@@ -224,9 +226,9 @@ impl Database {
         &self,
         account: &AccountId,
         key: &RowKey,
-        listed: i64,
+        listed: i16,
         content: &impl Serialize,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::AccountConversation, StoreError> {
         let slot = placement::slot(account.as_bytes());
         let account = self.keys().account(account);
         let place = Place {
@@ -235,14 +237,14 @@ impl Database {
             keys: &[&account, key],
         };
         let sealed = self.encrypt(place, content)?;
-        Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(&account),
-            Cell::bytes(key),
-            Cell::Number(listed),
-            Cell::Bytes(sealed),
-            Cell::Number(1),
-        ])
+        Ok(entity::AccountConversation {
+            slot: RowSlot(slot),
+            account: KeyedId(account),
+            conversation: KeyedId(*key),
+            listed,
+            sealed,
+            version: 1,
+        })
     }
 }
 
@@ -256,20 +258,15 @@ impl Transaction {
         );
         let slot = placement::slot(account.as_bytes()).0 as i32;
         let values = vec![slot.into(), owner.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_CONVERSATION.name), &text, values)
-            .await?;
-        let error = |error| self.database.error(error);
-        rows.iter()
-            .map(|row| {
-                let key = read::key(row, 0).map_err(error)?;
+        let rows: Vec<(RowKey, Sealed)> = self.query(ACCOUNT_CONVERSATION.select(), &text, values).await?;
+        rows.into_iter()
+            .map(|(key, sealed)| {
                 let place = Place {
                     table: &ACCOUNT_CONVERSATION,
                     column: "sealed",
                     keys: &[&owner, &key],
                 };
-                self.database
-                    .decrypt(place, row.try_get_by_index(1).map_err(error)?)
+                self.database.decrypt(place, sealed)
             })
             .collect()
     }
@@ -277,7 +274,7 @@ impl Transaction {
     /// Returns the indexes of the admitted rows whose account is deleted.
     pub(crate) async fn deleted_among(
         &self,
-        rows: &[Row],
+        rows: &[entity::AccountConversation],
         admitted: &[Admitted<()>],
     ) -> Result<HashSet<usize>, StoreError> {
         let mut keys = KeyRows::new();
@@ -286,10 +283,11 @@ impl Transaction {
             .enumerate()
             .filter(|(place, _)| admitted[*place].is_ok())
         {
+            let (Slot(slot), account, _) = row.key();
             keys.row()
                 .number(place as i64)
-                .number(row[0].as_number())
-                .bytes(row[1].as_bytes());
+                .number(slot.into())
+                .bytes(&account);
         }
         if keys.is_empty() {
             return Ok(HashSet::new());
@@ -301,13 +299,8 @@ impl Transaction {
             keys = key_rows(engine, &BY_ACCOUNT),
             join = join(engine),
         );
-        let found = self
-            .rows(summary("SELECT", ACCOUNT.name), &text, vec![keys.finish()])
-            .await?;
-        let places = found.iter().map(|row| read::place(row, 0));
-        places
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
+        let places = self.query(ACCOUNT.select(), &text, vec![keys.finish()]).await?;
+        Ok(places.into_iter().collect())
     }
 
     async fn list_lengths(
@@ -315,21 +308,11 @@ impl Transaction {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<u64>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
-                format!(
-                    "SELECT k.place, COUNT(*) FROM {keys} {join} tim_account_conversation l \
-                     ON l.slot = k.slot AND l.account = k.account AND l.listed = {CONVERSATION} GROUP BY k.place",
-                    keys = key_rows(engine, &BY_ACCOUNT),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut lengths) = self.admit_each::<u64, 1>(&wanted, query).await?;
-        for row in rows {
-            let error = |error| self.database.error(error);
-            lengths[read::place(&row, 0).map_err(error)?] = Ok(read::number(&row, 1).map_err(error)?);
+        let more = format!(" AND t.listed = {CONVERSATION} GROUP BY k.place");
+        let counts = self.admit_rows(&wanted, &ACCOUNT_CONVERSATION, "COUNT(*)", &more);
+        let (rows, mut lengths) = counts.await?;
+        for (place, count) in rows {
+            lengths[place] = Ok(count);
         }
         Ok(lengths)
     }
@@ -341,36 +324,28 @@ impl Transaction {
     ) -> Result<Option<Vec<Admitted<AccountList>>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
         let limit = rows_max.map_or_else(String::new, |rows| format!(" LIMIT {}", rows + 1));
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
-                format!(
-                    "SELECT k.place, l.conversation, l.sealed, l.listed FROM {keys} \
-                     {join} tim_account_conversation l ON l.slot = k.slot AND l.account = k.account \
-                     AND l.listed IN ({CONVERSATION}, {DEVICE_CLASS}){limit}",
-                    keys = key_rows(engine, &BY_ACCOUNT),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut lists) = self.admit_each::<AccountList, 1>(&wanted, query).await?;
+        let columns = "t.conversation, t.sealed, t.listed";
+        let more = format!(" AND t.listed IN ({CONVERSATION}, {DEVICE_CLASS}){limit}");
+        let (rows, mut lists) = self
+            .admit_rows::<AccountList, (RowKey, Sealed, i16), 1>(
+                &wanted,
+                &ACCOUNT_CONVERSATION,
+                columns,
+                &more,
+            )
+            .await?;
         // Rows of refused accounts count towards the limit and are then removed, which would hide that it was reached.
         if rows_max.is_some_and(|rows_max| rows.len() > rows_max || lists.iter().any(Result::is_err)) {
             return Ok(None);
         }
-        for row in rows {
-            let error = |error| self.database.error(error);
-            let place = read::place(&row, 0).map_err(error)?;
-            let key = read::key(&row, 1).map_err(error)?;
-            let sealed = row.try_get_by_index::<Vec<u8>>(2).map_err(error)?;
-            let listed = row.try_get_by_index::<i16>(3).map_err(error)?;
+        for (place, (key, sealed, listed)) in rows {
             let seal_place = Place {
                 table: &ACCOUNT_CONVERSATION,
                 column: "sealed",
                 keys: &[&wanted[place].keys[0], &key],
             };
             let Ok(list) = &mut lists[place] else { continue };
-            if i64::from(listed) == DEVICE_CLASS {
+            if listed == DEVICE_CLASS {
                 list.classes.push(self.database.decrypt(seal_place, sealed)?);
             } else {
                 list.conversations

@@ -1,17 +1,16 @@
 //! Finds the stored message that a submission repeats.
 
-use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch};
 
 use crate::dsn::Engine;
+use crate::entity::MESSAGE;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::page::SIZED_COLUMNS;
-use crate::schema::MESSAGE;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most entries with one client ID that are read to find a sender's. The members of a room may all count from 1.
 const SAME_ID_MAX: usize = 32;
@@ -96,9 +95,10 @@ impl Transaction {
         let text = format!(
             "SELECT {SIZED_COLUMNS} FROM tim_message m WHERE m.conversation = ? AND m.client_key {matches}"
         );
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        let Some(stored) = self.stored_entry(conversation, row, 0).await? else {
+        let Some(sized) = self.first(MESSAGE.select(), &text, values).await? else {
+            return Ok(None);
+        };
+        let Some(stored) = self.stored_entry(conversation, sized).await? else {
             return Ok(None);
         };
         let (known, entry) = self.database.known_entry(&key, stored)?;
@@ -113,12 +113,6 @@ impl Transaction {
             "SELECT client_key FROM tim_message WHERE conversation = ? AND client_key BETWEEN ? AND ? \
              ORDER BY client_key LIMIT {SAME_ID_MAX}"
         );
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let decode = |row: &QueryResult| {
-            let key = row.try_get_by_index::<Vec<u8>>(0);
-            let key = key.map_err(|error| self.database.error(error))?;
-            RowKey::try_from(key).map_err(|_| self.database.damaged(MESSAGE.name))
-        };
-        rows.iter().map(decode).collect()
+        self.query(MESSAGE.select(), &text, values).await
     }
 }

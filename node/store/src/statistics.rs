@@ -3,9 +3,9 @@
 //! All indexes of such a table cost the same, so a plan may use the wrong one. It would last until autovacuum's next visit.
 
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::MOVING;
 use crate::store::Database;
 use crate::transaction::summary;
 
@@ -26,8 +26,7 @@ impl Database {
                 .rows_unexplained(summary("SELECT", ""), OUTGROWN, vec![all.as_str().into()])
                 .await
         });
-        let tables: Result<Vec<String>, _> = rows.await?.iter().map(|row| row.try_get_by_index(0)).collect();
-        let tables = tables.map_err(|error| self.error(error))?;
+        let tables: Vec<String> = self.decode_all(&rows.await?)?;
         for table in &tables {
             let text = &format!("ANALYZE (SKIP_LOCKED) {table}");
             self.transact(Access::Write, async |transaction| {

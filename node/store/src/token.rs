@@ -3,20 +3,21 @@
 //!
 //! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in the row.
 
-use tim_core::id::Epoch;
+use sea_orm::{ColumnTrait as _, Condition};
+use tim_core::id::{Epoch, Slot};
 use tim_core::journal::Kind;
 use tim_core::{placement, push};
 
 use crate::admit::Admitted;
-use crate::dsn::Engine;
+use crate::column::{Flag, KeyedId, RowSlot};
+use crate::entity::token::{Column, Entity};
+use crate::entity::{self, ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
-use crate::schema::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::seal::Place;
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Returns the cell that holds a token's encrypted owner.
 fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -42,16 +43,20 @@ pub struct TokenRow {
 pub type TokenChange<'a> = dyn Fn(&mut TokenRow) -> bool + Send + Sync + 'a;
 
 impl Database {
-    fn token_row(&self, token: &[u8], row: &TokenRow, version: i64) -> Result<Row, StoreError> {
+    fn token_key(&self, token: &[u8]) -> (Slot, RowKey) {
+        (placement::slot(token), self.keys().token(token))
+    }
+
+    fn token_row(&self, token: &[u8], row: &TokenRow, version: i64) -> Result<entity::Token, StoreError> {
         let key = self.keys().token(token);
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(token).0)),
-            Cell::bytes(&key),
-            Cell::Number(row.expires_ms),
-            Cell::Number(i64::from(row.used)),
-            Cell::Bytes(self.seal(owner_of(&[&key]), &row.owner)?),
-            Cell::Number(version),
-        ])
+        Ok(entity::Token {
+            slot: RowSlot(placement::slot(token)),
+            token: KeyedId(key),
+            expires_ms: row.expires_ms,
+            used: Flag(row.used),
+            owner: self.seal(owner_of(&[&key]), &row.owner)?,
+            version,
+        })
     }
 
     /// Stores a token that can be redeemed until `expires_ms`. `owner` is encoded by the caller. `epoch` is that of the
@@ -71,7 +76,7 @@ impl Database {
         let row = &self.token_row(token, &unused, 1)?;
         self.transact(Access::Write, async |transaction| {
             transaction.admit_one(token, epoch, Access::Write).await?;
-            transaction.insert_absent(&TOKEN, vec![row.clone()]).await?;
+            transaction.insert_absent(vec![row.clone()]).await?;
             Ok(())
         })
         .await
@@ -92,12 +97,9 @@ impl Database {
         };
         self.transact(Access::Write, async |transaction| {
             transaction.admit_one(token, epoch, Access::Write).await?;
-            let version = transaction
-                .lock_token(token)
-                .await?
-                .map_or(1, |(_, held)| held + 1);
+            let version = transaction.lock_token(token).await?.map_or(0, |(_, held)| held);
             let row = self.token_row(token, unused, version)?;
-            transaction.upsert(&TOKEN, vec![row]).await
+            transaction.update(vec![row]).await
         })
         .await
     }
@@ -129,28 +131,13 @@ impl Database {
         used: bool,
         now_ms: i64,
     ) -> Result<Option<Vec<u8>>, StoreError> {
-        let slot = placement::slot(token).0 as i32;
-        let key = self.keys().token(token);
-        let sealed = self
-            .transact(Access::Read, async |transaction| {
-                transaction.admit_one(token, epoch, Access::Read).await?;
-                let text = format!(
-                    "SELECT owner FROM tim_token WHERE slot = ? AND token = ? \
-                     AND used = {} AND expires_ms > ?",
-                    u8::from(used)
-                );
-                let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
-                let rows = transaction
-                    .rows(summary("SELECT", TOKEN.name), &text, values)
-                    .await?;
-                let sealed = rows
-                    .first()
-                    .and_then(|row| row.try_get_by_index::<Vec<u8>>(0).ok());
-                Ok(sealed)
-            })
-            .await?;
-        sealed
-            .map(|sealed| self.open_sealed(owner_of(&[&key]), sealed))
+        let row = self.transact(Access::Read, async |transaction| {
+            transaction.admit_one(token, epoch, Access::Read).await?;
+            transaction.find::<entity::Token>(self.token_key(token)).await
+        });
+        row.await?
+            .filter(|row| row.used.0 == used && row.expires_ms > now_ms)
+            .map(|row| self.open_sealed(owner_of(&[&row.token.0]), row.owner))
             .transpose()
     }
 
@@ -158,20 +145,16 @@ impl Database {
     ///
     /// After [`StoreError::CommitInDoubt`] the token may be used up, and the client requests another.
     pub async fn take_token(&self, epoch: Epoch, token: &[u8], now_ms: i64) -> Result<bool, StoreError> {
-        let slot = placement::slot(token).0 as i32;
-        let key = self.keys().token(token);
+        let (slot, key) = self.token_key(token);
         self.transact(Access::Write, async |transaction| {
             transaction.admit_one(token, epoch, Access::Write).await?;
-            let text = "UPDATE tim_token SET used = 1, version = 2 WHERE slot = ? AND token = ? \
-                AND used = 0 AND expires_ms > ?";
-            let values = vec![slot.into(), key.to_vec().into(), now_ms.into()];
-            let taken = transaction
-                .run(summary("UPDATE", TOKEN.name), text, values)
-                .await?;
-            if taken == 1 {
-                transaction.note_change(&TOKEN, &[Cell::Number(i64::from(slot)), Cell::bytes(&key)], 2);
-            }
-            Ok(taken == 1)
+            let redeemable = Condition::all()
+                .add(Column::Slot.eq(RowSlot(slot)))
+                .add(Column::Token.eq(KeyedId(key)))
+                .add(Column::Used.eq(Flag(false)))
+                .add(Column::ExpiresMs.gt(now_ms));
+            let used = (Column::Used, Flag(true));
+            Ok(transaction.update_where::<Entity>(used, redeemable).await? == 1)
         })
         .await
     }
@@ -205,14 +188,12 @@ impl Database {
                         if row.expires_ms == i64::MAX {
                             transaction.written.report(&[]).add_mark(Kind::Account, token);
                         }
-                        changed.push(transaction.database.token_row(token, &row, version + 1)?);
+                        changed.push(self.token_row(token, &row, version)?);
                     }
                     answers[place] = Ok(Some(row));
                 }
             }
-            if !changed.is_empty() {
-                transaction.upsert(&TOKEN, changed).await?;
-            }
+            transaction.update(changed).await?;
             Ok(answers)
         })
         .await
@@ -259,9 +240,7 @@ impl Database {
                         table.name
                     );
                     let values = vec![(from.0 as i32).into(), (to.0 as i32).into(), value.into()];
-                    swept += transaction
-                        .run(summary("DELETE", table.name), &text, values)
-                        .await?;
+                    swept += transaction.run(table.delete(), &text, values).await?;
                 }
             }
             Ok(swept)
@@ -273,27 +252,14 @@ impl Database {
 impl Transaction {
     /// Locks a token's row and returns it with its version.
     async fn lock_token(&self, token: &[u8]) -> Result<Option<(TokenRow, i64)>, StoreError> {
-        let key = self.database.keys().token(token);
-        let lock = if self.engine() == Engine::Sqlite {
-            ""
-        } else {
-            " FOR UPDATE"
-        };
-        let text = format!(
-            "SELECT owner, expires_ms, used, version FROM tim_token WHERE slot = ? AND token = ?{lock}"
-        );
-        let values = vec![(placement::slot(token).0 as i32).into(), key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", TOKEN.name), &text, values).await?;
-        let Some(row) = rows.first() else {
+        let Some(row) = self.lock::<entity::Token>(self.database.token_key(token)).await? else {
             return Ok(None);
         };
-        let error = |error: sea_orm::DbErr| self.database.error(error);
-        let sealed = row.try_get_by_index::<Vec<u8>>(0).map_err(error)?;
         let found = TokenRow {
-            owner: self.database.open_sealed(owner_of(&[&key]), sealed)?,
-            expires_ms: row.try_get_by_index::<i64>(1).map_err(error)?,
-            used: row.try_get_by_index::<i16>(2).map_err(error)? != 0,
+            owner: self.database.open_sealed(owner_of(&[&row.token.0]), row.owner)?,
+            expires_ms: row.expires_ms,
+            used: row.used.0,
         };
-        Ok(Some((found, row.try_get_by_index::<i64>(3).map_err(error)?)))
+        Ok(Some((found, row.version)))
     }
 }

@@ -3,13 +3,12 @@
 
 use tim_federation::Address;
 
+use crate::column::Sealed;
+use crate::entity::ACCOUNT;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::ACCOUNT;
 use crate::store::Database;
-use crate::transaction::summary;
 
 /// The password hash of an address's account. No password matches it.
 pub const ADDRESS_CREDENTIAL: &str = "*address";
@@ -41,19 +40,17 @@ impl Database {
                     "SELECT slot, account, credential FROM tim_account \
                      WHERE slot >= ? AND (slot > ? OR account > ?){served} ORDER BY slot, account LIMIT {PAGE}"
                 );
-                let rows = transaction.rows(summary("SELECT", ACCOUNT.name), &text, values).await?;
-                let (mut found, mut last) = (false, None);
-                for row in &rows {
-                    let error = |error| self.error(error);
-                    let key = read::key(row, 1).map_err(error)?;
-                    last = Some((row.try_get_by_index::<i32>(0).map_err(error)?, key));
+            let rows: Vec<(i32, RowKey, Sealed)> = transaction.query(ACCOUNT.select(), &text, values).await?;
+            let next = rows.get(PAGE - 1).map(|(slot, key, _)| (*slot, *key));
+            let mut found = false;
+            for (_, key, credential) in rows {
                     // A damaged row cannot log in, so it does not keep the node from starting.
-                    if let Ok(Some((credential, ..))) = self.opened_credential(&key, row, 2) {
+                    if let Ok(Some((credential, ..))) = self.decrypt_credential(&key, credential) {
                         found |= credential.password_hash != ADDRESS_CREDENTIAL
                             && Address::of(&credential.id).is_some();
                     }
                 }
-                Ok((found, last.filter(|_| rows.len() == PAGE)))
+                Ok((found, next))
             })
         .await
     }

@@ -1,7 +1,5 @@
 //! Creates many accounts in one transaction, for an import.
 
-use std::collections::BTreeSet;
-
 use tim_core::conversation::SentMessages;
 use tim_core::id::Epoch;
 use tim_core::placement;
@@ -10,10 +8,11 @@ use super::Account;
 use super::record::tombstone_place;
 use crate::admit::Admitted;
 use crate::block::Block;
+use crate::column::{KeyedId, RowSlot};
+use crate::entity;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::ACCOUNT;
-use crate::statement::{Cell, Row};
+use crate::model::Model;
 use crate::store::Database;
 
 impl Database {
@@ -27,13 +26,13 @@ impl Database {
             let (slot, key) = (placement::slot(id.as_bytes()), self.keys().account(id));
             let tombstone = self.encrypt(tombstone_place(&[&key]), &(id, SentMessages::Kept, domain))?;
             uses.push((slot, *epoch));
-            rows.push(vec![
-                Cell::Number(slot.0.into()),
-                Cell::bytes(&key),
-                Cell::Bytes(Vec::new()),
-                Cell::Bytes(tombstone),
-                Cell::Number(1),
-            ]);
+            rows.push(entity::Account {
+                slot: RowSlot(slot),
+                account: KeyedId(key),
+                credential: Vec::new(),
+                profile: tombstone,
+                version: 1,
+            });
         }
         let (uses, rows) = (&uses, &rows);
         self.transact(Access::Write, async |transaction| {
@@ -44,7 +43,7 @@ impl Database {
             for (row, admitted) in rows.iter().zip(&admitted) {
                 new.extend(admitted.is_ok().then(|| row.clone()));
             }
-            transaction.insert_absent(&ACCOUNT, new).await?;
+            transaction.insert_absent(new).await?;
             Ok(admitted)
         })
         .await
@@ -111,13 +110,16 @@ impl Database {
                     indexed.extend(self.index_row_of(account, 1));
                 }
             }
-            let keys = Vec::from_iter(new.iter().map(|row| row[..ACCOUNT.key_columns].to_vec()));
-            if transaction.insert_absent(&ACCOUNT, new).await? < keys.len() as u64 {
+            let keys = Vec::from_iter(new.iter().map(Model::key));
+            if transaction.insert_absent(new).await? < keys.len() as u64 {
                 // Those that existed keep their index rows.
-                let offered: BTreeSet<&Row> = rows.iter().collect();
-                let mut inserted = transaction.rows_by_key(&ACCOUNT, &keys).await?;
-                inserted.retain(|row| offered.contains(row));
-                indexed = self.index_rows_of(&ACCOUNT, &inserted)?;
+                let stored = transaction.find_all::<entity::Account>(&keys).await?;
+                indexed.clear();
+                for ((account, _), row) in accounts.iter().zip(rows) {
+                    if stored.get(&row.key()) == Some(row) {
+                        indexed.extend(self.index_row_of(account, 1));
+                    }
+                }
             }
             transaction.index_subjects(indexed).await?;
             Ok(admitted)

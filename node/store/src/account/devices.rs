@@ -11,18 +11,16 @@ use tim_core::placement;
 
 use super::SecurityStamp;
 use crate::admit::{Admitted, Wanted};
+use crate::column::{KeyedId, RowSlot};
 use crate::contents::Fields;
+use crate::entity::{self, ACCOUNT_CONVERSATION};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
 use crate::roster::DEVICES;
-use crate::schema::ACCOUNT_CONVERSATION;
 use crate::seal::Place;
-use crate::statement::{Cell, KeyColumn, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Changes a list, given the classes that have cursors. It may run more than once.
 pub type DeviceChange<'a, T> = &'a (dyn Fn(&mut DeviceList, &BTreeSet<DeviceClass>) -> T + Send + Sync);
@@ -36,13 +34,6 @@ pub struct DeviceAccess {
     pub version: AccessVersion,
     pub devices: DeviceList,
 }
-
-const BY_LIST_ROW: [KeyColumn; 4] = [
-    KeyColumn::Number("place"),
-    KeyColumn::Number("slot"),
-    KeyColumn::Bytes("account"),
-    KeyColumn::Bytes("conversation"),
-];
 
 fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
@@ -65,26 +56,14 @@ impl Database {
         });
         let wanted = &wanted.collect::<Vec<_>>();
         self.transact(Access::Read, async |transaction| {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", ACCOUNT_CONVERSATION.name), || {
-                        format!(
-                            "SELECT k.place, l.sealed FROM {keys} {join} tim_account_conversation l \
-                             ON l.slot = k.slot AND l.account = k.account AND l.conversation = k.conversation",
-                            keys = key_rows(engine, &BY_LIST_ROW),
-                            join = join(engine),
-                        )
-                    })
-                };
-                let (rows, mut lists) = transaction.admit_each::<DeviceList, 2>(wanted, query).await?;
-                for row in rows {
-                    let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                    let sealed = row.try_get_by_index(1).map_err(|error| self.error(error))?;
-                    let [owner, key] = &wanted[index].keys;
-                    lists[index] = Ok(self.open_devices([owner, key], sealed)?);
-                }
-                Ok(lists)
-            })
+            let found = transaction.admit_rows(wanted, &ACCOUNT_CONVERSATION, "t.sealed", "");
+            let (rows, mut lists) = found.await?;
+            for (index, sealed) in rows {
+                let [owner, key] = &wanted[index].keys;
+                lists[index] = Ok(self.open_devices([owner, key], sealed)?);
+            }
+            Ok(lists)
+        })
         .await
     }
 
@@ -164,20 +143,15 @@ impl Transaction {
     /// Returns the list and the version of its row, which is 0 if there is none.
     pub(crate) async fn device_list(&self, account: &AccountId) -> Result<(DeviceList, i64), StoreError> {
         let [owner, key] = self.database.device_keys(account);
-        let text = "SELECT sealed, version FROM tim_account_conversation \
-                    WHERE slot = ? AND account = ? AND conversation = ?";
-        let slot = placement::slot(account.as_bytes()).0 as i32;
-        let values = vec![slot.into(), owner.to_vec().into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_CONVERSATION.name), text, values)
-            .await?;
-        let Some(row) = rows.first() else {
-            return Ok((DeviceList::default(), 0));
-        };
-        let error = |error| self.database.error(error);
-        let sealed = row.try_get_by_index(0).map_err(error)?;
-        let list = self.database.open_devices([&owner, &key], sealed)?;
-        Ok((list, row.try_get_by_index(1).map_err(error)?))
+        let slot = placement::slot(account.as_bytes());
+        let row: Option<entity::AccountConversation> = self.find((slot, owner, key)).await?;
+        Ok(match row {
+            Some(row) => (
+                self.database.open_devices([&owner, &key], row.sealed)?,
+                row.version,
+            ),
+            None => (DeviceList::default(), 0),
+        })
     }
 
     /// Revokes the credentials of an account's devices. The account's row must be locked.
@@ -207,14 +181,14 @@ impl Transaction {
                 .encrypt(place(&[&owner, &key]), &(list, &list.credentials))?,
             false => self.database.encrypt(place(&[&owner, &key]), list)?,
         };
-        let row = vec![
-            Cell::Number(i64::from(placement::slot(account.as_bytes()).0)),
-            Cell::bytes(&owner),
-            Cell::bytes(&key),
-            Cell::Number(DEVICES),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ];
-        self.upsert(&ACCOUNT_CONVERSATION, vec![row]).await
+        let row = entity::AccountConversation {
+            slot: RowSlot(placement::slot(account.as_bytes())),
+            account: KeyedId(owner),
+            conversation: KeyedId(key),
+            listed: DEVICES,
+            sealed,
+            version,
+        };
+        self.upsert(vec![row]).await
     }
 }

@@ -1,20 +1,18 @@
 //! Reads the login domains of accounts, without their profiles.
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::Value;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
+use crate::column::Sealed;
+use crate::entity::{self, ACCOUNT};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
-use crate::schema::ACCOUNT;
-use crate::statement::{join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// A place in the order of all accounts, which is the same in every database. The default is the beginning.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -68,16 +66,15 @@ impl Database {
         .await
     }
 
-    /// Decodes the domain from the credential in `column`, or from the tombstone in the next one.
+    /// Returns the domain in an account's credential or, if the account is deleted, in its tombstone.
     fn opened_domain(
         &self,
         key: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        (credential, tombstone): (Sealed, Option<Sealed>),
     ) -> Result<Option<String>, StoreError> {
-        match self.opened_credential(key, row, column)? {
+        match self.decrypt_credential(key, credential)? {
             Some((.., domain)) => Ok(domain),
-            None => Ok(self.tombstone_and_domain(key, row, column + 1)?.1),
+            None => Ok(self.tombstone_and_domain(key, tombstone.unwrap_or_default())?.1),
         }
     }
 }
@@ -86,13 +83,12 @@ impl Transaction {
     /// Returns the domain in an account's row, even if the account is deleted.
     pub(super) async fn stored_domain(&self, id: &AccountId) -> Result<Option<String>, StoreError> {
         let key = self.database.keys().account(id);
-        match self
-            .account_columns(placement::slot(id.as_bytes()), &key, "")
-            .await?
-        {
-            Some(row) => Ok(unless_damaged(self.database.opened_domain(&key, &row, 0))?.flatten()),
-            None => Ok(None),
-        }
+        let slot = placement::slot(id.as_bytes());
+        let Some(row) = self.find::<entity::Account>((slot, key)).await? else {
+            return Ok(None);
+        };
+        let columns = (row.credential, Some(row.profile));
+        Ok(unless_damaged(self.database.opened_domain(&key, columns))?.flatten())
     }
 
     async fn account_tenants(
@@ -100,21 +96,10 @@ impl Transaction {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Tenant>>>, StoreError> {
         let wanted = self.database.wanted_accounts(accounts);
-        let query = |transaction: &Self, keys| {
-            let engine = transaction.engine();
-            Query::over(keys, summary("SELECT", ACCOUNT.name), || {
-                format!(
-                    "SELECT k.place, a.credential, CASE WHEN LENGTH(a.credential) = 0 THEN a.profile ELSE NULL END \
-                     FROM {keys} {join} tim_account a ON a.slot = k.slot AND a.account = k.account",
-                    keys = key_rows(engine, &BY_ACCOUNT),
-                    join = join(engine),
-                )
-            })
-        };
-        let (rows, mut found) = self.admit_each::<Option<Tenant>, 1>(&wanted, query).await?;
-        for row in rows {
-            let place = read::place(&row, 0).map_err(|error| self.database.error(error))?;
-            let domain = unless_damaged(self.database.opened_domain(&wanted[place].keys[0], &row, 1))?;
+        let columns = "t.credential, CASE WHEN LENGTH(t.credential) = 0 THEN t.profile ELSE NULL END";
+        let (rows, mut found) = self.admit_rows(&wanted, &ACCOUNT, columns, "").await?;
+        for (place, columns) in rows {
+            let domain = unless_damaged(self.database.opened_domain(&wanted[place].keys[0], columns))?;
             found[place] = Ok(domain.map(|domain| Tenant::new(domain.as_deref().unwrap_or_default())));
         }
         Ok(found)
@@ -140,13 +125,10 @@ impl Transaction {
         );
         let (from, until) = (after.slot.0.cast_signed(), until.0.cast_signed());
         let values: Vec<Value> = vec![from.into(), until.into(), from.into(), after.key.to_vec().into()];
-        let rows = self.rows(summary("SELECT", ACCOUNT.name), &text, values).await?;
+        let rows: Vec<(Slot, RowKey, Sealed)> = self.query(ACCOUNT.select(), &text, values).await?;
         let mut scanned = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let error = |error| self.database.error(error);
-            let slot = Slot(row.try_get_by_index::<i32>(0).map_err(error)?.cast_unsigned());
-            let key = read::key(row, 1).map_err(error)?;
-            let opened = unless_damaged(self.database.opened_credential(&key, row, 2))?.flatten();
+        for (slot, key, credential) in rows {
+            let opened = unless_damaged(self.database.decrypt_credential(&key, credential))?.flatten();
             let (id, domain) = opened
                 .map(|(credential, .., domain)| (credential.id, domain))
                 .unzip();

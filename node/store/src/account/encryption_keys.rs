@@ -1,22 +1,19 @@
 //! An account's end-to-end encryption keys: one row in its partition. Writers lock the account's row first.
 
 use bytes::Bytes;
-use sea_orm::{QueryResult, Value};
 use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate, KeysVersion};
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::entity::{self, ACCOUNT_KEYS};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
-use crate::schema::ACCOUNT_KEYS;
 use crate::seal::Place;
-use crate::statement::{Cell, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most accounts that [`Database::pending_rekeys`] returns.
 const PENDING_MAX: u32 = 1_000;
@@ -71,21 +68,11 @@ impl Database {
     ) -> Result<Vec<Admitted<Option<Bytes>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
-            let query = |transaction: &Transaction, keys| {
-                let engine = transaction.engine();
-                Query::over(keys, summary("SELECT", ACCOUNT_KEYS.name), || {
-                    format!(
-                        "SELECT k.place, a.record FROM {keys} {join} tim_account_keys a \
-                         ON a.slot = k.slot AND a.account = k.account",
-                        keys = key_rows(engine, &BY_ACCOUNT),
-                        join = join(engine),
-                    )
-                })
-            };
-            let (rows, mut found) = transaction.admit_each::<Option<Bytes>, 1>(wanted, query).await?;
-            for row in rows {
-                let index = read::place(&row, 0).map_err(|error| self.error(error))?;
-                found[index] = Ok(Some(self.key_bytes("record", &wanted[index].keys[0], &row, 1)?));
+            let (rows, mut found) = transaction
+                .admit_rows(wanted, &ACCOUNT_KEYS, "t.record", "")
+                .await?;
+            for (index, record) in rows {
+                found[index] = Ok(Some(self.key_bytes("record", &wanted[index].keys[0], record)?));
             }
             Ok(found)
         })
@@ -146,13 +133,10 @@ impl Database {
                 "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
                  ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
             );
-            let rows = transaction
-                .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
-                .await?;
+            let rows: Vec<(RowKey, Sealed)> = transaction.query(ACCOUNT_KEYS.select(), &text, values).await?;
             let mut pending = Vec::with_capacity(rows.len());
-            for row in &rows {
-                let key = read::key(row, 0).map_err(|error| self.error(error))?;
-                let (id, version) = self.keys_version(&key, row, 1)?;
+            for (key, sealed) in rows {
+                let (id, version) = self.keys_version(&key, sealed)?;
                 pending.push((id, version.generation()));
             }
             Ok(pending)
@@ -188,21 +172,12 @@ impl Database {
     pub(super) fn keys_version(
         &self,
         key: &RowKey,
-        row: &QueryResult,
-        index: usize,
+        sealed: Sealed,
     ) -> Result<(AccountId, KeysVersion), StoreError> {
-        let sealed = row.try_get_by_index(index).map_err(|error| self.error(error))?;
         self.decrypt(place("sealed", &[key]), sealed)
     }
 
-    fn key_bytes(
-        &self,
-        column: &'static str,
-        key: &RowKey,
-        row: &QueryResult,
-        index: usize,
-    ) -> Result<Bytes, StoreError> {
-        let sealed = row.try_get_by_index(index).map_err(|error| self.error(error))?;
+    fn key_bytes(&self, column: &'static str, key: &RowKey, sealed: Sealed) -> Result<Bytes, StoreError> {
         self.open_sealed(place(column, &[key]), sealed).map(Bytes::from)
     }
 }
@@ -259,27 +234,18 @@ impl Transaction {
 
     async fn keys_row(&self, id: &AccountId, lock: &str) -> Result<Option<KeysRow>, StoreError> {
         let key = self.database.keys().account(id);
-        let text = format!(
-            "SELECT sealed, record, vault, pending, version FROM tim_account_keys \
-             WHERE slot = ? AND account = ?{lock}"
-        );
-        let slot = placement::slot(id.as_bytes()).0 as i32;
-        let values: Vec<Value> = vec![slot.into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT_KEYS.name), &text, values)
-            .await?;
-        let Some(row) = rows.first() else {
+        let slot = placement::slot(id.as_bytes());
+        let Some(row) = self.find_with::<entity::AccountKeys>((slot, key), lock).await? else {
             return Ok(None);
         };
-        let error = |error| self.database.error(error);
         Ok(Some(KeysRow {
             keys: AccountKeys {
-                version: self.database.keys_version(&key, row, 0)?.1,
-                record: self.database.key_bytes("record", &key, row, 1)?,
-                vault: self.database.key_bytes("vault", &key, row, 2)?,
+                version: self.database.keys_version(&key, row.sealed)?.1,
+                record: self.database.key_bytes("record", &key, row.record)?,
+                vault: self.database.key_bytes("vault", &key, row.vault)?,
             },
-            rekey_pending: row.try_get_by_index::<i16>(3).map_err(error)? != 0,
-            version: row.try_get_by_index(4).map_err(error)?,
+            rekey_pending: row.pending.0,
+            version: row.version,
         }))
     }
 
@@ -291,18 +257,17 @@ impl Transaction {
         version: i64,
     ) -> Result<(), StoreError> {
         let key = self.database.keys().account(id);
-        let row = vec![
-            Cell::Number(i64::from(placement::slot(id.as_bytes()).0)),
-            Cell::bytes(&key),
-            Cell::Number(i64::from(rekey_pending)),
-            Cell::Bytes(
-                self.database
-                    .encrypt(place("sealed", &[&key]), &(id, keys.version))?,
-            ),
-            Cell::Bytes(self.database.seal(place("record", &[&key]), &keys.record)?),
-            Cell::Bytes(self.database.seal(place("vault", &[&key]), &keys.vault)?),
-            Cell::Number(version),
-        ];
-        self.upsert(&ACCOUNT_KEYS, vec![row]).await
+        let row = entity::AccountKeys {
+            slot: RowSlot(placement::slot(id.as_bytes())),
+            account: KeyedId(key),
+            pending: Flag(rekey_pending),
+            sealed: self
+                .database
+                .encrypt(place("sealed", &[&key]), &(id, keys.version))?,
+            record: self.database.seal(place("record", &[&key]), &keys.record)?,
+            vault: self.database.seal(place("vault", &[&key]), &keys.vault)?,
+            version,
+        };
+        self.upsert(vec![row]).await
     }
 }

@@ -3,29 +3,26 @@
 //! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers lock the account's
 //! row first. The row of a deleted account holds an encrypted tombstone in place of the profile, followed by its domain.
 
-use sea_orm::QueryResult;
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, LiveAccount, Stamps, Writer};
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, DataCenterNumber, Epoch, Slot};
 use tim_core::placement;
 
 use super::{Account, Stored};
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::Admitted;
 use crate::block::Block;
+use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::{self, ACCOUNT};
 use crate::erase::Deletion;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
 use crate::replication::Subject;
-use crate::schema::{ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::seal::Place;
 use crate::sql::index_row::Kind;
-use crate::statement::{Cell, Row, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// [`Database::account_records`] ends with the record whose vault exceeds this total.
 const VAULT_BYTES_PER_READ: usize = 16 << 20;
@@ -160,23 +157,12 @@ impl Database {
     ) -> Result<Vec<Admitted<Option<SentMessages>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
         self.transact(Access::Read, async |transaction| {
-            let query = |transaction: &Transaction, keys| {
-                let engine = transaction.engine();
-                Query::over(keys, summary("SELECT", ACCOUNT.name), || {
-                    format!(
-                        "SELECT k.place, a.profile FROM {keys} {join} tim_account a \
-                         ON a.slot = k.slot AND a.account = k.account AND LENGTH(a.credential) = 0",
-                        keys = key_rows(engine, &BY_ACCOUNT),
-                        join = join(engine),
-                    )
-                })
-            };
+            let deleted = " AND LENGTH(t.credential) = 0";
             let (rows, mut found) = transaction
-                .admit_each::<Option<SentMessages>, 1>(wanted, query)
+                .admit_rows(wanted, &ACCOUNT, "t.profile", deleted)
                 .await?;
-            for row in rows {
-                let place = read::place(&row, 0).map_err(|error| self.error(error))?;
-                let tombstone = self.tombstone(&wanted[place].keys[0], &row, 1)?;
+            for (place, sealed) in rows {
+                let tombstone = self.tombstone(&wanted[place].keys[0], sealed)?;
                 found[place] = Ok(policy(tombstone.as_ref()));
             }
             Ok(found)
@@ -200,23 +186,15 @@ impl Database {
     }
 
     /// Decrypts the profile column of a deleted account. It has no tombstone if the deletion is older than replication.
-    pub(super) fn tombstone(
-        &self,
-        key: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<Option<Tombstone>, StoreError> {
-        Ok(self.tombstone_and_domain(key, row, column)?.0)
+    pub(super) fn tombstone(&self, key: &RowKey, sealed: Sealed) -> Result<Option<Tombstone>, StoreError> {
+        Ok(self.tombstone_and_domain(key, sealed)?.0)
     }
 
     pub(super) fn tombstone_and_domain(
         &self,
         key: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        sealed: Sealed,
     ) -> Result<(Option<Tombstone>, Option<String>), StoreError> {
-        let sealed = row.try_get_by_index::<Vec<u8>>(column);
-        let sealed = sealed.map_err(|error| self.error(error))?;
         if sealed.is_empty() {
             return Ok((None, None));
         }
@@ -232,7 +210,7 @@ impl Database {
         deletion: &Deletion,
         domain: Option<String>,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Account, StoreError> {
         let key = self.keys().account(&deletion.account);
         let keys = [&key];
         let (place, named) = (tombstone_place(&keys), (&deletion.account, deletion.sent));
@@ -243,13 +221,13 @@ impl Database {
             // Only replication needs the ID.
             (None, domain) => self.encrypt(place, &(AccountId::system(), SentMessages::Kept, domain))?,
         };
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(deletion.account.as_bytes()).0)),
-            Cell::bytes(&key),
-            Cell::Bytes(Vec::new()),
-            Cell::Bytes(tombstone),
-            Cell::Number(version),
-        ])
+        Ok(entity::Account {
+            slot: RowSlot(placement::slot(deletion.account.as_bytes())),
+            account: KeyedId(key),
+            credential: Vec::new(),
+            profile: tombstone,
+            version,
+        })
     }
 }
 
@@ -280,8 +258,8 @@ impl Transaction {
         let row = self.database.deleted_row(deletion, domain, version)?;
         match version {
             // No lock covers a missing row, so a concurrent creation must restart the transaction.
-            1 => self.insert_new(&ACCOUNT, vec![row]).await?,
-            _ => self.upsert(&ACCOUNT, vec![row]).await?,
+            1 => self.insert_new(vec![row]).await?,
+            _ => self.upsert(vec![row]).await?,
         }
         self.index_subjects(vec![indexed]).await?;
         self.owe_account(&deletion.account, informed).await
@@ -364,8 +342,8 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         let row = self.database.account_row(account, stamps, version)?;
         match version {
-            1 => self.insert_new(&ACCOUNT, vec![row]).await,
-            _ => self.upsert(&ACCOUNT, vec![row]).await,
+            1 => self.insert_new(vec![row]).await,
+            _ => self.upsert(vec![row]).await,
         }
     }
 
@@ -389,11 +367,12 @@ impl Transaction {
         id: Option<&AccountId>,
         lock: &str,
     ) -> Result<Option<Found>, StoreError> {
-        let Some(row) = self.account_columns(slot, &key, lock).await? else {
+        let Some(row) = self.find_with::<entity::Account>((slot, key), lock).await? else {
             return Ok(None);
         };
-        let Some(stored) = self.database.opened_account(&key, &row, 0)? else {
-            let tombstone = self.database.tombstone(&key, &row, 1)?;
+        let columns = (row.credential, row.profile.clone(), row.version);
+        let Some(stored) = self.database.opened_account(&key, columns)? else {
+            let tombstone = self.database.tombstone(&key, row.profile)?;
             let state = AccountState::Deleted(sent_of(tombstone.as_ref()));
             let id = tombstone.map(|(id, _)| id).or_else(|| id.cloned());
             return Ok(id.map(|id| (AccountRecord { id, state }, None)));
@@ -488,7 +467,7 @@ impl Transaction {
                 rows.push(self.database.class_row(id, *class)?);
             }
         }
-        self.insert_absent(&ACCOUNT_CONVERSATION, rows).await?;
+        self.insert_absent(rows).await?;
         if after.devices != before.map(|before| before.devices.clone()).unwrap_or_default() {
             let (list, version) = self.device_list(id).await?;
             self.remove_push(id, &after.devices.released_since(&list)).await?;

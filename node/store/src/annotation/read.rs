@@ -4,23 +4,25 @@
 
 use std::collections::HashMap;
 
-use sea_orm::QueryResult;
 use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use crate::admit::Admitted;
+use crate::column::Sealed;
+use crate::decode::Length;
+use crate::entity::{self, ANNOTATION, MESSAGE};
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::page::SMALL_BYTES;
 use crate::queries::Query;
-use crate::read::ENTRY_COLUMN_COUNT;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{ANNOTATION, LANE, MESSAGE};
-use crate::statement::{Cell, KeyRows, join, key_rows};
+use crate::schema::LANE;
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The number of messages that are read whatever their size, as in a page of history.
 const MESSAGES_MIN: usize = 2;
@@ -75,16 +77,6 @@ impl Database {
         self.read(async |transaction| transaction.annotations(messages, max_bytes, MESSAGES_MIN).await)
             .await
     }
-
-    fn by_index(&self, rows: Vec<QueryResult>) -> Result<HashMap<usize, QueryResult>, StoreError> {
-        let indexed = rows.into_iter().map(|row| Ok((self.index_of(&row)?, row)));
-        indexed.collect()
-    }
-
-    /// Reads a column that is null if its value is large.
-    fn small_value(&self, row: &QueryResult, column: usize) -> Result<Option<Vec<u8>>, StoreError> {
-        row.try_get_by_index(column).map_err(|error| self.error(error))
-    }
 }
 
 impl Transaction {
@@ -113,7 +105,7 @@ impl Transaction {
                 [transaction.annotation_query(&messages, is_read)]
             })
             .await?;
-        let mut rows = self.database.by_index(rows)?;
+        let mut rows = HashMap::<usize, _>::from_iter(self.database.decode_all(&rows)?);
         rows.retain(|index, _| admitted[*index].is_ok());
         self.add_annotations(&mut messages, rows, max_bytes, least)
             .await?;
@@ -131,7 +123,7 @@ impl Transaction {
         for (index, message) in messages.iter().enumerate().filter(|(index, _)| is_read(*index)) {
             message.add_key(&mut keys, index, message.seq);
         }
-        Query::over(keys, summary("SELECT", ANNOTATION.name), || {
+        Query::over(keys, ANNOTATION.select(), || {
             format!(
                 "SELECT k.place, CASE WHEN LENGTH(a.sealed) <= {SMALL_BYTES} THEN a.sealed END, LENGTH(a.sealed) \
                  FROM {keys} {join} tim_annotation a \
@@ -146,7 +138,7 @@ impl Transaction {
     async fn add_annotations(
         &self,
         messages: &mut Vec<Message>,
-        mut rows: HashMap<usize, QueryResult>,
+        mut rows: HashMap<usize, (Option<Sealed>, Length)>,
         max_bytes: usize,
         least: usize,
     ) -> Result<(), StoreError> {
@@ -154,13 +146,11 @@ impl Transaction {
         while count < messages.len() && (count < least || bytes <= max_bytes) {
             let message = &mut messages[count];
             let sealed = match rows.remove(&count) {
-                Some(row) => match self.database.small_value(&row, 1)? {
-                    None => {
-                        self.reserve(self.size(&row, 2)?).await?;
-                        self.large_annotations(message).await?
-                    }
-                    small => small,
-                },
+                Some((None, Length(bytes))) => {
+                    self.reserve(bytes).await?;
+                    self.large_annotations(message).await?
+                }
+                Some((small, _)) => small,
                 None => None,
             };
             if let Some(sealed) = sealed {
@@ -176,13 +166,8 @@ impl Transaction {
     }
 
     async fn large_annotations(&self, message: &Message) -> Result<Option<Vec<u8>>, StoreError> {
-        let key = vec![
-            Cell::Number(i64::from(message.slot.0)),
-            Cell::bytes(&message.conversation),
-            Cell::Number(signed(message.seq.0)),
-        ];
-        let row = self.rows_by_key(&ANNOTATION, &[key]).await?.pop();
-        Ok(row.map(|row| row[3].as_bytes().to_vec()))
+        let key = (message.slot, message.conversation, signed(message.seq.0));
+        Ok(self.find::<entity::Annotation>(key).await?.map(|row| row.sealed))
     }
 
     /// Reads the latest edits, and drops the messages beyond the limit.
@@ -192,15 +177,15 @@ impl Transaction {
         max_bytes: usize,
         least: usize,
     ) -> Result<(), StoreError> {
-        let rows = self.rows_found(self.edit_query(messages)).await?;
-        let mut rows = self.database.by_index(rows)?;
+        let rows = self.fetch(self.edit_query(messages)).await?;
+        let mut rows: HashMap<usize, Option<StoredEntry>> = HashMap::from_iter(rows);
         let (mut count, mut bytes) = (0, 0);
         while count < messages.len() && (count < least || bytes <= max_bytes) {
             let message = &mut messages[count];
             if let (Some(row), Some(seq)) = (rows.remove(&count), message.annotated.annotations.latest_edit())
             {
-                let entry = match self.database.small_value(&row, ENTRY_COLUMN_COUNT)? {
-                    Some(_) => Some(self.database.entry(&message.conversation, &row, 1)?),
+                let entry = match row {
+                    Some(small) => Some(self.database.decrypt_entry(&message.conversation, small)?),
                     None => self.entry_at(&message.id, seq).await?,
                 };
                 // An account deletion or a concurrent revocation may have erased it.
@@ -220,7 +205,7 @@ impl Transaction {
                 message.add_key(&mut keys, index, seq);
             }
         }
-        Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        Query::over(keys, MESSAGE.select(), || {
             format!(
                 "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
                  CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END FROM {keys} {join} tim_message m \

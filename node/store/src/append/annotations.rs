@@ -9,9 +9,8 @@ use super::Prepared;
 use super::load::Target;
 use super::write::rewritten_row;
 use crate::annotation::AnnotationRow;
+use crate::entity;
 use crate::error::StoreError;
-use crate::schema::MESSAGE;
-use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -32,7 +31,7 @@ struct LargeEdit {
 pub(super) struct AnnotationWrites {
     rows: Vec<AnnotationRow>,
     /// The messages with the content of their latest edit.
-    edited: Vec<Row>,
+    edited: Vec<entity::Message>,
     large_edits: Vec<LargeEdit>,
     /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new version.
     erased_edits: BTreeMap<(usize, Seq), Version>,
@@ -140,7 +139,7 @@ impl Transaction {
                 }
             }
         }
-        self.upsert(&MESSAGE, rewritten).await?;
+        self.upsert(rewritten).await?;
         for large in writes.large_edits {
             self.merge_large_edit(&prepared[large.index], &large).await?;
         }
@@ -156,6 +155,6 @@ impl Transaction {
             return Ok(());
         };
         let row = rewritten_row(&self.database, one, &large.target, &entry, large.version)?;
-        self.upsert(&MESSAGE, vec![row]).await
+        self.upsert(vec![row]).await
     }
 }

@@ -13,45 +13,53 @@ use tim_core::conversation::{
     Submission, Verdict, concerned, decide,
 };
 
-use super::write::{Writes, relations_cell};
+use super::write::{Writes, stored_relations};
 use super::{AppendTime, Outcomes, Prepared};
+use crate::column::{KeyedId, RowSlot};
 use crate::error::StoreError;
 use crate::fence::Access;
 
-use crate::schema::{CONVERSATION, Column, Kind};
+use crate::entity::CONVERSATION;
+use crate::model::{Cells as _, columns};
 use crate::sql::arrays;
-use crate::sql::conditional::{ConditionalUpdate, INDEX, parameter};
+use crate::sql::conditional::ConditionalUpdate;
 use crate::sql::state_cache::Cached;
-use crate::statement::{Cell, KeyRows, Row};
-
+use crate::statement::KeyRows;
 use crate::transaction::Transaction;
+
+columns! {
+    /// A conversation's cached row, and its new head.
+    struct HeadMove {
+        slot: RowSlot,
+        conversation: KeyedId,
+        version: i64,
+        head: i64,
+        last_timestamp_ns: i64,
+        relations: i16,
+        new_head: i64,
+        new_timestamp_ns: i64,
+        index: i32,
+    }
+}
 
 /// Compares the whole row: after a failover that lost commits, a version can stand for another state.
 static MOVE_HEADS: ConditionalUpdate = ConditionalUpdate {
     table: &CONVERSATION,
-    columns: &[
-        parameter("slot", Kind::Int),
-        parameter("conversation", Kind::Key),
-        parameter("version", Kind::Big),
-        parameter("head", Kind::Big),
-        parameter("last_timestamp_ns", Kind::Big),
-        parameter("relations", Kind::Small),
-        parameter("new_head", Kind::Big),
-        parameter("new_timestamp_ns", Kind::Big),
-        INDEX,
-    ],
+    columns: HeadMove::COLUMNS,
     assignments: "version = k.version + 1, head = k.new_head, last_timestamp_ns = k.new_timestamp_ns",
     condition: "t.version = k.version AND t.head = k.head AND t.last_timestamp_ns = k.last_timestamp_ns \
         AND t.relations = k.relations",
 };
 
-/// The keys that identify a resent message: its client key or, without one, its message key.
-const MESSAGE_KEYS: [Column; 4] = [
-    INDEX,
-    parameter("conversation", Kind::Key),
-    parameter("message", Kind::Key),
-    parameter("client_key", Kind::KeyOptional),
-];
+columns! {
+    /// The keys that identify a resent message: its client key or, without one, its message key.
+    struct MessageKeys {
+        index: i32,
+        conversation: KeyedId,
+        message: KeyedId,
+        client_key: Option<KeyedId>,
+    }
+}
 
 /// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar, because
 /// PostgreSQL may run `EXISTS` by hashing the whole table.
@@ -64,7 +72,7 @@ static TEXT: LazyLock<String> = LazyLock::new(|| {
     MOVE_HEADS.text(&format!(
         " AND k.index NOT IN (SELECT e.index FROM ({keys}) AS e \
          WHERE CASE WHEN e.client_key IS NULL THEN {by_message} ELSE {by_client} END IS NOT NULL)",
-        keys = arrays::select(&MESSAGE_KEYS),
+        keys = arrays::select(MessageKeys::COLUMNS),
         by_message = stored("message", " AND m.client_key IS NULL"),
         by_client = stored("client_key", ""),
     ))
@@ -80,33 +88,31 @@ struct Tentative {
 }
 
 impl Tentative {
-    fn row(&self, one: &Prepared<'_>) -> Row {
+    fn row(&self, one: &Prepared<'_>) -> HeadMove {
         let Self { before, after, .. } = self;
-        vec![
-            Cell::Number(i64::from(one.slot.0)),
-            Cell::bytes(&one.conversation),
-            Cell::Number(before.version.0.cast_signed()),
-            Cell::Number(before.head.0.cast_signed()),
-            Cell::Number(before.last_timestamp_ns),
-            relations_cell(before),
-            Cell::Number(after.head.0.cast_signed()),
-            Cell::Number(after.last_timestamp_ns),
-            Cell::Number(self.index as i64),
-        ]
+        HeadMove {
+            slot: RowSlot(one.slot),
+            conversation: KeyedId(one.conversation),
+            version: before.version.0.cast_signed(),
+            head: before.head.0.cast_signed(),
+            last_timestamp_ns: before.last_timestamp_ns,
+            relations: stored_relations(before),
+            new_head: after.head.0.cast_signed(),
+            new_timestamp_ns: after.last_timestamp_ns,
+            index: self.index as i32,
+        }
     }
 
-    fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = Row> + use<'a> {
-        let (index, conversation) = (self.index as i64, one.conversation);
+    fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = MessageKeys> + use<'a> {
+        let (index, conversation) = (self.index as i32, KeyedId(one.conversation));
         let messages = one.batch.submissions.iter().zip(&one.messages);
         messages.flat_map(move |(submission, message)| {
             let client_keys = [message.client_key].into_iter().chain(message.id_key.map(Some));
-            client_keys.map(move |client_key| {
-                vec![
-                    Cell::Number(index),
-                    Cell::bytes(&conversation),
-                    Cell::bytes(&submission.key.0),
-                    client_key.map_or(Cell::Nothing, |key| Cell::bytes(&key)),
-                ]
+            client_keys.map(move |client_key| MessageKeys {
+                index,
+                conversation,
+                message: KeyedId(submission.key.0),
+                client_key: client_key.map(KeyedId),
             })
         })
     }
@@ -274,10 +280,11 @@ impl Transaction {
         decisions.retain(|decision| admitted[decision.index].is_ok());
         let (mut rows, mut keys) = (Vec::with_capacity(decisions.len()), Vec::new());
         for decision in &decisions {
-            rows.push(decision.row(&prepared[decision.index]));
-            keys.extend(decision.message_keys(&prepared[decision.index]));
+            let one = &prepared[decision.index];
+            rows.push(decision.row(one).into_cells());
+            keys.extend(decision.message_keys(one).map(MessageKeys::into_cells));
         }
-        let keys = arrays::values(&MESSAGE_KEYS, keys);
+        let keys = arrays::values(MessageKeys::COLUMNS, keys);
         let is_moved = self
             .update_if((&MOVE_HEADS, &TEXT), rows, keys, prepared.len())
             .await?;

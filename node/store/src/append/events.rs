@@ -7,19 +7,20 @@ use std::collections::{BTreeSet, HashMap};
 
 use sea_orm::QueryResult;
 use tim_core::conversation::{ConversationState, EventRecord, EventRef, KnownEvent, Verdict};
-use tim_core::id::{DataCenterNumber, Mid, Seq, Slot};
+use tim_core::id::{DataCenterNumber, MessageKey, Mid, Seq, Slot};
 
 use super::Prepared;
+use crate::column::Flag;
+use crate::entity;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
 use crate::replication::owed::Marks;
 use crate::replication::rows::{KNOWN_COLUMNS, signed};
 use crate::replication::{OwedPeer, Subject};
-use crate::schema::{EVENT, REPLICA};
-use crate::statement::{KeyRows, Row};
+use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// A message that a client sent to two data centres, and that arrived here for the second time.
 struct Twin {
@@ -33,8 +34,8 @@ struct Twin {
 /// The replication rows of all conversations of a batch.
 #[derive(Default)]
 pub(super) struct EventWrites {
-    events: Vec<Row>,
-    replicas: Vec<Row>,
+    events: Vec<entity::Event>,
+    replicas: Vec<entity::Replica>,
     marks: Marks,
     twins: Vec<Twin>,
 }
@@ -132,19 +133,15 @@ impl Transaction {
         rows: &[QueryResult],
     ) -> Result<HashMap<usize, Vec<KnownEvent>>, StoreError> {
         let mut events: HashMap<usize, Vec<KnownEvent>> = HashMap::new();
-        for row in rows {
-            let event = self.database.known_event(row, 1)?;
-            events
-                .entry(self.database.index_of(row)?)
-                .or_default()
-                .push(event);
+        for (index, event) in self.database.decode_all(rows)? {
+            events.entry(index).or_default().push(event);
         }
         Ok(events)
     }
 
     pub(super) async fn write_events(&mut self, writes: EventWrites) -> Result<(), StoreError> {
-        self.insert_new(&EVENT, writes.events).await?;
-        self.upsert(&REPLICA, writes.replicas).await?;
+        self.insert_new(writes.events).await?;
+        self.upsert(writes.replicas).await?;
         for twin in &writes.twins {
             self.list_lower_twin(twin).await?;
         }
@@ -154,12 +151,8 @@ impl Transaction {
 
     /// Makes history list a message under its twin's `mid` if that is lower. Twins occur only after a failover.
     async fn list_lower_twin(&mut self, twin: &Twin) -> Result<(), StoreError> {
-        let select = |filter: &str| {
-            let columns = EVENT.column_list();
-            format!(
-                "SELECT {columns} FROM tim_event WHERE slot = ? AND conversation = ? AND seq >= ?{filter} ORDER BY seq LIMIT 1"
-            )
-        };
+        let select =
+            |filter: &str| format!("slot = ? AND conversation = ? AND seq >= ?{filter} ORDER BY seq LIMIT 1");
         let from = |seq: Seq| {
             vec![
                 (twin.slot.0 as i32).into(),
@@ -169,29 +162,19 @@ impl Transaction {
         };
         let mut values: Vec<sea_orm::Value> = from(twin.content);
         values.push(signed(twin.content.0).into());
-        let what = summary("SELECT", EVENT.name);
-        let mut rows = self
-            .rows(what, &select(" AND content = ? AND listed = 1"), values)
-            .await?;
-        match rows
-            .first()
-            .map(|row| self.database.known_event(row, 3))
-            .transpose()?
-        {
-            Some(listed) if listed.event > twin.event => {}
-            _ => return Ok(()),
+        let listed = select(" AND content = ? AND listed = 1");
+        let mut rows: Vec<entity::Event> = self.find_where(&listed, values).await?;
+        let event = |row: &entity::Event| EventRef {
+            mid: Mid(row.mid.unsigned_abs()),
+            id: MessageKey(row.event.0),
+        };
+        if rows.first().is_none_or(|listed| event(listed) <= twin.event) {
+            return Ok(());
         }
-        rows.extend(self.rows(what, &select(""), from(twin.seq)).await?);
-        let mut swapped = Vec::new();
-        for row in &rows {
-            let (record, is_listed, version) = self.database.stored_event(&twin.conversation, row)?;
-            swapped.push(self.database.record_row(
-                (twin.slot, &twin.conversation),
-                &record,
-                !is_listed,
-                version + 1,
-            )?);
+        rows.append(&mut self.find_where(&select(""), from(twin.seq)).await?);
+        for row in &mut rows {
+            row.listed = Flag(!row.listed.0);
         }
-        self.upsert(&EVENT, swapped).await
+        self.update(rows).await
     }
 }

@@ -12,19 +12,21 @@ use tim_federation::presented_accounts;
 
 use super::Prepared;
 use crate::admit::{Admitted, BY_CONVERSATION};
+use crate::column::Sealed;
 use crate::dsn::Engine;
-use crate::entry::StoredEntry;
+use crate::entity::{CONVERSATION, MEMBER, MESSAGE, REPLICA};
+use crate::entry::{SizedEntry, StoredEntry};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::page::{SIZED_COLUMN_COUNT, SIZED_COLUMNS, SMALL_BYTES};
+use crate::page::{SIZED_COLUMNS, SMALL_BYTES};
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{ENCRYPTED, LANE, REPLICA, REPLICATED, SIGNED};
+use crate::schema::{ENCRYPTED, LANE, REPLICATED, SIGNED};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const STATE_COLUMNS: Projection<5> = Projection([
     Selected::Big("k.place"),
@@ -150,9 +152,10 @@ impl Transaction {
         };
         self.load_states(prepared, &conversations, &mut loaded).await?;
         for row in &replicas {
-            let place = self.database.index_of(row)?;
+            let (place, sealed, version): (usize, Sealed, i64) = self.database.decode(row)?;
             if let Some(state) = loaded.states.get_mut(&place) {
-                let stored = self.database.replica_at(&prepared[place].conversation, row, 1)?;
+                let conversation = &prepared[place].conversation;
+                let stored = self.database.stored_replica(conversation, sealed, version)?;
                 state.replica = Some(stored.replica.into());
                 loaded.replica_versions.insert(place, stored.version);
             }
@@ -183,7 +186,7 @@ impl Transaction {
             Engine::MySql => " FOR UPDATE",
         };
         let keys = conversation_keys(prepared, order);
-        Query::over(keys, summary("SELECT", "tim_conversation"), || {
+        Query::over(keys, CONVERSATION.select(), || {
             format!(
                 "SELECT {columns} FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation{suffix}",
@@ -331,7 +334,7 @@ impl Transaction {
         )
     }
 
-    /// Omits the slot, so that the planner can use only the index on `column` (see [`crate::schema::MESSAGE`]).
+    /// Omits the slot, so that the planner can use only the index on `column` (see [`crate::entity::MESSAGE`]).
     pub(super) fn entries_by(&self, column: &'static str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
         let columns = [
@@ -339,7 +342,7 @@ impl Transaction {
             KeyColumn::Bytes("conversation"),
             KeyColumn::Bytes("wanted"),
         ];
-        Query::over(keys, summary("SELECT", "tim_message"), || {
+        Query::over(keys, MESSAGE.select(), || {
             let messages = entry_by(engine, column);
             format!(
                 "SELECT k.place, {SIZED_COLUMNS} FROM {keys} {join} {messages}",
@@ -357,13 +360,12 @@ impl Transaction {
     ) -> Result<ByPlace<Vec<KnownEntry>>, StoreError> {
         let mut known: ByPlace<Vec<KnownEntry>> = HashMap::new();
         for row in rows {
-            let place = read::place(row, 0).map_err(|error| self.database.error(error))?;
-            let seq = Seq(read::number(row, 1).map_err(|error| self.database.error(error))?);
-            if at(&known, place).iter().any(|entry| entry.seq == seq) {
+            let (place, sized): (usize, SizedEntry) = self.database.decode(row)?;
+            if at(&known, place).iter().any(|entry| entry.seq == sized.seq) {
                 continue;
             }
             let one = &prepared[place];
-            if let Some(stored) = self.stored_entry(&one.batch.conversation, row, 1).await? {
+            if let Some(stored) = self.stored_entry(&one.batch.conversation, sized).await? {
                 let (mut entry, _) = self.database.known_entry(&one.conversation, stored)?;
                 // Otherwise small retries could each keep, and return, an edit of 8 MiB.
                 let retries = one.batch.submissions.iter().filter(|retry| {
@@ -417,7 +419,7 @@ impl Transaction {
                 .bytes(&prepared[*place].conversation)
                 .number(signed(seq.0));
         }
-        let query = Query::over(keys, summary("SELECT", "tim_message"), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             format!(
                 "SELECT k.place, {SIZED_COLUMNS}, m.client_key, a.sealed, a.version FROM {keys} {join} tim_message m \
                  ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq \
@@ -426,13 +428,12 @@ impl Transaction {
                 join = join(self.engine()),
             )
         });
-        let rows = self.rows_found(query).await?;
+        let rows: Vec<(usize, SizedEntry, _)> = self.fetch(query).await?;
         let mut targets = Vec::with_capacity(rows.len());
-        for row in rows {
-            let place = self.database.index_of(&row)?;
+        for (place, sized, rest) in rows {
             let one = &prepared[place];
-            if let Some(stored) = self.stored_entry(&one.batch.conversation, &row, 1).await? {
-                targets.push((place, self.target(&one.conversation, stored, &row)?));
+            if let Some(stored) = self.stored_entry(&one.batch.conversation, sized).await? {
+                targets.push((place, self.target(&one.conversation, stored, rest)?));
             }
         }
         Ok(targets)
@@ -442,26 +443,21 @@ impl Transaction {
         &self,
         conversation: &RowKey,
         stored: StoredEntry,
-        row: &QueryResult,
+        (client_key, annotations): (Option<RowKey>, Option<(Sealed, i64)>),
     ) -> Result<Target, StoreError> {
-        let (column, error) = (1 + SIZED_COLUMN_COUNT, |error| self.database.error(error));
-        let client_key: Option<Vec<u8>> = row.try_get_by_index(column).map_err(error)?;
         let (mut known, entry) = self.database.known_entry(conversation, stored)?;
         known.body = None;
-        let annotations = match row
-            .try_get_by_index::<Option<Vec<u8>>>(column + 1)
-            .map_err(error)?
-        {
-            Some(sealed) => Some((
+        let annotations = match annotations {
+            Some((sealed, version)) => Some((
                 self.database
                     .decrypt_annotations(conversation, known.seq, sealed)?,
-                row.try_get_by_index(column + 2).map_err(error)?,
+                version,
             )),
             None => None,
         };
         Ok(Target {
             known,
-            client_key: client_key.and_then(|key| RowKey::try_from(key).ok()),
+            client_key,
             tombstone: entry.erased(),
             small: (entry.body.len() <= SMALL_BYTES).then_some(entry),
             annotations,
@@ -478,7 +474,7 @@ impl Transaction {
         let of_two = (0..prepared.len()).filter(|place| is_read(*place) && !is_of_room(&prepared[*place]));
         let engine = self.engine();
         let keys = conversation_keys(prepared, of_two);
-        Query::over(keys, summary("SELECT", "tim_member"), || {
+        Query::over(keys, MEMBER.select(), || {
             format!(
                 "SELECT {columns} FROM {keys} {join} tim_member m \
                  ON m.slot = k.slot AND m.conversation = k.conversation",

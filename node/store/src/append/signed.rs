@@ -14,17 +14,18 @@ use tim_federation::{
 
 use super::Prepared;
 use super::load::{Loaded, Target, at};
+use crate::column::{KeyedId, RowSlot, Sealed};
+use crate::entity::{self, LOGGED_RECORD, SIGNED_EVENT};
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
 use crate::replication::rows::{place, signed};
 use crate::replication::signed::SignedRow;
 use crate::replication::usage::UsageChanges;
-use crate::schema::{LOGGED_RECORD, SIGNED_EVENT, Table};
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::schema::Table;
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const BY_KEY: [KeyColumn; 4] = [
     KeyColumn::Number("place"),
@@ -39,8 +40,8 @@ const HEAD_BYTES: i64 = 32;
 /// The signed rows of all conversations of a batch.
 #[derive(Default)]
 pub(super) struct SignedWrites {
-    events: Vec<Row>,
-    records: Vec<Row>,
+    events: Vec<entity::SignedEvent>,
+    records: Vec<entity::LoggedRecord>,
     /// The groups to erase, by conversation. Without a proof, a group is erased only if it already has one.
     erasures: Vec<(RowKey, MessageGroup, Option<Erasure>)>,
     restatements: Vec<Conversation>,
@@ -78,13 +79,13 @@ impl SignedWrites {
                 place(&LOGGED_RECORD, &[&conversation, &account]),
                 &record.to_stored(),
             )?;
-            self.records.push(vec![
-                Cell::Number(i64::from(one.slot.0)),
-                Cell::bytes(&conversation),
-                Cell::bytes(&account),
-                Cell::Bytes(sealed),
-                Cell::Number(version),
-            ]);
+            self.records.push(entity::LoggedRecord {
+                slot: RowSlot(one.slot),
+                conversation: KeyedId(conversation),
+                account: KeyedId(account),
+                sealed,
+                version,
+            });
         }
         let proven = additions.erasures.into_iter();
         let proven = proven.map(|(group, proof)| (conversation, group, Some(proof)));
@@ -138,11 +139,8 @@ impl Transaction {
         }
         let mut logged: HashMap<usize, Logged> = HashMap::new();
         let records = self.signed_query(&LOGGED_RECORD, "t.account, t.sealed", senders);
-        for row in self.rows_found(records).await? {
-            let (index, error) = (self.database.index_of(&row)?, |error| self.database.error(error));
-            let account = read::key(&row, 1).map_err(error)?;
+        for (index, account, sealed) in self.fetch::<(usize, RowKey, Sealed)>(records).await? {
             let keys = [&prepared[index].conversation, &account];
-            let sealed = row.try_get_by_index(2).map_err(error)?;
             let stored: Vec<u8> = self.database.decrypt(place(&LOGGED_RECORD, &keys), sealed)?;
             let record = Signed::<HostRecord>::from_stored(&stored);
             let record = record.map_err(|_| self.database.undecodable(&LOGGED_RECORD))?;
@@ -153,20 +151,16 @@ impl Transaction {
                 .insert(record.address, record);
         }
         let headers = self.signed_query(&SIGNED_EVENT, "t.event, t.message, t.header", events);
-        for row in self.rows_found(headers).await? {
-            let index = self.database.index_of(&row)?;
-            let (id, _, header) = self
-                .database
-                .signed_header(&prepared[index].conversation, &row, 1)?;
+        for (index, columns) in self.fetch::<(usize, _)>(headers).await? {
+            let conversation = &prepared[index].conversation;
+            let (id, _, header) = self.database.signed_header(conversation, columns)?;
             logged
                 .entry(index)
                 .or_default()
                 .headers
                 .insert(MessageKey(id), header);
         }
-        for row in self.rows_found(self.erased_query(groups)).await? {
-            let group = read::key(&row, 1).map_err(|error| self.database.error(error))?;
-            let index = self.database.index_of(&row)?;
+        for (index, group) in self.fetch(self.erased_query(groups)).await? {
             logged.entry(index).or_default().erased.insert(group);
         }
         Ok(logged)
@@ -205,7 +199,7 @@ impl Transaction {
 
     /// Selects `k.place` and `k.wanted` of the groups that have a proof of erasure.
     fn erased_query(&self, groups: KeyRows) -> Option<Query> {
-        Query::over(groups, summary("SELECT", SIGNED_EVENT.name), || {
+        Query::over(groups, SIGNED_EVENT.select(), || {
             format!(
                 "SELECT k.place, k.wanted FROM {keys} WHERE (SELECT t.erased FROM tim_signed_event t \
                  WHERE t.message = k.wanted AND t.conversation = k.conversation AND t.erased = 1 LIMIT 1) = 1",
@@ -217,7 +211,7 @@ impl Transaction {
     /// Selects `k.place` and `columns` by key rows of the index and the table's primary key.
     fn signed_query(&self, table: &'static Table, columns: &str, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
-        Query::over(keys, summary("SELECT", table.name), || {
+        Query::over(keys, table.select(), || {
             format!(
                 "SELECT k.place, {columns} FROM {keys} {join} {name} t \
                  ON t.slot = k.slot AND t.conversation = k.conversation AND t.{last} = k.wanted",
@@ -230,8 +224,8 @@ impl Transaction {
     }
 
     pub(super) async fn write_signed(&mut self, mut writes: SignedWrites) -> Result<(), StoreError> {
-        self.insert_new(&SIGNED_EVENT, writes.events).await?;
-        self.upsert(&LOGGED_RECORD, writes.records).await?;
+        self.insert_new(writes.events).await?;
+        self.upsert(writes.records).await?;
         for (conversation, group, proof) in writes.erasures {
             let proof = match proof {
                 None => self.proof_of_erasure(&conversation, &group).await?,

@@ -1,7 +1,7 @@
 //! The writes of a group commit.
 
 use tim_core::conversation::{ConversationState, Entry, EntryKind, RoomMember, Verdict};
-use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, Seq, Version};
+use tim_core::id::{AccountId, ContentHash, ConversationId, Version};
 use tim_core::journal::{Kind, Record};
 
 use super::Prepared;
@@ -9,32 +9,32 @@ use super::annotations::AnnotationWrites;
 use super::events::EventWrites;
 use super::load::Target;
 use super::signed::SignedWrites;
+use crate::column::{KeyedId, RowSlot};
+use crate::entity;
 use crate::error::StoreError;
 use crate::grant::key_epoch_row;
-use crate::keys::RowKey;
 use crate::outbox::Stored;
 use crate::push::NoticeWrites;
 use crate::read;
-use crate::schema::{CONVERSATION, LANE, MESSAGE, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::index_row::IndexRow;
 use crate::sql::marks::CONVERSATION_KINDS;
 use crate::sql::state_cache::Cached;
-use crate::statement::{Cell, OnConflict, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
 /// The rows of all conversations of a batch, grouped by statement.
 #[derive(Default)]
 pub(super) struct Writes {
-    first: Vec<Row>,
-    again: Vec<Row>,
-    entries: Vec<Row>,
-    tombstones: Vec<Row>,
-    rooms: Vec<Row>,
+    first: Vec<entity::Conversation>,
+    again: Vec<entity::Conversation>,
+    entries: Vec<entity::Message>,
+    tombstones: Vec<entity::Message>,
+    rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
-    members: Vec<Row>,
-    key_epochs: Vec<Row>,
-    events: Vec<Row>,
+    members: Vec<entity::RoomMember>,
+    key_epochs: Vec<entity::KeyEpoch>,
+    events: Vec<entity::Outbox>,
     journal: Record,
     pub(super) annotations: AnnotationWrites,
     pub(super) replication: EventWrites,
@@ -58,8 +58,6 @@ impl Writes {
         state: &ConversationState,
         before: Option<&ConversationState>,
     ) -> Result<(), StoreError> {
-        let slot = Cell::Number(i64::from(one.slot.0));
-        let version = Cell::Number(state.version.0 as i64);
         self.journal.add_entries(one.batch, verdicts);
         if state.relations != before.map(|before| before.relations).unwrap_or_default() {
             self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
@@ -68,14 +66,14 @@ impl Writes {
             None => &mut self.first,
             Some(_) => &mut self.again,
         };
-        rows.push(vec![
-            slot.clone(),
-            Cell::bytes(&one.conversation),
-            Cell::Number(state.head.0 as i64),
-            Cell::Number(state.last_timestamp_ns),
-            relations_cell(state),
-            version.clone(),
-        ]);
+        rows.push(entity::Conversation {
+            slot: RowSlot(one.slot),
+            conversation: KeyedId(one.conversation),
+            head: state.head.0 as i64,
+            last_timestamp_ns: state.last_timestamp_ns,
+            relations: stored_relations(state),
+            version: state.version.0 as i64,
+        });
         if state.key_epoch != before.map_or(0, |before| before.key_epoch) {
             self.key_epochs
                 .push(key_epoch_row((one.slot, one.conversation), state));
@@ -100,18 +98,18 @@ impl Writes {
                     database.seal_decided(&one.conversation, entry, hash)?
                 }
             };
-            self.entries.push(entry_row(
-                one,
-                Columns {
-                    seq: entry.seq,
-                    key: entry.key,
-                    client_key: entry.client_id.and(message.client_key),
-                    kind: entry.kind,
-                    timestamp_ns: entry.timestamp_ns,
-                    sealed,
-                },
-                state.version,
-            ));
+            self.entries.push(entity::Message {
+                slot: RowSlot(one.slot),
+                conversation: KeyedId(one.conversation),
+                lane: LANE,
+                seq: entry.seq.0 as i64,
+                message: KeyedId(entry.key.0),
+                client_key: entry.client_id.and(message.client_key).map(KeyedId),
+                kind: entry.kind.to_code(),
+                timestamp_ns: entry.timestamp_ns,
+                sealed,
+                version: state.version.0 as i64,
+            });
         }
         Ok(())
     }
@@ -212,12 +210,12 @@ impl Writes {
 }
 
 /// Returns the `relations` column of a conversation's row.
-pub(super) fn relations_cell(state: &ConversationState) -> Cell {
+pub(super) fn stored_relations(state: &ConversationState) -> i16 {
     let relations = match state.room {
         Some(_) => ROOM_RELATIONS,
         None => i16::from(state.relations.to_byte()),
     };
-    Cell::Number(i64::from(relations | read::flags(state)))
+    relations | read::flags(state)
 }
 
 /// Returns the row that replaces the kind and the body of a stored entry.
@@ -227,51 +225,27 @@ pub(super) fn rewritten_row(
     target: &Target,
     entry: &Entry,
     version: Version,
-) -> Result<Row, StoreError> {
-    let columns = Columns {
-        seq: target.known.seq,
-        key: target.known.key,
-        client_key: target.client_key,
-        kind: entry.kind,
+) -> Result<entity::Message, StoreError> {
+    Ok(entity::Message {
+        slot: RowSlot(one.slot),
+        conversation: KeyedId(one.conversation),
+        lane: LANE,
+        seq: target.known.seq.0 as i64,
+        message: KeyedId(target.known.key.0),
+        client_key: target.client_key.map(KeyedId),
+        kind: entry.kind.to_code(),
         timestamp_ns: target.known.timestamp_ns,
         sealed: database.seal_decided(&one.conversation, entry, target.known.content_hash)?,
-    };
-    Ok(entry_row(one, columns, version))
-}
-
-/// The columns that differ between a conversation's entries.
-struct Columns {
-    seq: Seq,
-    key: MessageKey,
-    client_key: Option<RowKey>,
-    kind: EntryKind,
-    timestamp_ns: i64,
-    sealed: Vec<u8>,
-}
-
-fn entry_row(one: &Prepared<'_>, columns: Columns, version: Version) -> Row {
-    vec![
-        Cell::Number(i64::from(one.slot.0)),
-        Cell::bytes(&one.conversation),
-        Cell::Number(i64::from(LANE)),
-        Cell::Number(columns.seq.0 as i64),
-        Cell::bytes(&columns.key.0),
-        columns.client_key.map_or(Cell::Nothing, |key| Cell::bytes(&key)),
-        Cell::Number(i64::from(columns.kind.to_code())),
-        Cell::Number(columns.timestamp_ns),
-        Cell::Bytes(columns.sealed),
-        Cell::Number(version.0 as i64),
-    ]
+        version: version.0 as i64,
+    })
 }
 
 impl Transaction {
     /// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be new.
     pub(super) async fn write_behind_heads(&mut self, mut writes: Writes) -> Result<(), StoreError> {
-        self.note_changes(&CONVERSATION, &std::mem::take(&mut writes.again));
-        let entries = std::mem::take(&mut writes.entries);
-        self.note_changes(&MESSAGE, &entries);
+        self.record_updated(std::mem::take(&mut writes.again));
         // Without a conflict clause, which would search each index twice.
-        self.write(&MESSAGE, entries, OnConflict::New).await?;
+        self.insert(std::mem::take(&mut writes.entries)).await?;
         Box::pin(self.write_appended(writes)).await
     }
 
@@ -280,30 +254,30 @@ impl Transaction {
         // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate. The
         // transaction is then retried.
         if !writes.first.is_empty() {
-            self.insert_new(&CONVERSATION, writes.first).await?;
+            self.insert_new(writes.first).await?;
         }
         if !writes.again.is_empty() {
-            self.upsert(&CONVERSATION, writes.again).await?;
+            self.upsert(writes.again).await?;
         }
         if !writes.entries.is_empty() {
-            self.insert_new(&MESSAGE, writes.entries).await?;
+            self.insert_new(writes.entries).await?;
         }
         if !writes.rooms.is_empty() {
-            self.upsert(&ROOM, writes.rooms).await?;
+            self.upsert(writes.rooms).await?;
             self.index_subjects(writes.indexed).await?;
         }
         if !writes.members.is_empty() {
-            self.upsert(&ROOM_MEMBER, writes.members).await?;
+            self.upsert(writes.members).await?;
         }
         if !writes.key_epochs.is_empty() {
             self.write_key_epochs(writes.key_epochs).await?;
         }
         if !writes.events.is_empty() {
-            self.insert_new(&OUTBOX, writes.events).await?;
+            self.insert_new(writes.events).await?;
         }
         self.write_notices(writes.notices).await?;
         if !writes.tombstones.is_empty() {
-            self.upsert(&MESSAGE, writes.tombstones).await?;
+            self.upsert(writes.tombstones).await?;
         }
         self.write_events(writes.replication).await
     }

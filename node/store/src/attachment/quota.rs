@@ -2,16 +2,15 @@
 
 use tim_core::id::{AccountId, Epoch, MessageKey};
 
-use super::{Attachment, BY_KEY, FIRST_SETTLED_VERSION, Key};
+use super::{Attachment, FIRST_SETTLED_VERSION, Key};
+use crate::column::Sealed;
 use crate::dsn::Engine;
+use crate::entity::{self, ATTACHMENT};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::ATTACHMENT;
-use crate::statement::{Cell, OnConflict};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// One account's limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,27 +64,23 @@ impl Database {
         quota: Quota,
     ) -> Result<Result<(), Exceeded>, StoreError> {
         let key = self.attachment_key(&attachment.owner, attachment.id);
-        let mut row = key.cells();
-        row.extend([
-            Cell::Number(attachment.charged_bytes()),
-            Cell::Bytes(self.encrypt_attachment(key, attachment)?),
-            Cell::Number(attachment.next_version()),
-        ]);
+        let sealed = self.encrypt_attachment(key, attachment)?;
+        let row = key.row(attachment.charged_bytes(), sealed, attachment.next_version());
         self.transact(Access::Write, async |transaction| {
             let owner = attachment.owner.as_bytes();
             transaction.admit_one(owner, epoch, Access::Write).await?;
             transaction.lock_quota(key).await?;
             if attachment.replication.copy_of.is_some()
-                && !transaction
-                    .rows_by_key(&ATTACHMENT, &[key.cells()])
+                && transaction
+                    .find::<entity::Attachment>(key.primary())
                     .await?
-                    .is_empty()
+                    .is_some()
             {
                 return Ok(Ok(()));
             }
             let admitted = quota.admit(transaction.usage(key).await?, attachment.size);
             if admitted.is_ok() {
-                transaction.insert_new(&ATTACHMENT, vec![row.clone()]).await?;
+                transaction.insert_new(vec![row.clone()]).await?;
             }
             Ok(admitted)
         })
@@ -116,13 +111,7 @@ impl Transaction {
             attachment: RowKey::default(),
             ..key
         };
-        let mut row = key.cells();
-        row.extend([Cell::Number(0), Cell::bytes(&[]), Cell::Number(0)]);
-        self.write(&ATTACHMENT, vec![row], OnConflict::Upsert).await?;
-        let text = format!("DELETE FROM tim_attachment WHERE {BY_KEY}");
-        self.run(summary("DELETE", ATTACHMENT.name), &text, key.values())
-            .await?;
-        Ok(())
+        self.lock_unused_key(key.row(0, Sealed::new(), 0)).await
     }
 
     async fn usage(&self, key: Key) -> Result<Usage, StoreError> {
@@ -136,17 +125,12 @@ impl Transaction {
              FROM tim_attachment WHERE slot = ? AND account = ?"
         );
         let values = vec![key.slot.into(), key.account.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ATTACHMENT.name), &text, values)
-            .await?;
-        let number = |column| {
-            let number = rows.first().map_or(Ok(0), |row| read::number(row, column));
-            number.map_err(|error| self.database.error(error))
-        };
+        let sums = self.first(ATTACHMENT.select(), &text, values).await?;
+        let (bytes, files, pending) = sums.unwrap_or_default();
         Ok(Usage {
-            bytes: number(0)?,
-            files: number(1)?,
-            pending: number(2)?,
+            bytes,
+            files,
+            pending,
         })
     }
 }

@@ -6,15 +6,15 @@ use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
 use super::{Attachment, COLUMNS, Carrier, FIRST_SETTLED_VERSION, Key};
+use crate::column::Sealed;
 use crate::dsn::Engine;
+use crate::entity::{self, ATTACHMENT, MESSAGE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::repartition::rows::{Behind, SlotRange, condition};
-use crate::schema::{ATTACHMENT, MESSAGE};
+use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const PAGE_ROWS: usize = 100;
 
@@ -112,24 +112,22 @@ impl Database {
         until: Slot,
     ) -> Result<(Vec<Attachment>, Option<ScanCursor>), StoreError> {
         let all = SlotRange { from: Slot(0), until };
-        let behind = Behind(after.map(|cursor| cursor.0.cells()));
+        let behind = Behind::key::<entity::Attachment>(after.map(|cursor| cursor.0.primary()));
         let (condition, values) = condition(self.engine(), &ATTACHMENT, all, &behind);
         let text = format!(
             "SELECT {COLUMNS}, slot FROM tim_attachment WHERE {condition} \
              ORDER BY slot, account, attachment LIMIT {PAGE_ROWS}"
         );
-        let rows = transaction
-            .rows(summary("SELECT", ATTACHMENT.name), &text, values)
-            .await?;
-        let cursor = |row: &QueryResult| {
-            Ok(ScanCursor(Key {
-                slot: row.try_get_by_index(4)?,
-                account: read::key(row, 0)?,
-                attachment: read::key(row, 1)?,
-            }))
+        let rows = transaction.rows(ATTACHMENT.select(), &text, values).await?;
+        let last = rows.get(PAGE_ROWS - 1).map(|row| self.decode(row));
+        let cursor = |(account, attachment, _, _, slot): (_, _, Sealed, i64, _)| {
+            ScanCursor(Key {
+                slot,
+                account,
+                attachment,
+            })
         };
-        let next = rows.get(PAGE_ROWS - 1).map(cursor).transpose();
-        Ok((self.readable(&rows), next.map_err(|error| self.error(error))?))
+        Ok((self.readable(&rows), last.transpose()?.map(cursor)))
     }
 
     /// Returns an account's uploads that have not been sent.
@@ -148,9 +146,7 @@ impl Database {
                  AND version < {FIRST_SETTLED_VERSION} LIMIT {PAGE_ROWS}"
             );
             let values = vec![key.slot.into(), key.account.to_vec().into()];
-            let rows = transaction
-                .rows(summary("SELECT", ATTACHMENT.name), &text, values)
-                .await?;
+            let rows = transaction.rows(ATTACHMENT.select(), &text, values).await?;
             Ok(self.readable(&rows))
         })
         .await
@@ -175,11 +171,9 @@ impl Database {
                 "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? AND attachment > ? \
                  ORDER BY attachment LIMIT {PAGE_ROWS}"
             );
-            let rows = transaction
-                .rows(summary("SELECT", ATTACHMENT.name), &text, key.values())
-                .await?;
-            let next = rows.get(PAGE_ROWS - 1).map(|row| read::key(row, 1)).transpose();
-            let next = next.map_err(|error| self.error(error))?;
+            let rows = transaction.rows(ATTACHMENT.select(), &text, key.values()).await?;
+            let last = rows.get(PAGE_ROWS - 1).map(|row| self.decode(row));
+            let next = last.transpose()?.map(|(_, key): (RowKey, RowKey)| key);
             Ok((self.readable(&rows), next))
         })
         .await
@@ -219,18 +213,12 @@ impl Database {
             };
             let text =
                 format!("SELECT kind, seq FROM tim_message WHERE conversation = ? AND message = ?{index}");
-            let rows = transaction
-                .rows(summary("SELECT", MESSAGE.name), &text, values)
-                .await?;
-            let kind = rows.first().map(|row| row.try_get_by_index::<i16>(0)).transpose();
-            let state = match kind.map_err(|error| self.error(error))? {
-                None => MessageState::Absent,
-                Some(kind) if kind == EntryKind::Tombstone.to_code() => MessageState::Erased,
-                Some(_) => MessageState::Live,
-            };
-            let seq = rows.first().map_or(Ok(0), |row| read::number(row, 1));
-            let seq = Seq(seq.map_err(|error| self.error(error))?);
-            Ok((state, seq))
+            let row: Option<(i16, Seq)> = transaction.first(MESSAGE.select(), &text, values).await?;
+            Ok(match row {
+                None => (MessageState::Absent, Seq(0)),
+                Some((kind, seq)) if kind == EntryKind::Tombstone.to_code() => (MessageState::Erased, seq),
+                Some((_, seq)) => (MessageState::Live, seq),
+            })
         })
         .await
     }

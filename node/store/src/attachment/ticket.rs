@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::entity::ATTACHMENT;
 use crate::keys::RowKey;
-use crate::schema::ATTACHMENT;
 use crate::seal::Place;
 use crate::store::Store;
 

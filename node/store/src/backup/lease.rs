@@ -13,10 +13,10 @@ use tim_core::id::DatabaseName;
 
 use crate::connection::Limits;
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::migration::RESTORE_MARKER;
-use crate::schema::MOVING;
 use crate::sql::announce::Announce;
 use crate::store::{Database, Store, StoreConfig};
 use crate::transaction::{Transaction, summary};
@@ -182,10 +182,12 @@ impl Restore {
         let Some(owner) = transaction.owner().await? else {
             for table in MOVING {
                 let text = format!("SELECT slot FROM {} LIMIT 1", table.name);
-                let what = summary("SELECT", table.name);
                 // Another restore may have bound the database since it was found unbound.
                 if transaction.has_table(table.name).await?
-                    && !transaction.rows(what, &text, Vec::new()).await?.is_empty()
+                    && !transaction
+                        .rows(table.select(), &text, Vec::new())
+                        .await?
+                        .is_empty()
                     && transaction.owner().await?.is_none()
                 {
                     return Ok(Content::Occupied(format!("has rows in {}", table.name)));

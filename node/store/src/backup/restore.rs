@@ -13,11 +13,12 @@ use tim_core::placement::SLOT_COUNT;
 use tim_core::rewind::Timeline;
 
 use super::{Batch, Lease, Restore, Settings};
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
 use crate::level;
-use crate::repartition::rows::{Behind, Piece, SlotRange};
-use crate::schema::{MOVING, Table};
+use crate::schema::Table;
+use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};

@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Batch, Settings, fits};
 use crate::connection::Isolation;
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::{Retry, StoreError};
 use crate::fence::{Access, Fence};
-use crate::repartition::rows::{Behind, SlotRange};
-use crate::schema::MOVING;
+use crate::sql::rows::{Behind, SlotRange};
 use crate::store::{Database, Store};
 use crate::transaction::{Backoff, Transaction, summary};
 

@@ -8,25 +8,15 @@ use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_federation::{Address, Body};
 
+use crate::entity::{self, GRANT, ROOM};
 use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
 use crate::replication::rows::signed;
-use crate::schema::{GRANT, LANE, MESSAGE, ROOM, SIGNED_EVENT};
-use crate::sql::key_state::key_of;
-use crate::statement::Row;
+use crate::schema::LANE;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
-
-// Indexes into the columns of `MESSAGE`.
-const SEQ: usize = 3;
-const KEY: usize = 4;
-const KIND: usize = 6;
-const SEALED: usize = 8;
-/// The index of `event` in the columns of `SIGNED_EVENT`.
-const EVENT: usize = 2;
+use crate::transaction::Transaction;
 
 /// Where the next page of a count begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,20 +58,20 @@ impl Database {
         .await
     }
 
-    fn counted_entry(&self, conversation: &RowKey, row: &Row) -> Option<Entry> {
+    fn counted_entry(&self, conversation: &RowKey, row: &entity::Message) -> Option<Entry> {
         let stored = StoredEntry {
             seq: seq_of(row),
-            key: key_of(&row[KEY]),
-            code: row[KIND].as_number() as i16,
+            key: row.message.0,
+            code: row.kind,
             timestamp_ns: 0,
-            sealed: row[SEALED].as_bytes().to_vec(),
+            sealed: row.sealed.clone(),
         };
         self.decrypt_entry(conversation, stored).ok()
     }
 }
 
-fn seq_of(row: &Row) -> Seq {
-    Seq(row[SEQ].as_number().unsigned_abs())
+fn seq_of(row: &entity::Message) -> Seq {
+    Seq(row.seq.unsigned_abs())
 }
 
 impl Transaction {
@@ -95,12 +85,12 @@ impl Transaction {
         let mut values = self.conversation_key(conversation);
         values.push(signed(after.0).into());
         let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ?");
-        let piece = self.read_where(&MESSAGE, &condition, "seq", values).await?;
+        let piece = self.find_piece(&condition, "seq", values).await?;
         let (mut bytes, mut silent) = (0, BTreeSet::new());
         for row in &piece.rows {
             let entry = self.database.counted_entry(&key, row);
             if let Some(entry) = entry.filter(|entry| entry.sender == *account) {
-                bytes += entry_bytes(entry.kind, row[SEALED].as_bytes().len() as u64);
+                bytes += entry_bytes(entry.kind, row.sealed.len() as u64);
                 if !entry.kind.has_content() {
                     silent.insert(entry.seq.0);
                 }
@@ -140,16 +130,9 @@ impl Transaction {
             signed(first).into(),
             signed(last).into(),
         ];
-        let rows = self.rows(summary("SELECT", GRANT.name), &text, values).await?;
-        let mut bytes = 0;
-        for row in &rows {
-            let number =
-                |column: usize| read::number(row, column).map_err(|error| self.database.error(error));
-            if entries.contains(&number(0)?) {
-                bytes += number(1)?;
-            }
-        }
-        Ok(bytes)
+        let sums: Vec<(u64, u64)> = self.query(GRANT.select(), &text, values).await?;
+        let brought = sums.iter().filter(|(seq, _)| entries.contains(seq));
+        Ok(brought.map(|(_, bytes)| bytes).sum())
     }
 
     /// Counts the signed copies of an address's content. They include replaced edits.
@@ -162,7 +145,7 @@ impl Transaction {
         let mut values = self.conversation_key(conversation);
         values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
         let condition = "slot = ? AND conversation = ? AND event > ?";
-        let piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
+        let piece = self.find_piece(condition, "event", values).await?;
         let (address, mut bytes) = (Address::of(account), 0);
         for row in &piece.rows {
             if let Ok(event) = self.database.signed_row(row)
@@ -174,7 +157,7 @@ impl Transaction {
             }
         }
         let last = piece.rows.last().filter(|_| !piece.last);
-        let next = last.map(|row| CountPosition::Events(Some(key_of(&row[EVENT]))));
+        let next = last.map(|row| CountPosition::Events(Some(row.event.0)));
         Ok((bytes, next))
     }
 }

@@ -6,23 +6,29 @@ use std::sync::LazyLock;
 use tim_core::id::{Epoch, Slot};
 
 use super::{CursorAdvance, MemberKey};
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::MEMBER;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{Kind, MEMBER};
-use crate::sql::conditional::{ConditionalUpdate, INDEX, parameter};
+use crate::model::{Cells as _, cells, columns};
+use crate::sql::conditional::ConditionalUpdate;
 use crate::transaction::Transaction;
+
+columns! {
+    struct CursorMove {
+        slot: RowSlot,
+        conversation: KeyedId,
+        account: KeyedId,
+        class: i16,
+        expected: i64,
+        target: i64,
+        index: i32,
+    }
+}
 
 static MOVE_CURSORS: ConditionalUpdate = ConditionalUpdate {
     table: &MEMBER,
-    columns: &[
-        parameter("slot", Kind::Int),
-        parameter("conversation", Kind::Key),
-        parameter("account", Kind::Key),
-        parameter("class", Kind::Small),
-        parameter("expected", Kind::Big),
-        parameter("target", Kind::Big),
-        INDEX,
-    ],
+    columns: CursorMove::COLUMNS,
     assignments: "position = k.target, version = t.version + 1",
     condition: "t.position = k.expected",
 };
@@ -53,11 +59,18 @@ impl Transaction {
         for (index, (advance, key)) in advances.iter().zip(keys).enumerate() {
             let is_copied = self.fences.iter().any(|fence| fence.notes_changes(key.slot));
             if admitted[index].is_ok() && advance.from != advance.to && counts[key] == 1 && !is_copied {
-                let (from, to) = (advance.from.0.cast_signed(), advance.to.0.cast_signed());
-                rows.push(key.row([from, to, index as i64]));
+                rows.push(CursorMove {
+                    slot: RowSlot(key.slot),
+                    conversation: KeyedId(key.conversation),
+                    account: KeyedId(key.account),
+                    class: key.class.into(),
+                    expected: advance.from.0.cast_signed(),
+                    target: advance.to.0.cast_signed(),
+                    index: index as i32,
+                });
             }
         }
-        self.update_if((&MOVE_CURSORS, &TEXT), rows, Vec::new(), keys.len())
+        self.update_if((&MOVE_CURSORS, &TEXT), cells(rows), Vec::new(), keys.len())
             .await
     }
 }

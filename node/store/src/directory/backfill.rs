@@ -10,14 +10,14 @@ use tim_core::placement::SLOT_COUNT;
 
 use super::{IndexRow, Kind};
 use crate::account::unless_damaged;
+use crate::entity::{self, ACCOUNT, ROOM};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::{ACCOUNT, DIRECTORY, ROOM, Table};
+use crate::schema::Table;
 use crate::statement::Row;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The rows of one step. A room's row can have 64 KiB.
 const SOURCES: [(&Table, usize); 2] = [(&ACCOUNT, 1_000), (&ROOM, 250)];
@@ -32,7 +32,7 @@ fn progress(rewind_epoch: u64, scanned: Slot) -> i64 {
 fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<IndexRow> {
     let Some(stored) = stored else { return wanted };
     let mut row = match wanted {
-        None if stored.kind == Kind::Deletions as i64 => return None,
+        None if stored.kind == Kind::Deletions as i16 => return None,
         None => IndexRow {
             slot: stored.slot,
             subject: stored.subject,
@@ -59,13 +59,11 @@ fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<Index
 impl Database {
     /// Returns the first slot that the scan of a rewind epoch has not passed. The database must hold slot 0.
     pub async fn indexed_until(&self, epoch: Epoch, rewind_epoch: u64) -> Result<Slot, StoreError> {
-        let rows = self.transact(Access::Read, async |transaction| {
+        let row = self.transact(Access::Read, async |transaction| {
             transaction.admit_all(&[Slot(0)], epoch, Access::Read).await?;
-            transaction
-                .rows_by_key(&DIRECTORY, &[IndexRow::default().key()])
-                .await
+            transaction.find(IndexRow::default().key()).await
         });
-        let version = rows.await?.first().map_or(0, |row| IndexRow::decode(row).version);
+        let version = row.await?.map_or(0, |row: entity::Directory| row.version);
         Ok(Slot(
             (version - progress(rewind_epoch, Slot(0))).clamp(0, SLOT_COUNT.into()) as u32,
         ))
@@ -100,16 +98,17 @@ impl Database {
     /// Returns the index rows for rows of any table that another data centre has sent.
     pub(crate) fn index_rows_of(&self, table: &Table, rows: &[Row]) -> Result<Vec<IndexRow>, StoreError> {
         let mut indexed = Vec::new();
-        for row in rows
-            .iter()
-            .filter(|_| [ACCOUNT.code, ROOM.code].contains(&table.code))
-        {
-            let key = (
-                Slot(row[0].as_number() as u32),
-                RowKey::try_from(row[1].as_bytes()).unwrap_or_default(),
-            );
-            let version = row[table.columns.len() - 1].as_number();
-            indexed.extend(self.wanted_row(table, key, row[SEALED].as_bytes().to_vec(), version)?);
+        for row in rows {
+            let (key, sealed, version) = if table.code == ACCOUNT.code {
+                let row: entity::Account = self.model(row.clone())?;
+                ((row.slot.0, row.account.0), row.credential, row.version)
+            } else if table.code == ROOM.code {
+                let row: entity::Room = self.model(row.clone())?;
+                ((row.slot.0, row.conversation.0), row.sealed, row.version)
+            } else {
+                break;
+            };
+            indexed.extend(self.wanted_row(table, key, sealed, version)?);
         }
         Ok(indexed)
     }
@@ -138,15 +137,9 @@ impl Transaction {
             range = self.first_slots(table, range, rows_max).await?;
         }
         // The index is read first, so that the row of a concurrent change has a higher version than any correction.
-        let text = format!(
-            "SELECT {} FROM tim_directory WHERE slot >= ? AND slot < ?",
-            DIRECTORY.column_list()
-        );
-        let rows = self
-            .rows(summary("SELECT", DIRECTORY.name), &text, range.values())
-            .await?;
+        let rows: Vec<entity::Directory> = self.find_where("slot >= ? AND slot < ?", range.values()).await?;
         let (mut stored, mut changed) = (BTreeMap::new(), Vec::new());
-        for row in self.database.decode_rows(&DIRECTORY, &rows)? {
+        for row in rows {
             let row = IndexRow::decode(&row);
             stored.insert(row.subject, row);
         }
@@ -155,15 +148,7 @@ impl Transaction {
                 "SELECT slot, {}, {}, version FROM {} WHERE slot >= ? AND slot < ?",
                 table.columns[1].name, table.columns[SEALED].name, table.name
             );
-            for row in self
-                .rows(summary("SELECT", table.name), &text, range.values())
-                .await?
-            {
-                let error = |error| self.database.error(error);
-                let slot = Slot(row.try_get_by_index::<i32>(0).map_err(error)?.cast_unsigned());
-                let key = read::key(&row, 1).map_err(error)?;
-                let sealed = row.try_get_by_index(SEALED).map_err(error)?;
-                let version = row.try_get_by_index(SEALED + 1).map_err(error)?;
+            for (slot, key, sealed, version) in self.query(table.select(), &text, range.values()).await? {
                 let wanted = self.database.wanted_row(table, (slot, key), sealed, version)?;
                 changed.extend(corrected(stored.remove(&key), wanted));
             }

@@ -7,14 +7,13 @@ use tim_core::tenant::Tenant;
 
 use super::{Filter, IndexRow, Indexed, Kind, Subject};
 use crate::account::{AccountPosition, unless_damaged};
+use crate::column::Flag;
 use crate::dsn::Engine;
+use crate::entity::DIRECTORY;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
-use crate::schema::DIRECTORY;
-use crate::statement::read_row;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const SUBJECTS: &str = "(SELECT a.credential FROM tim_account a WHERE a.slot = d.slot AND a.account = d.subject), \
      (SELECT r.sealed FROM tim_room r WHERE r.slot = d.slot AND r.conversation = d.subject)";
@@ -33,7 +32,7 @@ impl Database {
             let range = transaction
                 .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
                 .await?;
-            let rows = transaction.rows(summary("SELECT", DIRECTORY.name), text, values.clone());
+            let rows = transaction.rows(DIRECTORY.select(), text, values.clone());
             Ok((self.decode_indexed(&rows.await?, range.until)?, range.until))
         })
         .await
@@ -93,15 +92,22 @@ impl Database {
     }
 
     fn decode_indexed(&self, results: &[QueryResult], until: Slot) -> Result<Vec<Indexed>, StoreError> {
-        let (mut page, error) = (Vec::with_capacity(results.len()), |error| self.error(error));
+        let mut page = Vec::with_capacity(results.len());
         for result in results {
-            let row = IndexRow::decode(&read_row(&DIRECTORY, result).map_err(error)?);
+            let (slot, subject, kind, tenant, Flag(is_pending), version, credential, room) =
+                self.decode(result)?;
+            let row = IndexRow {
+                slot,
+                subject,
+                kind,
+                tenant,
+                is_pending,
+                version,
+            };
             if row.slot >= until {
                 break;
             }
-            let sealed =
-                |index: usize| result.try_get_by_index::<Option<Vec<u8>>>(DIRECTORY.columns.len() + index);
-            let subject = match (sealed(0).map_err(error)?, sealed(1).map_err(error)?) {
+            let subject = match (credential, room) {
                 (Some(credential), _) => {
                     let account = self.account_without_profile(&row.subject, credential)?;
                     account.map(|account| Subject::Account(account.id))
@@ -150,10 +156,6 @@ impl Transaction {
                 .to_vec()
                 .into(),
         );
-        let rows = self
-            .rows(summary("SELECT", DIRECTORY.name), &text, values)
-            .await?;
-        let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-        Ok((count.map_err(|error| self.database.error(error))?, range.until))
+        Ok((self.number(&DIRECTORY, &text, values).await?, range.until))
     }
 }

@@ -7,13 +7,12 @@ use tim_core::tenant::Tenant;
 use super::{Indexed, Kind};
 use crate::account::{ADDRESS_CREDENTIAL, Account, BOT_CREDENTIAL};
 use crate::admit::Admitted;
+use crate::entity::{self, DIRECTORY};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::DIRECTORY;
 use crate::sql::index_row::{IndexRow, VERSION_STEP};
-use crate::statement::Cell;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// An address is not listed, because the account that owns it is.
 fn kind_of(password_hash: &str) -> Option<Kind> {
@@ -35,7 +34,7 @@ impl Database {
         IndexRow {
             slot: placement::slot(id.as_bytes()),
             subject: self.keys().account(id),
-            kind: kind as i64,
+            kind: kind as i16,
             tenant: self.keys().tenant_list(kind as u8, domain.unwrap_or_default()),
             is_pending: false,
             version: version.saturating_mul(VERSION_STEP),
@@ -86,7 +85,7 @@ impl Transaction {
     /// Keeps stored rows with the same or a higher version.
     pub(crate) async fn write_index(&mut self, rows: &[IndexRow]) -> Result<(), StoreError> {
         let rows = rows.iter().map(IndexRow::encode).collect();
-        self.upsert(&DIRECTORY, rows).await
+        self.upsert(rows).await
     }
 
     /// Writes the rows of accounts and rooms that this transaction has written.
@@ -95,10 +94,10 @@ impl Transaction {
     #[tim_macros::boxed]
     pub(crate) async fn index_subjects(&mut self, subjects: Vec<IndexRow>) -> Result<(), StoreError> {
         let mut rows = subjects;
-        let keys = rows.iter().map(IndexRow::key).collect();
-        let stored = self.lock_in_order(&DIRECTORY, keys).await?;
+        let keys = Vec::from_iter(rows.iter().map(IndexRow::key));
+        let stored = self.lock_all::<entity::Directory>(&keys).await?;
         for row in &mut rows {
-            let Some(stored) = stored.get(&row.key()).map(|cells| IndexRow::decode(cells)) else {
+            let Some(stored) = stored.get(&row.key()).map(IndexRow::decode) else {
                 continue;
             };
             let is_new = row.version <= VERSION_STEP;
@@ -135,9 +134,7 @@ impl Transaction {
             Kind::People as i16,
             Kind::Bots as i16
         );
-        self.run(summary("DELETE", DIRECTORY.name), text, key)
-            .await
-            .map(drop)
+        self.run(DIRECTORY.delete(), text, key).await.map(drop)
     }
 
     async fn unsettle_rooms(
@@ -152,14 +149,10 @@ impl Transaction {
         let (admitted, mut keys) = (self.admit(&uses, Access::Write).await?, Vec::new());
         for ((room, _), admitted) in rooms.iter().zip(&admitted) {
             let (slot, key) = (placement::slot(&room.0), self.database.keys().conversation(room));
-            keys.extend(
-                admitted
-                    .is_ok()
-                    .then(|| vec![Cell::Number(slot.0.into()), Cell::bytes(&key)]),
-            );
+            keys.extend(admitted.is_ok().then_some((slot, key)));
         }
-        let stored = self.lock_in_order(&DIRECTORY, keys).await?;
-        let mut rows = Vec::from_iter(stored.values().map(|row| IndexRow::decode(row)));
+        let stored = self.lock_all::<entity::Directory>(&keys).await?;
+        let mut rows = Vec::from_iter(stored.values().map(IndexRow::decode));
         for row in &mut rows {
             // It outranks a concurrent settlement, which may have read the former tenant.
             (row.is_pending, row.version) = (true, row.version + 2);

@@ -5,7 +5,7 @@ use tim_core::id::{ConversationId, Epoch, Seq};
 
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{CONVERSATION, ROOM_RELATIONS};
+use crate::schema::ROOM_RELATIONS;
 use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -64,7 +64,7 @@ impl Transaction {
             ..room.clone()
         };
         let changed = self.conversation_row(id, &state, ROOM_RELATIONS);
-        self.upsert(&CONVERSATION, vec![changed]).await?;
+        self.upsert(vec![changed]).await?;
         self.replace_room((slot, key), &room, &left, state.version.next().0.cast_signed())
             .await?;
         Ok(None)

@@ -1,18 +1,19 @@
 //! Erases a deleted account's messages, one page of a conversation at a time.
 
-use sea_orm::QueryResult;
 use tim_core::conversation::{Entry, EntryKind, EventRecord, SentMessages};
 use tim_core::id::{ConversationId, Epoch, Seq, Version};
 use tim_core::placement;
 
 use super::Deletion;
+use crate::column::KeyedId;
+use crate::decode::Length;
+use crate::entity::{self, MESSAGE};
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS};
-use crate::schema::{CONVERSATION, EVENT, LANE, MESSAGE, ROOM_RELATIONS};
-use crate::statement::{Cell, Row};
+use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most entries that one step scans.
 const PAGE_ENTRIES: u32 = 256;
@@ -21,11 +22,6 @@ const PAGE_ENTRIES: u32 = 256;
 const PAGE_BYTES: i64 = 4 << 20;
 /// Reactions that one query looks up.
 const REACTIONS_PER_QUERY: usize = 64;
-
-/// The index of `seq` among the columns of [`MESSAGE`].
-const SEQ: usize = 3;
-/// The index of `kind` among [`ENTRY_COLUMNS`].
-const KIND: usize = 2;
 
 impl Database {
     /// Erases an account from the next page of entries after `behind`. Returns the last position scanned, or `None` at
@@ -45,15 +41,6 @@ impl Database {
         })
         .await
     }
-}
-
-/// Returns whether a row is a message or refers to one. That includes revokes, which an offline device then never receives.
-fn is_by_participant(row: &QueryResult) -> bool {
-    let kind = row
-        .try_get_by_index::<i16>(KIND)
-        .ok()
-        .and_then(EntryKind::from_code);
-    kind.is_some_and(EntryKind::is_by_participant)
 }
 
 impl Transaction {
@@ -76,22 +63,21 @@ impl Transaction {
                     false => i16::from(state.relations.to_byte()),
                 };
                 let row = self.conversation_row(conversation, &state, relations);
-                self.upsert(&CONVERSATION, vec![row]).await?;
+                self.upsert(vec![row]).await?;
             }
             return Ok(None);
         };
-        let text = format!(
-            "SELECT {ENTRY_COLUMNS}, m.client_key, m.version FROM tim_message m \
-             WHERE m.slot = ? AND m.conversation = ? AND m.lane = ? AND m.seq > ? AND m.seq <= ? ORDER BY m.seq"
-        );
+        let clauses = "slot = ? AND conversation = ? AND lane = ? AND seq > ? AND seq <= ? ORDER BY seq";
         let mut values = self.piece(conversation, behind);
         values.push((until.0 as i64).into());
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+        let rows: Vec<entity::Message> = self.find_where(clauses, values).await?;
         let (mut changed, mut erases_content) = (Vec::new(), false);
-        for row in &rows {
+        for row in rows {
+            let kind = EntryKind::from_code(row.kind);
             let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
-            let erased = self.erased_row(conversation, row, state.version, change)?;
-            erases_content |= erased.is_some() && is_by_participant(row);
+            let erased = self.erased_row(row, state.version, change)?;
+            // Revokes count too, because an offline device then never receives them.
+            erases_content |= erased.is_some() && kind.is_some_and(EntryKind::is_by_participant);
             changed.extend(erased);
         }
         if erases_content {
@@ -99,7 +85,7 @@ impl Transaction {
         }
         let mut orphans = Vec::new();
         if deletion.sent == SentMessages::Erased {
-            let seq = |row: &Row| Seq(row[SEQ].as_number().unsigned_abs());
+            let seq = |row: &entity::Message| Seq(row.seq.unsigned_abs());
             let erased: Vec<Seq> = changed.iter().map(seq).collect();
             let key = self.database.keys().conversation(conversation);
             let of = (placement::slot(&conversation.0), &key);
@@ -130,9 +116,8 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         let kinds = [EntryKind::Reaction, EntryKind::RoomReaction].map(EntryKind::to_code);
         for places in places.chunks(REACTIONS_PER_QUERY) {
-            let text = format!(
-                "SELECT {ENTRY_COLUMNS}, m.client_key, m.version FROM tim_message m \
-                 WHERE m.slot = ? AND m.conversation = ? AND m.lane = {LANE} AND m.kind IN ({}, {}) AND m.seq IN ({})",
+            let clauses = format!(
+                "slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}, {}) AND seq IN ({})",
                 kinds[0],
                 kinds[1],
                 ["?"; REACTIONS_PER_QUERY].join(", "),
@@ -142,8 +127,8 @@ impl Transaction {
             let places = places.iter().cycle().take(REACTIONS_PER_QUERY);
             values.extend(places.map(|seq| sea_orm::Value::from(seq.0 as i64)));
             let mut erased = Vec::new();
-            for row in self.rows(summary("SELECT", MESSAGE.name), &text, values).await? {
-                erased.extend(self.erased_row(conversation, &row, version, |entry| Some(entry.erased()))?);
+            for row in self.find_where(&clauses, values).await? {
+                erased.extend(self.erased_row(row, version, |entry| Some(entry.erased()))?);
             }
             self.replace_entries(erased).await?;
         }
@@ -151,9 +136,9 @@ impl Transaction {
     }
 
     /// The entries are not new, so no session has to look for them.
-    async fn replace_entries(&mut self, rows: Vec<Row>) -> Result<(), StoreError> {
+    async fn replace_entries(&mut self, rows: Vec<entity::Message>) -> Result<(), StoreError> {
         self.written.report(&[tim_core::journal::Kind::Entries]);
-        self.upsert(&MESSAGE, rows).await
+        self.upsert(rows).await
     }
 
     pub(super) async fn scrub_events(
@@ -162,28 +147,18 @@ impl Transaction {
         (behind, until): (Seq, Seq),
         change: &(dyn Fn(&EventRecord) -> Option<EventRecord> + Send + Sync),
     ) -> Result<(), StoreError> {
-        let text = format!(
-            "SELECT {} FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? AND seq <= ?",
-            EVENT.column_list()
-        );
+        let clauses = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
         let mut values = self.conversation_key(conversation);
         values.extend([behind.0 as i64, until.0 as i64].map(sea_orm::Value::from));
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
-        let (slot, key) = (
-            placement::slot(&conversation.0),
-            self.database.keys().conversation(conversation),
-        );
         let mut changed = Vec::new();
-        for row in &rows {
-            let (record, is_listed, version) = self.database.stored_event(&key, row)?;
+        for row in self.find_where::<entity::Event>(clauses, values).await? {
+            let of = (row.slot.0, &row.conversation.0);
+            let record = self.database.event_record(of.1, (row.event.0, row.sealed))?;
             if let Some(left) = change(&record) {
-                changed.push(
-                    self.database
-                        .record_row((slot, &key), &left, is_listed, version + 1)?,
-                );
+                changed.push(self.database.record_row(of, &left, row.listed.0, row.version)?);
             }
         }
-        self.upsert(&EVENT, changed).await
+        self.update(changed).await
     }
 
     /// Returns the parameters that select a conversation's entries after `behind`.
@@ -204,65 +179,51 @@ impl Transaction {
             "SELECT seq, LENGTH(sealed) FROM tim_message \
              WHERE slot = ? AND conversation = ? AND lane = ? AND seq > ? ORDER BY seq LIMIT {PAGE_ENTRIES}"
         );
-        let rows = self
-            .rows(
-                summary("SELECT", MESSAGE.name),
-                &text,
-                self.piece(conversation, behind),
-            )
-            .await?;
+        let values = self.piece(conversation, behind);
         let mut bytes = 0;
         let mut last = None;
-        for row in &rows {
-            bytes += self.length(row, 1)?;
+        for (seq, Length(length)) in self.query(MESSAGE.select(), &text, values).await? {
+            bytes += length as i64;
             if bytes > PAGE_BYTES && last.is_some() {
                 break;
             }
-            let seq = crate::read::number(row, 0).map_err(|error| self.database.error(error))?;
-            last = Some(Seq(seq));
+            last = Some(seq);
         }
         Ok(last)
     }
 
     fn erased_row(
         &self,
-        id: &ConversationId,
-        row: &QueryResult,
+        row: entity::Message,
         conversation_version: Version,
         change: impl Fn(&Entry) -> Option<Entry>,
-    ) -> Result<Option<Row>, StoreError> {
-        let conversation = self.database.keys().conversation(id);
-        let (entry, content_hash) = self.database.hashed_entry(&conversation, row, 0)?;
+    ) -> Result<Option<entity::Message>, StoreError> {
+        let stored = StoredEntry {
+            seq: Seq(row.seq.unsigned_abs()),
+            key: row.message.0,
+            code: row.kind,
+            timestamp_ns: row.timestamp_ns,
+            sealed: row.sealed,
+        };
+        let (entry, content_hash) = self.database.hashed_entry(&row.conversation.0, stored)?;
         let Some(left) = change(&entry) else {
             return Ok(None);
         };
         // The client key derives from the sender, so it is removed with the sender.
         let is_nobodys = left.sender != entry.sender;
-        let error = |error| self.database.error(error);
-        let client_key = row
-            .try_get_by_index::<Option<Vec<u8>>>(ENTRY_COLUMN_COUNT)
-            .map_err(error)?
-            .filter(|_| !is_nobodys);
-        let version = row
-            .try_get_by_index::<i64>(ENTRY_COLUMN_COUNT + 1)
-            .map_err(error)?;
         let hash = if is_nobodys {
             Default::default()
         } else {
             content_hash
         };
-        let sealed = self.database.seal_decided(&conversation, &left, hash)?;
-        Ok(Some(vec![
-            Cell::Number(i64::from(placement::slot(&id.0).0)),
-            Cell::bytes(&conversation),
-            Cell::Number(i64::from(LANE)),
-            Cell::Number(left.seq.0 as i64),
-            Cell::bytes(&left.key.0),
-            client_key.map_or(Cell::Nothing, Cell::Bytes),
-            Cell::Number(i64::from(left.kind.to_code())),
-            Cell::Number(left.timestamp_ns),
-            Cell::Bytes(sealed),
-            Cell::Number((conversation_version.0 as i64).max(version + 1)),
-        ]))
+        Ok(Some(entity::Message {
+            message: KeyedId(left.key.0),
+            client_key: row.client_key.filter(|_| !is_nobodys),
+            kind: left.kind.to_code(),
+            timestamp_ns: left.timestamp_ns,
+            sealed: self.database.seal_decided(&row.conversation.0, &left, hash)?,
+            version: (conversation_version.0 as i64).max(row.version + 1),
+            ..row
+        }))
     }
 }

@@ -9,7 +9,6 @@ use tim_core::placement;
 
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::ROOM_MEMBER;
 use crate::store::Database;
 
 impl Database {
@@ -28,7 +27,7 @@ impl Database {
                 member.windows.open(state.head);
                 let (slot, key) = (placement::slot(&id.0), self.keys().conversation(id));
                 let row = self.member_row(slot, &key, &member, state.version.next().0 as i64)?;
-                transaction.upsert(&ROOM_MEMBER, vec![row]).await?;
+                transaction.upsert(vec![row]).await?;
             }
             Ok(())
         })

@@ -10,12 +10,12 @@ use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
 use super::Deletion;
+use crate::decode::Length;
+use crate::entity::{ACCOUNT, ACCOUNT_DELETION};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
-use crate::schema::{ACCOUNT, ACCOUNT_DELETION};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// An issuer or another data centre can bring a reserved account back.
 /// A subquery with one result, because PostgreSQL may plan `NOT EXISTS` as a scan of all accounts.
@@ -96,8 +96,7 @@ impl Database {
     /// Returns the number of reserved IDs that have no account.
     pub async fn count_lost(&self) -> Result<u64, StoreError> {
         let rows = self.reservations("COUNT(*)", &format!("AND {IS_ABSENT}")).await?;
-        let count = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-        count.map_err(|error| self.error(error))
+        rows.first().map_or(Ok(0), |row| self.decode(row))
     }
 
     /// Returns up to `limit` reserved IDs that have no account.
@@ -119,7 +118,7 @@ impl Database {
         let rest = format!("AND {condition} ORDER BY slot, account LIMIT {limit}");
         let rows = self.reservations("account, begun_ms, sealed", &rest).await?;
         rows.iter()
-            .map(|row| Ok(self.deletion(row, 0)?.account))
+            .map(|row| Ok(self.deletion(self.decode(row)?)?.account))
             .collect()
     }
 
@@ -129,9 +128,7 @@ impl Database {
             let served = transaction.and_served(&mut values).await?;
             let text =
                 format!("SELECT {columns} FROM tim_account_deletion WHERE begun_ms < 0{served} {rest}");
-            transaction
-                .rows(summary("SELECT", ACCOUNT_DELETION.name), &text, values)
-                .await
+            transaction.rows(ACCOUNT_DELETION.select(), &text, values).await
         })
         .await
     }
@@ -140,21 +137,13 @@ impl Database {
 impl Transaction {
     pub(crate) async fn is_reserved(&self, account: &AccountId) -> Result<bool, StoreError> {
         let text = "SELECT 1 FROM tim_account_deletion WHERE slot = ? AND account = ? AND begun_ms < 0";
-        let rows = self.rows(
-            summary("SELECT", ACCOUNT_DELETION.name),
-            text,
-            self.slot_and_key(account),
-        );
+        let rows = self.rows(ACCOUNT_DELETION.select(), text, self.slot_and_key(account));
         Ok(!rows.await?.is_empty())
     }
 
     async fn unreserve(&self, account: &AccountId) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_account_deletion WHERE slot = ? AND account = ? AND begun_ms < 0";
-        let deleted = self.run(
-            summary("DELETE", ACCOUNT_DELETION.name),
-            text,
-            self.slot_and_key(account),
-        );
+        let deleted = self.run(ACCOUNT_DELETION.delete(), text, self.slot_and_key(account));
         deleted.await.map(drop)
     }
 
@@ -162,10 +151,9 @@ impl Transaction {
     async fn is_alive(&self, account: &AccountId) -> Result<Option<bool>, StoreError> {
         let lock = self.row_lock();
         let text = format!("SELECT LENGTH(credential) FROM tim_account WHERE slot = ? AND account = ?{lock}");
-        let rows = self
-            .rows(summary("SELECT", ACCOUNT.name), &text, self.slot_and_key(account))
-            .await?;
-        rows.first().map(|row| Ok(self.length(row, 0)? > 0)).transpose()
+        let values = self.slot_and_key(account);
+        let credential = self.first(ACCOUNT.select(), &text, values).await?;
+        Ok(credential.map(|Length(bytes)| bytes > 0))
     }
 
     fn slot_and_key(&self, account: &AccountId) -> Vec<Value> {

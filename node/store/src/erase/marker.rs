@@ -3,19 +3,39 @@
 //! It is a row of `tim_trimmed` in the conversation's slot, under a key of its own. Repartitions, backups and joins copy that table
 //! by slot, so they keep the marker, also on nodes of 0.3.0.
 
-use std::collections::HashMap;
-
-use tim_core::id::{AccountId, ConversationId, Seq};
+use tim_core::id::{AccountId, ConversationId, Seq, Slot};
 use tim_core::placement;
 
+use crate::column::{KeyedId, RowSlot};
+use crate::entity;
 use crate::error::StoreError;
-use crate::schema::TRIMMED;
-use crate::statement::{Cell, Row};
-use crate::transaction::{Transaction, summary};
+use crate::keys::RowKey;
+use crate::transaction::Transaction;
 
-// The columns after the key.
-const VALUE: usize = 2;
-const VERSION: usize = 3;
+/// A conversation's erasure marker. It is stored in `tim_trimmed`, under a key that no conversation has.
+#[derive(Default)]
+struct Marker {
+    hash: i64,
+    version: i64,
+}
+
+impl Marker {
+    fn of(row: &entity::Trimmed) -> Self {
+        Self {
+            hash: row.up_to,
+            version: row.version,
+        }
+    }
+
+    fn row(self, (slot, key): (Slot, RowKey)) -> entity::Trimmed {
+        entity::Trimmed {
+            slot: RowSlot(slot),
+            conversation: KeyedId(key),
+            up_to: self.hash,
+            version: self.version,
+        }
+    }
+}
 
 impl Transaction {
     /// Returns the markers of conversations in order; 0 for one without erasures.
@@ -23,13 +43,13 @@ impl Transaction {
         &self,
         conversations: &[ConversationId],
     ) -> Result<Vec<u64>, StoreError> {
-        let keys: Vec<Row> = conversations.iter().map(|id| self.marker_key(id)).collect();
-        let rows = self.rows_by_key(&TRIMMED, &keys).await?;
-        let found: HashMap<&[Cell], i64> = rows
-            .iter()
-            .map(|row| (&row[..VALUE], row[VALUE].as_number()))
-            .collect();
-        let marker = |key: &Row| found.get(key.as_slice()).map_or(0, |value| value.unsigned_abs());
+        let keys: Vec<_> = conversations.iter().map(|id| self.marker_key(id)).collect();
+        let found = self.find_all::<entity::Trimmed>(&keys).await?;
+        let marker = |key| {
+            found
+                .get(key)
+                .map_or(0, |row| Marker::of(row).hash.unsigned_abs())
+        };
         Ok(keys.iter().map(marker).collect())
     }
 
@@ -42,34 +62,25 @@ impl Transaction {
         account: &AccountId,
         until: Seq,
     ) -> Result<(), StoreError> {
-        let mut row = self.marker_key(conversation);
-        let stored = self.rows_by_key(&TRIMMED, std::slice::from_ref(&row)).await?;
-        let (value, version) = stored.first().map_or((0, 0), |stored| {
-            (stored[VALUE].as_number(), stored[VERSION].as_number())
-        });
+        let key = self.marker_key(conversation);
+        let stored = self.find::<entity::Trimmed>(key).await?;
+        let mut marker = stored.as_ref().map(Marker::of).unwrap_or_default();
         let account = self.database.keys().account(account);
-        let chain = [&value.to_be_bytes()[..], &account[..], &until.0.to_be_bytes()[..]].concat();
-        let value = (placement::hash(&chain) >> 1).cast_signed();
-        row.extend([Cell::Number(value), Cell::Number(version + 1)]);
-        self.upsert(&TRIMMED, vec![row]).await
+        let chain = [&marker.hash.to_be_bytes()[..], &account, &until.0.to_be_bytes()].concat();
+        marker.hash = (placement::hash(&chain) >> 1).cast_signed();
+        self.update(vec![marker.row(key)]).await
     }
 
     pub(super) async fn delete_erasure_marker(
         &self,
         conversation: &ConversationId,
     ) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_trimmed WHERE slot = ? AND conversation = ?";
-        let slot = placement::slot(&conversation.0).0.cast_signed();
-        let key = self.database.keys().erasure_marker(conversation);
-        let values = vec![slot.into(), key.to_vec().into()];
-        self.run(summary("DELETE", TRIMMED.name), text, values).await?;
-        Ok(())
+        self.delete_by_key::<entity::Trimmed>(self.marker_key(conversation))
+            .await
     }
 
-    fn marker_key(&self, conversation: &ConversationId) -> Row {
-        vec![
-            Cell::Number(i64::from(placement::slot(&conversation.0).0)),
-            Cell::bytes(&self.database.keys().erasure_marker(conversation)),
-        ]
+    fn marker_key(&self, conversation: &ConversationId) -> (Slot, RowKey) {
+        let key = self.database.keys().erasure_marker(conversation);
+        (placement::slot(&conversation.0), key)
     }
 }

@@ -3,17 +3,18 @@
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
+use crate::entity::{
+    self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
+    KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
+    ROOM_MEMBER, TRIMMED,
+};
 use crate::erase::DeletedId;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::roster::{DEVICE_CLASS, DEVICES};
-use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION, KEY_EPOCH,
-    LANE, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
-    ROOM_MEMBER, TRIMMED,
-};
+use crate::schema::LANE;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Most entries that one step removes.
 const PAGE_ENTRIES: u32 = 500;
@@ -49,9 +50,7 @@ impl Database {
                 );
                 let mut values = transaction.conversation_key(conversation);
                 values.push(key.to_vec().into());
-                let deleted = transaction
-                    .run(summary("DELETE", table.name), &text, values)
-                    .await?;
+                let deleted = transaction.run(table.delete(), &text, values).await?;
                 if deleted > 0 && table.code == ROOM_MEMBER.code {
                     transaction
                         .written
@@ -77,15 +76,9 @@ impl Database {
             if !transaction.may_remove(account.as_bytes(), epoch).await? {
                 return Ok(Removal::Copying);
             }
-            let text =
-                "DELETE FROM tim_account_conversation WHERE slot = ? AND account = ? AND conversation = ?";
-            let values = vec![
-                slot_of(account.as_bytes()).into(),
-                owner.to_vec().into(),
-                listed.to_vec().into(),
-            ];
+            let key = (placement::slot(account.as_bytes()), *owner, *listed);
             transaction
-                .run(summary("DELETE", ACCOUNT_CONVERSATION.name), text, values)
+                .delete_by_key::<entity::AccountConversation>(key)
                 .await?;
             Ok(Removal::Done)
         })
@@ -123,9 +116,7 @@ impl Database {
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
                 let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                transaction
-                    .run(summary("DELETE", table.name), &text, values)
-                    .await?;
+                transaction.run(table.delete(), &text, values).await?;
             }
             Ok(Removal::Done)
         })
@@ -154,9 +145,7 @@ impl Database {
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
                 let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                transaction
-                    .run(summary("DELETE", table.name), &text, values)
-                    .await?;
+                transaction.run(table.delete(), &text, values).await?;
             }
             transaction.delete_counter(account).await?;
             transaction
@@ -166,9 +155,7 @@ impl Database {
                 let text =
                     "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
                 let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
-                transaction
-                    .run(summary("DELETE", ACCOUNT.name), text, values)
-                    .await?;
+                transaction.run(ACCOUNT.delete(), text, values).await?;
             }
             Ok(Removal::Done)
         })
@@ -212,9 +199,7 @@ impl Transaction {
             "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
              ORDER BY seq LIMIT {PAGE_ENTRIES}) oldest"
         );
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, key()).await?;
-        let last = rows.first().map(|row| row.try_get_by_index::<Option<i64>>(0));
-        let last = last.transpose().map_err(|error| self.database.error(error))?;
+        let last: Option<Option<i64>> = self.first(MESSAGE.select(), &text, key()).await?;
         if let Some(last) = last.flatten() {
             self.delete_entries(conversation, last).await?;
             let slot = placement::slot(&conversation.0);
@@ -244,7 +229,7 @@ impl Transaction {
                 (&REMOTE_USAGE, "subject"),
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
-                self.run(summary("DELETE", table.name), &text, key()).await?;
+                self.run(table.delete(), &text, key()).await?;
             }
         }
         self.delete_erasure_marker(conversation).await?;
@@ -261,7 +246,7 @@ impl Transaction {
             &CONVERSATION,
         ]) {
             let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
-            self.run(summary("DELETE", table.name), &text, key()).await?;
+            self.run(table.delete(), &text, key()).await?;
         }
         Ok(Removal::Done)
     }
@@ -277,6 +262,6 @@ impl Transaction {
         );
         let mut values = self.conversation_key(conversation);
         values.push(up_to.into());
-        self.run(summary("DELETE", MESSAGE.name), &text, values).await
+        self.run(MESSAGE.delete(), &text, values).await
     }
 }

@@ -4,16 +4,16 @@ use tim_core::conversation::{Rank, Room, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
 
+use crate::entity::ROOM_MEMBER;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::outbox::Departure;
-use crate::read;
-use crate::schema::{CONVERSATION, OUTBOX, ROOM, ROOM_MEMBER, ROOM_RELATIONS};
+use crate::schema::ROOM_RELATIONS;
 use crate::sql::index_row::IndexRow;
 use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Rows that one query for a successor reads.
 const PAGE_ROWS: usize = 1_000;
@@ -148,15 +148,8 @@ impl Transaction {
         let mut values = self.conversation_key(id);
         values.push(behind.map_or_else(Vec::new, |key| key.to_vec()).into());
         values.push(i16::from(Standing::MEMBER.to_byte()).into());
-        let rows = self
-            .rows(summary("SELECT", ROOM_MEMBER.name), &text, values)
-            .await?;
-        rows.iter()
-            .map(|row| {
-                let key = read::key(row, 0).map_err(|error| self.database.error(error))?;
-                Ok((key, self.database.member(&conversation, &key, row, 1)?))
-            })
-            .collect()
+        let rows = self.query(ROOM_MEMBER.select(), &text, values).await?;
+        self.database.members(&conversation, rows)
     }
 
     async fn detach_from_room(
@@ -204,7 +197,7 @@ impl Transaction {
             return Ok(done);
         }
         let changed = self.conversation_row(id, &state, ROOM_RELATIONS);
-        self.upsert(&CONVERSATION, vec![changed]).await?;
+        self.upsert(vec![changed]).await?;
         self.change_key_epoch(id, &state, account.as_bytes()).await?;
         self.replace_room((slot, conversation), &room, &left, version)
             .await?;
@@ -217,7 +210,7 @@ impl Transaction {
             .find(|member| hands_over && member.account == left.founder);
         for member in nothing.into_iter().chain(heir.and_then(RoomMember::as_successor)) {
             let changed = self.database.member_row(slot, &conversation, &member, version)?;
-            self.upsert(&ROOM_MEMBER, vec![changed]).await?;
+            self.upsert(vec![changed]).await?;
         }
         let Some(now_ns) = announce_ns else {
             return Ok(done);
@@ -231,7 +224,7 @@ impl Transaction {
             at_ns: now_ns.max(state.last_timestamp_ns.saturating_add(1)),
         })?;
         if !events.is_empty() {
-            self.insert_new(&OUTBOX, events).await?;
+            self.insert_new(events).await?;
         }
         Ok(done)
     }
@@ -244,7 +237,7 @@ impl Transaction {
         version: i64,
     ) -> Result<(), StoreError> {
         let changed = self.database.room_row(key.0, &key.1, room, version)?;
-        self.upsert(&ROOM, vec![changed]).await?;
+        self.upsert(vec![changed]).await?;
         let indexed = IndexRow::of_room(key, Some(before), room, version);
         self.index_subjects(Vec::from_iter(indexed)).await
     }

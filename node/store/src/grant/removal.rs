@@ -4,15 +4,15 @@ use tim_core::conversation::SentMessages;
 use tim_core::id::{ConversationId, Epoch, Slot};
 
 use super::{Key, NEVER_EXPIRES};
+use crate::entity::GRANT;
 use crate::erase::{Deletion, Removal};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::schema::GRANT;
 use crate::statement::{KeyColumn, KeyRows, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// How long after its grant a message may have been sent. Clients end a session after 7 days.
 const SESSION_NS: i64 = 8 * 24 * 3_600 * 1_000_000_000;
@@ -84,7 +84,7 @@ impl Transaction {
             KeyColumn::Bytes("conversation"),
             KeyColumn::Number("before_ns"),
         ];
-        let query = Query::over(keys, summary("SELECT", GRANT.name), || {
+        let query = Query::over(keys, GRANT.select(), || {
             format!(
                 "SELECT k.place FROM {keys} WHERE k.before_ns > (SELECT g.timestamp_ns FROM tim_grant g \
                  WHERE g.conversation = k.conversation AND g.timestamp_ns < {NEVER_EXPIRES} ORDER BY g.seq LIMIT 1)",

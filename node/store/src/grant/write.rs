@@ -1,17 +1,17 @@
 //! Stores the key material of a group commit. A batch without any runs no statement.
 
 use tim_core::conversation::{
-    ConversationBatch, ConversationOutcome, Entry, EntryKind, Grants, KeyOperation, MemberList, RoomBody,
-    Verdict,
+    ConversationBatch, ConversationOutcome, Entry, EntryKind, Grants, KeyOperation, MemberList,
+    RoomBody as _, Verdict,
 };
 use tim_core::id::ConversationId;
 
-use super::{Contents, NEVER_EXPIRES, NO_KEY, VERSION, primary_key};
+use super::{Contents, NEVER_EXPIRES, NO_KEY, primary_key};
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::{self, GRANT};
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::replication::rows::{place, signed};
-use crate::schema::GRANT;
-use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -21,15 +21,20 @@ impl Database {
         &self,
         id: &ConversationId,
         (session, account): (RowKey, RowKey),
-        numbers: [i64; 3],
+        [seq, timestamp_ns, version]: [i64; 3],
         contents: &Contents,
-    ) -> Result<Row, StoreError> {
-        let of = self.key_of(id);
-        let sealed = self.encrypt(place(&GRANT, &[&of.1, &session, &account]), contents)?;
-        let [seq, timestamp_ns, version] = numbers.map(Cell::Number);
-        let mut row = primary_key(of, &session, &account);
-        row.extend([seq, timestamp_ns, Cell::Bytes(sealed), version]);
-        Ok(row)
+    ) -> Result<entity::Grant, StoreError> {
+        let (slot, conversation) = self.key_of(id);
+        Ok(entity::Grant {
+            slot: RowSlot(slot),
+            conversation: KeyedId(conversation),
+            session: KeyedId(session),
+            account: KeyedId(account),
+            seq,
+            timestamp_ns,
+            sealed: self.encrypt(place(&GRANT, &[&conversation, &session, &account]), contents)?,
+            version,
+        })
     }
 
     fn session_rows(
@@ -37,7 +42,7 @@ impl Database {
         id: &ConversationId,
         grants: Grants,
         numbers: [i64; 3],
-    ) -> Result<Vec<Row>, StoreError> {
+    ) -> Result<Vec<entity::Grant>, StoreError> {
         let session = self.keys().session(id, &grants.sender, &grants.session);
         let header = Some((None, grants.header)).filter(|(_, header)| !header.is_empty());
         let boxes = grants
@@ -94,7 +99,7 @@ impl Transaction {
                             signed(version.0),
                         ];
                         let rows = self.database.session_rows(id, grants, numbers)?;
-                        self.insert_absent(&GRANT, rows).await?;
+                        self.insert_absent(rows).await?;
                     }
                 }
                 Some(KeyOperation::MemberList) => {
@@ -115,7 +120,7 @@ impl Transaction {
         entry: &Entry,
     ) -> Result<(), StoreError> {
         let key = primary_key(self.database.key_of(id), &NO_KEY, &NO_KEY);
-        let stored = self.rows_by_key(&GRANT, &[key]).await?.pop();
+        let stored = self.find::<entity::Grant>(key).await?;
         if let Some(row) = &stored
             && let Contents::MemberList {
                 list: known,
@@ -125,7 +130,7 @@ impl Transaction {
         {
             return Ok(());
         }
-        let version = stored.map_or(0, |row| row[VERSION].as_number()) + 1;
+        let version = stored.map_or(0, |row| row.version);
         let contents = Contents::MemberList {
             list,
             timestamp_ns: entry.timestamp_ns,
@@ -134,6 +139,6 @@ impl Transaction {
         let row = self
             .database
             .grant_row(id, (NO_KEY, NO_KEY), numbers, &contents)?;
-        self.upsert(&GRANT, vec![row]).await
+        self.update(vec![row]).await
     }
 }

@@ -1,18 +1,19 @@
 //! The replicated part of a history, which is ordered by `mid` and ID in every data centre.
 
-use sea_orm::{QueryResult, Value};
-use tim_core::conversation::{Entry, EntryKind, Replica, Windows};
+use sea_orm::Value;
+use tim_core::conversation::{Entry, EntryKind, KnownEvent, Replica, Windows};
 use tim_core::id::{ConversationId, DataCenterNumber, Mid, Seq};
 use tim_core::inbox::Visibility;
 
 use super::HistoryQuery;
+use crate::entity::EVENT;
+use crate::entry::SizedEntry;
 use crate::error::StoreError;
 use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
-use crate::read::ENTRY_COLUMN_COUNT;
 use crate::replication::rows::{KNOWN_COLUMNS, signed};
-use crate::schema::{EVENT, LANE};
+use crate::schema::LANE;
 use crate::statement::{KeyRows, join};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The number of events after the start of a member's windows among which its lowest `mid` is sought. An event that arrives
 /// later with an even lower `mid` was sent before the member joined, and stays hidden.
@@ -89,13 +90,8 @@ impl Transaction {
             );
             let mut values = self.conversation_key(conversation);
             values.push(signed(windows.floor().0).into());
-            let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
-            let found = rows
-                .first()
-                .map_or(Ok(None), |row| row.try_get_by_index::<Option<i64>>(0));
-            lowest = found
-                .map_err(|error| self.database.error(error))?
-                .unwrap_or(i64::MAX);
+            let found: Option<Option<i64>> = self.first(EVENT.select(), &text, values).await?;
+            lowest = found.flatten().unwrap_or(i64::MAX);
         }
         let windows = windows.as_slice();
         let inside = " OR (e.content > ? AND e.content <= ?)".repeat(windows.len());
@@ -147,21 +143,14 @@ impl Transaction {
         values.extend(filter.values.iter().cloned());
         values.push(i64::from(allowance.entries).into());
         self.order_by_index().await?;
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
-        let length = |row: &QueryResult| {
-            Ok(usize::try_from(self.length(row, ENTRY_COLUMN_COUNT)?).unwrap_or_default())
-        };
-        let lengths = rows
-            .iter()
-            .map(length)
-            .collect::<Result<Vec<usize>, StoreError>>()?;
-        let (count, bytes) = allowance.take(lengths.iter().copied());
+        let rows: Vec<(SizedEntry, KnownEvent)> = self.query(EVENT.select(), &text, values).await?;
+        let (count, bytes) = allowance.take(rows.iter().map(|(sized, _)| sized.bytes));
+        let is_full = count < rows.len();
         let mut entries = Vec::with_capacity(count);
-        for (row, length) in rows.iter().zip(lengths).take(count) {
-            let known = self.database.known_event(row, ENTRY_COLUMN_COUNT + 1)?;
-            let entry = match length {
-                ..=SMALL_BYTES => Some(self.database.entry(&key, row, 0)?),
-                _ => self.entry_at(conversation, known.content).await?,
+        for (sized, known) in rows.into_iter().take(count) {
+            let entry = match sized.small {
+                Some(stored) => Some(self.database.decrypt_entry(&key, stored)?),
+                None => self.entry_at(conversation, known.content).await?,
             };
             // The entry of a twin has the identity of the event that arrived first.
             entries.extend(entry.map(|entry| Entry {
@@ -174,7 +163,7 @@ impl Transaction {
         Ok(Page {
             entries,
             bytes,
-            is_full: count < rows.len(),
+            is_full,
         })
     }
 
@@ -202,11 +191,8 @@ impl Transaction {
         let mut keys = KeyRows::new();
         let key = self.database.keys().conversation(conversation);
         keys.row().number(0).bytes(&key).number(signed(mid.0));
-        let rows = self.rows_found(self.events_by_mid(KNOWN_COLUMNS, keys)).await?;
-        let places = rows
-            .iter()
-            .map(|row| Ok(self.database.known_event(row, 1)?.content));
-        let places = places.collect::<Result<Vec<Seq>, StoreError>>()?;
+        let rows: Vec<(usize, KnownEvent)> = self.fetch(self.events_by_mid(KNOWN_COLUMNS, keys)).await?;
+        let places: Vec<Seq> = rows.iter().map(|(_, known)| known.content).collect();
         // Another cluster must not hide an entry by reusing its `mid`.
         let is_decidable = places.len() == 1 || self.database.is_federated();
         Ok(places.into_iter().min().filter(|_| is_decidable))

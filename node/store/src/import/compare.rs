@@ -8,16 +8,17 @@ use tim_core::placement;
 
 use super::Prepared;
 use crate::admit::Admitted;
+use crate::entity::MESSAGE;
 use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::queries::Query;
 use crate::read;
-use crate::schema::{LANE, MESSAGE};
+use crate::schema::LANE;
 use crate::sql::packed::{self, Packed};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most positions that are returned for one [`Gap`].
 pub const GAP_MESSAGES_MAX: usize = 100;
@@ -109,9 +110,7 @@ impl Transaction {
             values.push(i64::try_from(seq.0).unwrap_or(i64::MAX).into());
         }
         values.extend(parameter.map(sea_orm::Value::from));
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let numbers: Result<_, _> = rows.iter().map(|row| read::number(row, 0)).collect();
-        numbers.map_err(|error| self.database.error(error))
+        self.query(MESSAGE.select(), &text, values).await
     }
 
     /// Fills [`Found::differing`], and the keys of [`Found::annotations`].
@@ -136,7 +135,7 @@ impl Transaction {
             }
         }
         let engine = self.engine();
-        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             let columns = [
                 KeyColumn::Number("place"),
                 KeyColumn::Number("bytes_max"),

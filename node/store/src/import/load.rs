@@ -9,15 +9,17 @@ use tim_core::id::{AccountId, MessageKey, Seq, Version};
 
 use super::{ImportOptions, Prepared};
 use crate::admit::BY_CONVERSATION;
+use crate::column::Sealed;
 use crate::dsn::Engine;
+use crate::entity::{self, CONVERSATION, MESSAGE, TRIMMED};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::projection::{Projection, Selected};
 use crate::queries::Query;
 use crate::read;
-use crate::schema::{ANNOTATION, CONVERSATION, ENCRYPTED, LANE, MESSAGE, REPLICATED, TRIMMED};
-use crate::statement::{Cell, KeyColumn, KeyRows, join, key_rows};
-use crate::transaction::{Transaction, summary};
+use crate::schema::{ENCRYPTED, LANE, REPLICATED};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::transaction::Transaction;
 
 const STATE_COLUMNS: Projection<5> = Projection([
     Selected::Big("k.place"),
@@ -94,7 +96,7 @@ impl Transaction {
             (_, Engine::MySql) => " FOR UPDATE",
         };
         let keys = conversation_keys(imports, 0..imports.len());
-        let query = Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+        let query = Query::over(keys, CONVERSATION.select(), || {
             format!(
                 "SELECT {columns} FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation{lock}",
@@ -143,19 +145,15 @@ impl Transaction {
         let (mut keys, mut places) = (Vec::new(), BTreeMap::new());
         for (place, one) in imports.iter().enumerate() {
             for seq in loaded[place].0.annotations.keys() {
-                keys.push(vec![
-                    Cell::Number(one.slot.0.into()),
-                    Cell::bytes(&one.key),
-                    Cell::Number(seq.0.cast_signed()),
-                ]);
+                keys.push((one.slot, one.key, seq.0.cast_signed()));
                 places.insert(one.key, place);
             }
         }
         if keys.is_empty() {
             return Ok(());
         }
-        for row in self.rows_by_key(&ANNOTATION, &keys).await? {
-            let row = self.database.decode_annotation_row(&row)?;
+        for row in self.find_all::<entity::Annotation>(&keys).await?.into_values() {
+            let row = self.database.decode_annotation_row(row)?;
             let (found, versions) = &mut loaded[places[&row.conversation]];
             versions.annotations.insert(row.seq, row.version);
             found.annotations.insert(row.seq, row.annotations);
@@ -196,7 +194,7 @@ impl Transaction {
             }
         }
         let engine = self.engine();
-        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             let columns = [
                 KeyColumn::Number("place"),
                 KeyColumn::Bytes("conversation"),
@@ -224,7 +222,7 @@ impl Transaction {
 
     async fn load_trimmed(&self, imports: &[&Prepared], loaded: &mut [Loaded]) -> Result<(), StoreError> {
         let keys = conversation_keys(imports, 0..imports.len());
-        let query = Query::over(keys, summary("SELECT", TRIMMED.name), || {
+        let query = Query::over(keys, TRIMMED.select(), || {
             format!(
                 "SELECT k.place, t.up_to, (SELECT m.timestamp_ns FROM tim_message m WHERE m.slot = t.slot \
                  AND m.conversation = t.conversation AND m.lane = {LANE} AND m.seq = t.up_to + 1) \
@@ -234,13 +232,10 @@ impl Transaction {
                 join = join(self.engine()),
             )
         });
-        for row in self.rows_found(query).await? {
-            let up_to = read::number(&row, 1).map_err(|error| self.database.error(error))?;
-            let found = &mut loaded[self.database.index_of(&row)?].0;
-            found.trimmed = Seq(up_to);
-            found.oldest_ns = row
-                .try_get_by_index(2)
-                .map_err(|error| self.database.error(error))?;
+        for (index, up_to, oldest_ns) in self.fetch::<(usize, Seq, Option<i64>)>(query).await? {
+            let found = &mut loaded[index].0;
+            found.trimmed = up_to;
+            found.oldest_ns = oldest_ns;
         }
         Ok(())
     }
@@ -263,13 +258,12 @@ impl Transaction {
         for (index, (place, account)) in wanted.iter().enumerate() {
             imports[*place].key_row(&mut keys, index).bytes(account);
         }
-        for row in self.rows_found(self.member_state_query(keys, access)).await? {
-            let (place, account) = wanted[self.database.index_of(&row)?];
+        let rows: Vec<(usize, Sealed, i64)> = self.fetch(self.member_state_query(keys, access)).await?;
+        for (index, sealed, version) in rows {
+            let (place, account) = wanted[index];
             let (id, state) = self
                 .database
-                .member_state_at(&[imports[place].key, account], &row, 1)?;
-            let version = row.try_get_by_index::<i64>(2);
-            let version = version.map_err(|error| self.database.error(error))?;
+                .member_state(&imports[place].key, &account, sealed)?;
             let (found, versions) = &mut loaded[place];
             versions.readers.insert(id.account.clone(), version);
             found.readers.insert(id.account, state);

@@ -1,26 +1,20 @@
 //! Reads the events of a replicated conversation for the list. The results do not depend on the order in which they arrived.
 
 use sea_orm::{QueryResult, Value};
-use tim_core::conversation::{Entry, EntryKind, Side};
+use tim_core::conversation::{Entry, EntryKind, KnownEvent, Side};
 use tim_core::id::{Mid, Seq};
 use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Relationship};
 
 use super::details::Target;
 use super::recent::{BYTES_MAX, PAGES_MAX, REQUEST_WIDTH, Recent};
+use crate::entity::EVENT;
+use crate::entry::SizedEntry;
 use crate::error::StoreError;
 use crate::page::SMALL_BYTES;
-use crate::read::{self, ENTRY_COLUMN_COUNT};
 use crate::replication::rows::{KNOWN_COLUMNS, RECORD_COLUMNS, signed};
-use crate::schema::{EVENT, LANE};
+use crate::schema::LANE;
 use crate::statement::join;
-use crate::transaction::{Transaction, summary};
-
-// The columns after those of the entry.
-const LENGTH: usize = ENTRY_COLUMN_COUNT;
-const KNOWN: usize = LENGTH + 1;
-const RECORD: usize = KNOWN + 3;
-const SEQ: usize = RECORD + 2;
-const IS_MESSAGE: usize = SEQ + 1;
+use crate::transaction::Transaction;
 
 impl Transaction {
     /// Visits events until the scan needs no more or a limit is reached. Returns the bytes read, and whether it has visited them all.
@@ -69,8 +63,8 @@ impl Transaction {
              ORDER BY e.mid DESC, e.event DESC LIMIT {REQUEST_WIDTH}"
         );
         let values = vec![Value::from(target.key.to_vec())];
-        for row in self.rows(summary("SELECT", EVENT.name), &text, values).await? {
-            let record = self.database.event_record(&target.key, &row, 0).ok();
+        for row in self.rows(EVENT.select(), &text, values).await? {
+            let record = self.database.readable_record(&target.key, &row);
             let Some(record) = record.filter(|record| record.header.kind == EntryKind::FriendRequest) else {
                 continue;
             };
@@ -94,9 +88,7 @@ impl Transaction {
     pub(super) async fn first_event(&self, target: &Target<'_>) -> Result<Option<Mid>, StoreError> {
         let text = "SELECT e.mid FROM tim_event e WHERE e.conversation = ? ORDER BY e.mid LIMIT 1";
         let values = vec![Value::from(target.key.to_vec())];
-        let rows = self.rows(summary("SELECT", EVENT.name), text, values).await?;
-        let mid = rows.first().map(|row| read::number(row, 0).map(Mid)).transpose();
-        mid.map_err(|error| self.database.error(error))
+        self.first(EVENT.select(), text, values).await
     }
 
     async fn newest_events(
@@ -121,7 +113,7 @@ impl Transaction {
         );
         let mut values = self.conversation_key(&target.query.conversation);
         values.extend([signed(after.0), signed(until.0), limit.into()].map(Value::from));
-        self.rows(summary("SELECT", EVENT.name), &text, values).await
+        self.rows(EVENT.select(), &text, values).await
     }
 
     async fn logged_event(
@@ -129,10 +121,10 @@ impl Transaction {
         target: &Target<'_>,
         row: &QueryResult,
     ) -> Result<(LoggedEvent, Option<Entry>), StoreError> {
-        let error = |error| self.database.error(error);
-        let known = self.database.known_event(row, KNOWN)?;
+        let (sized, known, record, seq, message_seq): (SizedEntry, KnownEvent, _, Seq, Option<Seq>) =
+            self.database.decode(row)?;
         // A damaged record makes the count less exact, and must not fail the list.
-        let record = self.database.event_record(&target.key, row, RECORD);
+        let record = self.database.event_record(&target.key, record);
         let (deps, heads) = record.map_or_else(
             |_| (Vec::new(), vec![known.event]),
             |record| (record.header.deps, record.heads),
@@ -141,14 +133,12 @@ impl Transaction {
             event: known.event,
             deps,
             heads,
-            seq: Seq(read::number(row, SEQ).map_err(error)?),
+            seq,
         };
-        let entry = match row.try_get_by_index::<Option<i64>>(IS_MESSAGE).map_err(error)? {
-            None => None,
-            Some(_) if self.length(row, LENGTH)? <= SMALL_BYTES as i64 => {
-                Some(self.database.entry(&target.key, row, 0)?)
-            }
-            Some(_) => self.entry_at(&target.query.conversation, known.content).await?,
+        let entry = match sized.small {
+            _ if message_seq.is_none() => None,
+            Some(stored) => Some(self.database.decrypt_entry(&target.key, stored)?),
+            None => self.entry_at(&target.query.conversation, known.content).await?,
         };
         // The entry of a twin has the identity of the event that arrived first.
         let message = entry.map(|entry| Entry {

@@ -8,15 +8,15 @@ use tim_core::id::{AccountId, ConversationId, Epoch, MAX_NAME_BYTES, RoomId, Slo
 use tim_core::inbox::Key;
 use tim_core::placement;
 
+use crate::entity::ACCOUNT_CONVERSATION;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::roster::{CONVERSATION, Listed, ListedConversation};
-use crate::schema::ACCOUNT_CONVERSATION;
 use crate::seal::Place;
 use crate::sql::packed::{Packed, Unpacked, take, take_key};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The index alone answers this, because it includes the rows that are not conversations.
 const KEYS: Packed<0, 1> = Packed {
@@ -215,7 +215,7 @@ impl Database {
             let sealed = take(&mut sealed, length).map_err(error)?;
             if let Some(&one) = known.get(&row) {
                 conversations.push(one.clone());
-            } else if listed == CONVERSATION {
+            } else if listed == i64::from(CONVERSATION) {
                 let place = Place {
                     table: &ACCOUNT_CONVERSATION,
                     column: "sealed",
@@ -236,7 +236,6 @@ impl Transaction {
         let slot = placement::slot(account.as_bytes()).0.cast_signed();
         let owner = self.database.keys().account(account).to_vec();
         let values = vec![Value::from(slot), Value::from(owner)];
-        self.rows(summary("SELECT", ACCOUNT_CONVERSATION.name), &text, values)
-            .await
+        self.rows(ACCOUNT_CONVERSATION.select(), &text, values).await
     }
 }

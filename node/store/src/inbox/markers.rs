@@ -6,10 +6,10 @@ use tim_core::conversation::Replica;
 use tim_core::id::{ConversationId, Mid, Seq};
 
 use super::details::{InboxMarkers, Target};
+use crate::entity::EVENT;
 use crate::error::StoreError;
 use crate::replication::rows::{RECORD_COLUMNS, signed};
-use crate::schema::EVENT;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 impl Transaction {
     /// Returns the markers of the targets that request them, by index. Without any it runs no statement.
@@ -65,11 +65,11 @@ impl Transaction {
         );
         let mut values = self.conversation_key(&target.query.conversation);
         values.push(signed(seq.0).into());
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        let rows = self.rows(EVENT.select(), &text, values).await?;
         // A damaged record must not fail the list.
         let record = rows
             .first()
-            .and_then(|row| self.database.event_record(&target.key, row, 0).ok());
+            .and_then(|row| self.database.readable_record(&target.key, row));
         Ok(record.map_or(Mid(0), |record| {
             let heads = record.heads.iter().map(|head| head.mid);
             heads.fold(record.header.mid, Mid::max)

@@ -13,14 +13,15 @@ use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 
 use super::details::{Preview, Target};
 use crate::dsn::Engine;
+use crate::entity::MESSAGE;
 use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
 use crate::queries::Query;
-use crate::schema::{LANE, MESSAGE};
+use crate::schema::LANE;
 use crate::sql::packed::{Packed, Unpacked, narrow, take, take_key};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Positions per conversation in each batched round.
 const ROUND_WIDTHS: [u64; 3] = [4, 16, 96];
@@ -285,7 +286,7 @@ impl Transaction {
             KeyColumn::Number("low"),
             KeyColumn::Number("high"),
         ];
-        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             let codes: Vec<_> = kinds.iter().map(|kind| kind.to_code().to_string()).collect();
             let of_kinds = match kinds {
                 [] => String::new(),

@@ -7,13 +7,13 @@ use tim_core::inbox::Relationship;
 
 use super::details::Target;
 use crate::admit::BY_MEMBER;
+use crate::entity::MEMBER_STATE;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::schema::MEMBER_STATE;
 use crate::statement::{KeyColumn, KeyRows, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The rows of each target.
 pub(super) struct MemberRows {
@@ -44,7 +44,7 @@ impl Transaction {
                 .number(is_room(target).into());
             accounts.push([own, peer]);
         }
-        let query = Query::over(keys, summary("SELECT", MEMBER_STATE.name), || {
+        let query = Query::over(keys, MEMBER_STATE.select(), || {
             let added = [
                 KeyColumn::Bytes("peer"),
                 KeyColumn::Number("has_peer"),
@@ -80,22 +80,19 @@ impl MemberRows {
         (index, target, accounts): (usize, &Target<'_>, &[RowKey; 2]),
         row: &QueryResult,
     ) -> Result<(), StoreError> {
-        let sealed = |column: usize| {
-            row.try_get_by_index::<Option<Vec<u8>>>(column)
-                .map_err(|error| database.error(error))
-        };
-        for (side, account) in accounts.iter().enumerate() {
-            if let Some(state) = sealed(1 + side)? {
+        let (_, own, peer, room, member): (usize, _, _, _, _) = database.decode(row)?;
+        for (side, (account, state)) in accounts.iter().zip([own, peer]).enumerate() {
+            if let Some(state) = state {
                 self.states[index][side] = database.member_state(&target.key, account, state)?.1;
             }
         }
-        if sealed(5)?.is_none() {
+        let Some((standing, sealed)) = member else {
             return Ok(());
-        }
-        let member = database.member(&target.key, &accounts[0], row, 4)?;
+        };
+        let member = database.member(&target.key, (accounts[0], standing, sealed))?;
         if !is_room(target) {
             self.hidden_until[index] = member.windows.floor();
-        } else if let Some(room) = sealed(3)?
+        } else if let Some(room) = room
             && (member.standing.is_member() || member.standing.is_invited())
         {
             let room = database.room(&target.key, room)?;

@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::JOURNAL;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most rows that one transaction deletes.
 const BATCH_ROWS: i64 = 1_000;
@@ -67,11 +67,7 @@ impl Transaction {
 
     async fn find_journal_row(&self, condition: &str, id: i64) -> Result<Option<RowId>, StoreError> {
         let text = format!("SELECT id, tag FROM tim_journal WHERE {condition} LIMIT 1");
-        let rows = self
-            .rows(summary("SELECT", JOURNAL.name), &text, vec![id.into()])
-            .await?;
-        let row = rows.first().map(|row| row.try_get_many_by_index::<RowId>());
-        row.transpose().map_err(|error| self.database.error(error))
+        self.first(JOURNAL.select(), &text, vec![id.into()]).await
     }
 
     /// Deletes one batch, and returns where the next begins. Starting there skips PostgreSQL's dead rows.
@@ -86,12 +82,8 @@ impl Transaction {
             .unwrap_or(kept);
         let until = kept.0.min(oldest + BATCH_ROWS);
         let text = "DELETE FROM tim_journal WHERE id >= ? AND id < ?";
-        self.run(
-            summary("DELETE", JOURNAL.name),
-            text,
-            vec![oldest.into(), until.into()],
-        )
-        .await?;
+        self.run(JOURNAL.delete(), text, vec![oldest.into(), until.into()])
+            .await?;
         Ok(until)
     }
 }

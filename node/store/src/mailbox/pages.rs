@@ -4,28 +4,26 @@
 
 use std::collections::BTreeMap;
 
-use sea_orm::{DbErr, QueryResult};
 use tim_core::id::Epoch;
 use tim_core::mailbox::{MailboxId, PAGE_ENTRIES, Page, Position, Refusal, Span, Stamp, page_length};
 
 use super::{Location, report_damage};
 use crate::admit::Admitted;
+use crate::column::Sealed;
+use crate::decode::from_columns;
+use crate::entity::{self, MAILBOX_ENTRY};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::queries::Query;
-use crate::read;
 use crate::replication::rows::{place, signed};
-use crate::schema::{MAILBOX, MAILBOX_ENTRY};
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// A span of at most this many numbers is read by the shared statement.
 const SHORT_SPAN: u64 = 16;
 /// That statement also returns the entries up to this size.
 const SMALL_BYTES: u32 = 4 << 10;
-/// The index of `sealed` in the columns of `MAILBOX_ENTRY`.
-const ENTRY_SEALED: usize = 5;
 
 const BY_SPAN: [KeyColumn; 6] = [
     KeyColumn::Number("place"),
@@ -46,19 +44,9 @@ struct Listed {
     sealed: Option<Vec<u8>>,
 }
 
-impl Listed {
-    /// Reads `origin`, `seq` and `size` from `column` on.
-    fn decode(row: &QueryResult, column: usize) -> Result<Self, DbErr> {
-        let stamp = Stamp {
-            origin: row.try_get_by_index::<i16>(column)? as u8,
-            seq: read::number(row, column + 1)?,
-        };
-        Ok(Self {
-            stamp,
-            size: row.try_get_by_index::<i32>(column + 2)?.unsigned_abs().into(),
-            sealed: None,
-        })
-    }
+from_columns! {
+    Listed: |(origin, seq, size)| as (i16, u64, i32) =>
+        Listed { stamp: Stamp { origin: origin as u8, seq }, size: size.unsigned_abs().into(), sealed: None };
 }
 
 /// A page that is being read.
@@ -94,15 +82,14 @@ impl Transaction {
             uses.push((at.0, *epoch));
         }
         let admitted = self.admit(&uses, Access::Read).await?;
-        let keys: Vec<Row> = locations.iter().map(Location::key).collect();
-        let rows = self.rows_by_key(&MAILBOX, &keys).await?;
-        let rows: BTreeMap<&[Cell], &Row> = rows.iter().map(|row| (MAILBOX.key_of(row), row)).collect();
+        let keys: Vec<_> = locations.iter().map(Location::key).collect();
+        let rows = self.find_all::<entity::Mailbox>(&keys).await?;
         let mut pages: Vec<_> = (admitted.into_iter())
             .map(|one| one.map(|()| Err(Refusal::NotFound)))
             .collect();
         let mut readings = Vec::new();
         for (index, at) in locations.into_iter().enumerate() {
-            let row = rows.get(&keys[index][..]).filter(|_| pages[index].is_ok());
+            let row = rows.get(&keys[index]).filter(|_| pages[index].is_ok());
             match row.map(|row| self.database.mailbox(row)) {
                 Some(Some((_, mailbox))) => readings.push(Reading {
                     index,
@@ -142,7 +129,7 @@ impl Transaction {
                 }
             }
         }
-        let query = Query::over(short, summary("SELECT", MAILBOX_ENTRY.name), || {
+        let query = Query::over(short, MAILBOX_ENTRY.select(), || {
             format!(
                 "SELECT k.place, e.origin, e.seq, e.size, CASE WHEN e.size <= {SMALL_BYTES} THEN e.sealed END \
                  FROM {keys} {join} tim_mailbox_entry e ON e.slot = k.slot AND e.mailbox = k.mailbox \
@@ -151,12 +138,8 @@ impl Transaction {
                 join = join(self.engine()),
             )
         });
-        for row in self.rows_found(query).await? {
-            let error = |error| self.database.error(error);
-            readings[self.database.index_of(&row)?].listed.push(Listed {
-                sealed: row.try_get_by_index(4).map_err(error)?,
-                ..Listed::decode(&row, 1).map_err(error)?
-            });
+        for (index, listed, sealed) in self.fetch::<(usize, Listed, Option<Sealed>)>(query).await? {
+            readings[index].listed.push(Listed { sealed, ..listed });
         }
         Ok(())
     }
@@ -174,11 +157,7 @@ impl Transaction {
             signed(span.after).into(),
             signed(span.through).into(),
         ];
-        let rows = self
-            .rows(summary("SELECT", MAILBOX_ENTRY.name), &text, values)
-            .await?;
-        let listed: Result<_, _> = rows.iter().map(|row| Listed::decode(row, 0)).collect();
-        listed.map_err(|error| self.database.error(error))
+        self.query(MAILBOX_ENTRY.select(), &text, values).await
     }
 
     /// Cuts each list to a page, and fills the page.
@@ -192,17 +171,14 @@ impl Transaction {
             let unloaded = listed.iter().filter(|entry| entry.sealed.is_none());
             missing.extend(unloaded.map(|entry| at.entry_key(entry.stamp)));
         }
-        let rows = match missing.is_empty() {
-            true => Vec::new(),
-            false => self.rows_by_key(&MAILBOX_ENTRY, &missing).await?,
-        };
-        let loaded: BTreeMap<&[Cell], &[u8]> = (rows.iter())
-            .map(|row| (MAILBOX_ENTRY.key_of(row), row[ENTRY_SEALED].as_bytes()))
-            .collect();
+        let mut loaded = BTreeMap::new();
+        if !missing.is_empty() {
+            loaded = self.find_all::<entity::MailboxEntry>(&missing).await?;
+        }
         for Reading { at, page, listed, .. } in readings {
             for Listed { stamp, sealed, .. } in listed.drain(..) {
                 // A trim may have deleted it since it was listed.
-                let sealed = sealed.or_else(|| Some(loaded.get(&at.entry_key(stamp)[..])?.to_vec()));
+                let sealed = sealed.or_else(|| Some(loaded.get(&at.entry_key(stamp))?.sealed.clone()));
                 let data = sealed.and_then(|sealed| {
                     let data = self.database.open_sealed(place(&MAILBOX_ENTRY, &[&at.1]), sealed);
                     data.inspect_err(report_damage).ok()

@@ -7,17 +7,16 @@ use tim_core::id::{DataCenterNumber, Epoch};
 use tim_core::journal::Kind;
 use tim_core::mailbox::{self, Context, Effects, Mailbox, MailboxId, Operation, Position, Refusal, Stamp};
 
-use super::{Location, VERSION};
+use super::Location;
 use crate::admit::Admitted;
+use crate::column::{KeyedId, RowSlot};
+use crate::entity::{self, MAILBOX, MAILBOX_ENTRY};
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
 use crate::replication::Subject;
 use crate::replication::rows::{place, signed};
-use crate::schema::{MAILBOX, MAILBOX_ENTRY};
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const ONE_LOG: &str = "slot = ? AND mailbox = ? AND origin = ?";
 
@@ -26,7 +25,7 @@ type Change = ((MailboxId, Operation), Epoch);
 /// A locked mailbox.
 struct Held {
     id: MailboxId,
-    row: Option<Row>,
+    row: Option<entity::Mailbox>,
     before: Option<Mailbox>,
     after: Option<Mailbox>,
     effects: Effects,
@@ -57,15 +56,22 @@ impl Database {
         .await
     }
 
-    fn mailbox_entry_rows(&self, at: &Location, effects: &Effects) -> Result<Vec<Row>, StoreError> {
+    fn mailbox_entry_rows(
+        &self,
+        at: &Location,
+        effects: &Effects,
+    ) -> Result<Vec<entity::MailboxEntry>, StoreError> {
         let rows = effects.appended.iter().map(|entry| {
-            let mut row = at.entry_key(entry.stamp);
-            row.extend([
-                Cell::Number(entry.data.len() as i64),
-                Cell::Bytes(self.seal(place(&MAILBOX_ENTRY, &[&at.1]), &entry.data)?),
-                Cell::Number(1),
-            ]);
-            Ok(row)
+            let (slot, mailbox, origin, seq) = at.entry_key(entry.stamp);
+            Ok(entity::MailboxEntry {
+                slot: RowSlot(slot),
+                mailbox: KeyedId(mailbox),
+                origin,
+                seq,
+                size: entry.data.len() as i32,
+                sealed: self.seal(place(&MAILBOX_ENTRY, &[&mailbox]), &entry.data)?,
+                version: 1,
+            })
         });
         rows.collect()
     }
@@ -91,8 +97,8 @@ impl Transaction {
         }
         let admitted = self.admit(&uses, Access::Write).await?;
         let keys = locations.iter().zip(&admitted).filter(|(_, one)| one.is_ok());
-        let keys = keys.map(|(at, _)| at.key()).collect();
-        let mut rows = self.lock_in_order(&MAILBOX, keys).await?;
+        let keys: Vec<_> = keys.map(|(at, _)| at.key()).collect();
+        let mut rows = self.lock_all::<entity::Mailbox>(&keys).await?;
         let mut held: BTreeMap<Location, Held> = BTreeMap::new();
         let mut outcomes = Vec::with_capacity(changes.len());
         for ((((id, operation), _), at), admitted) in changes.iter().zip(locations).zip(admitted) {
@@ -113,7 +119,7 @@ impl Transaction {
         for (at, held) in &held {
             entries.extend(self.database.mailbox_entry_rows(at, &held.effects)?);
         }
-        self.insert_new(&MAILBOX_ENTRY, entries).await?;
+        self.insert_new(entries).await?;
         let changed = Box::pin(self.write_mailboxes(held, context.today)).await?;
         self.owe(&changed, from).await?;
         let record = self.written.report(&[Kind::Mailbox]);
@@ -144,18 +150,21 @@ impl Transaction {
                 let sealed = self
                     .database
                     .encrypt(place(&MAILBOX, &[&at.1]), &(held.id, after))?;
-                let version = held.row.map_or(0, |row| row[VERSION].as_number());
+                let version = held.row.map_or(0, |row| row.version);
                 let rows = if version == 0 { &mut new } else { &mut existing };
-                let mut row = at.key();
-                row.extend([Cell::Bytes(sealed), Cell::Number(version + 1)]);
-                rows.push(row);
+                rows.push(entity::Mailbox {
+                    slot: RowSlot(at.0),
+                    mailbox: KeyedId(at.1),
+                    sealed,
+                    version: version + 1,
+                });
                 changed.push(Subject::Mailbox(held.id));
             }
         }
         // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
-        self.insert_new(&MAILBOX, new).await?;
-        self.upsert(&MAILBOX, existing).await?;
-        self.delete_unchanged(&MAILBOX, &removed).await?;
+        self.insert_new(new).await?;
+        self.upsert(existing).await?;
+        self.delete_all(removed).await?;
         Ok(changed)
     }
 
@@ -176,13 +185,8 @@ impl Transaction {
             format!("SELECT seq, size FROM tim_mailbox_entry WHERE {ONE_LOG} AND seq > ? AND seq <= ?");
         for span in &effects.dropped {
             let (origin, values) = (span.origin, values(span.origin, &[span.after, span.through]));
-            for row in self
-                .rows(summary("SELECT", MAILBOX_ENTRY.name), &text, values)
-                .await?
-            {
-                let error = |error| self.database.error(error);
-                let seq = read::number(&row, 0).map_err(error)?;
-                let size: i32 = row.try_get_by_index(1).map_err(error)?;
+            let sizes: Vec<(u64, i32)> = self.query(MAILBOX_ENTRY.select(), &text, values).await?;
+            for (seq, size) in sizes {
                 mailbox.note_deleted(Stamp { seq, origin }, size.unsigned_abs().into());
             }
         }
@@ -192,8 +196,7 @@ impl Transaction {
             let cleared: Vec<Stamp> = mailbox.cleared().stamps().collect();
             for stamp in cleared {
                 let values = values(stamp.origin, &[stamp.seq]);
-                self.run(summary("DELETE", MAILBOX_ENTRY.name), &text, values)
-                    .await?;
+                self.run(MAILBOX_ENTRY.delete(), &text, values).await?;
             }
         }
         Ok(())

@@ -4,12 +4,12 @@ use sea_orm::Value;
 use tim_core::conversation::{EntryKind, MemberState, Replica};
 use tim_core::id::Mid;
 
+use crate::entity::EVENT;
 use crate::error::StoreError;
 use crate::keys::RowKey;
-use crate::read;
 use crate::replication::rows::signed;
-use crate::schema::{EVENT, LANE};
-use crate::transaction::{Transaction, summary};
+use crate::schema::LANE;
+use crate::transaction::Transaction;
 
 /// Returns where to look for a message that sorts before the read position and had not reached the reader, if there can be one.
 pub(super) fn gap(state: &MemberState, replica: &Replica) -> Option<Mid> {
@@ -56,8 +56,6 @@ impl Transaction {
         );
         let mut values = vec![Value::from(conversation.to_vec())];
         values.extend(numbers.into_iter().map(|number| Value::from(signed(number.0))));
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
-        let mid = rows.first().map(|row| read::number(row, 0).map(Mid)).transpose();
-        mid.map_err(|error| self.database.error(error))
+        self.first(EVENT.select(), &text, values).await
     }
 }

@@ -5,12 +5,13 @@ use tim_core::id::{AccountId, ConversationId, Epoch, Mid};
 use tim_core::placement;
 
 use super::position::gap;
+use crate::column::Sealed;
+use crate::entity::MEMBER_STATE;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
-use crate::schema::MEMBER_STATE;
+use crate::keys::RowKey;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most receipts in one page.
 pub const MAX_RECEIPTS: u32 = 1_000;
@@ -62,7 +63,7 @@ impl Transaction {
                     WHERE r.slot = s.slot AND r.conversation = s.conversation AND r.account = s.account) \
                     FROM tim_member_state s WHERE s.slot = ? AND s.conversation = ? AND s.account > ? \
                     ORDER BY s.account LIMIT ?";
-        let (keys, error) = (self.database.keys(), |error| self.database.error(error));
+        let keys = self.database.keys();
         let (conversation, n_rows) = (keys.conversation(id), ROWS_MIN.max(limit + 1));
         // The empty key precedes all others.
         let mut after = after.map_or_else(Vec::new, |account| keys.account(account).to_vec());
@@ -75,14 +76,12 @@ impl Transaction {
         loop {
             let mut values = self.conversation_key(id);
             values.extend([after.clone().into(), (n_rows as i64).into()]);
-            let rows = self
-                .rows(summary("SELECT", MEMBER_STATE.name), text, values)
-                .await?;
-            for row in &rows {
-                let account = read::key(row, 0).map_err(error)?;
+            let rows: Vec<(RowKey, Sealed, Option<i16>)> =
+                self.query(MEMBER_STATE.select(), text, values).await?;
+            let is_last = rows.len() < n_rows;
+            for (account, sealed, standing) in rows {
                 after = account.to_vec();
-                let standing = row.try_get_by_index::<Option<i16>>(2).map_err(error)?;
-                let (id, state) = self.database.member_state_at(&[conversation, account], row, 1)?;
+                let (id, state) = self.database.member_state(&conversation, &account, sealed)?;
                 if state.read == Mid(0)
                     || standing.is_some_and(|code| code != i16::from(Standing::MEMBER.to_byte()))
                 {
@@ -97,7 +96,7 @@ impl Transaction {
                 page.receipts
                     .extend((position > Mid(0)).then_some((id.account, position)));
             }
-            if rows.len() < n_rows {
+            if is_last {
                 return Ok(page);
             }
         }

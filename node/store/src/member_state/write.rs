@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
 use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
@@ -11,17 +10,19 @@ use tim_core::placement;
 
 use super::MemberStateId;
 use crate::admit::{Admitted, BY_CONVERSATION, BY_MEMBER, Wanted};
+use crate::column::Sealed;
+use crate::decode::{Skip, from_columns};
 use crate::dsn::Engine;
+use crate::entity::{CONVERSATION, MEMBER_STATE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
+use crate::read::StoredRelations;
 use crate::replication::Subject;
-use crate::schema::{CONVERSATION, MEMBER_STATE};
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The result of changing a member state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,17 +52,12 @@ struct Newest {
     is_room: bool,
 }
 
-impl Newest {
-    fn decode(row: &QueryResult) -> Result<(usize, Self), DbErr> {
-        let newest = Self {
-            head: Seq(read::number(row, 1)?),
-            timestamp_ns: row.try_get_by_index(2)?,
-            is_replicated: read::is_replicated(row, 3)?,
-            is_room: read::decode_relations(row.try_get_by_index(3)?)?.is_none(),
-        };
-        Ok((read::place(row, 0)?, newest))
-    }
+from_columns! {
+    Newest: |(head, timestamp_ns, relations)| as (Seq, i64, StoredRelations) =>
+        Newest { head, timestamp_ns, is_replicated: relations.is_replicated, is_room: relations.is_room() };
+}
 
+impl Newest {
     /// Returns whether every future message gets a higher `mid` than this one.
     fn covers(self, mid: Mid) -> bool {
         match mid.as_seq() {
@@ -204,18 +200,17 @@ impl Transaction {
                 transaction.update_queries(items, is_read)
             })
             .await?;
-        let error = |error| self.database.error(error);
-        let newest = conversations.iter().map(Newest::decode);
-        let newest: HashMap<usize, Newest> = newest.collect::<Result<_, _>>().map_err(error)?;
+        let newest: HashMap<usize, Newest> = HashMap::from_iter(self.database.decode_all(&conversations)?);
         let mut held: HashMap<[RowKey; 2], Held> = HashMap::new();
-        let (states, sealed) = match self.reads_together(items) {
-            true => (&conversations, 4),
-            false => (&states, 1),
-        };
-        for row in states {
-            if let Some(version) = row.try_get_by_index::<Option<i64>>(sealed + 1).map_err(error)? {
-                let keys = items[self.database.index_of(row)?].wanted.keys;
-                let (_, state) = self.database.member_state_at(&keys, row, sealed)?;
+        let mut states: Vec<(usize, Option<(Sealed, i64)>)> = self.database.decode_all(&states)?;
+        if self.reads_together(items) {
+            let rows: Vec<(_, Skip<Newest>, _)> = self.database.decode_all(&conversations)?;
+            states.extend(rows.into_iter().map(|(index, _, state)| (index, state)));
+        }
+        for (index, state) in states {
+            if let Some((sealed, version)) = state {
+                let keys = items[index].wanted.keys;
+                let (_, state) = self.database.member_state(&keys[0], &keys[1], sealed)?;
                 held.insert(keys, (state, version));
             }
         }
@@ -292,12 +287,9 @@ impl Transaction {
                     keys = key_rows(self.engine(), &BY_MEMBER),
                 )
             };
-            return [
-                None,
-                Query::over(states, summary("SELECT", MEMBER_STATE.name), text),
-            ];
+            return [None, Query::over(states, MEMBER_STATE.select(), text)];
         }
-        let conversations = Query::over(conversations, summary("SELECT", CONVERSATION.name), || {
+        let conversations = Query::over(conversations, CONVERSATION.select(), || {
             format!(
                 "SELECT k.place, c.head, c.last_timestamp_ns, c.relations FROM {keys} {join} tim_conversation c \
                  ON c.slot = k.slot AND c.conversation = k.conversation",
@@ -321,8 +313,8 @@ impl Transaction {
             subjects.push(Subject::MemberState(item.id.clone()));
         }
         // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
-        self.insert_new(&MEMBER_STATE, new).await?;
-        self.upsert(&MEMBER_STATE, existing).await?;
+        self.insert_new(new).await?;
+        self.upsert(existing).await?;
         self.owe(&subjects, informed).await
     }
 }

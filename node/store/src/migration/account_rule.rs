@@ -44,11 +44,8 @@ impl Transaction {
 
     pub(crate) async fn rule_row(&self, id: i16) -> Result<Option<Vec<u8>>, StoreError> {
         let text = "SELECT rule FROM tim_account_rule WHERE id = ?";
-        let rows = self
-            .rows(summary("SELECT", "tim_account_rule"), text, vec![id.into()])
-            .await?;
-        let rule = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
-        rule.transpose().map_err(|error| self.database.error(error))
+        self.first(summary("SELECT", "tim_account_rule"), text, vec![id.into()])
+            .await
     }
 
     pub(super) async fn has_ids(&self) -> Result<bool, StoreError> {

@@ -1,6 +1,5 @@
 //! The binding of a database: one row with the cluster ID, the database's name and a check value of the storage key.
 
-use sea_orm::QueryResult;
 use tim_core::feature::upgrade::StoredLevel;
 
 use super::{RESTORE_MARKER, SCHEMA_VERSION};
@@ -32,15 +31,14 @@ impl Transaction {
         let Some(row) = rows.first() else {
             return Ok(false);
         };
-        self.adopt_binding(row, 0).map(|()| true)
+        self.adopt_binding(self.database.decode(row)?).map(|()| true)
     }
 
-    /// [`Self::check_binding`] for its four columns, which begin at `column`.
-    pub(crate) fn adopt_binding(&self, row: &QueryResult, column: usize) -> Result<(), StoreError> {
-        let error = |error| self.database.error(error);
+    /// [`Self::check_binding`] for its columns.
+    pub(crate) fn adopt_binding(&self, columns: (String, String, Vec<u8>, i64)) -> Result<(), StoreError> {
+        let (bound_to, name, key_check, schema_minimum) = columns;
         let database = self.database.name().clone();
         let cluster = &self.database.inner.shared.cluster;
-        let bound_to: String = row.try_get_by_index(column).map_err(error)?;
         if bound_to != *cluster {
             if bound_to.starts_with(RESTORE_MARKER) {
                 return Err(StoreError::RestoreUnfinished { database });
@@ -51,15 +49,14 @@ impl Transaction {
                 cluster: cluster.clone(),
             });
         }
-        let bound_to: String = row.try_get_by_index(column + 1).map_err(error)?;
+        let bound_to = name;
         if bound_to != database.as_str() {
             return Err(StoreError::ForeignName { database, bound_to });
         }
-        let key_check: Vec<u8> = row.try_get_by_index(column + 2).map_err(error)?;
         if key_check != self.database.keys().check_value() {
             return Err(StoreError::WrongStorageKey { database });
         }
-        let (stored, needed) = level::decode(row.try_get_by_index(column + 3).map_err(error)?);
+        let (stored, needed) = level::decode(schema_minimum);
         if needed > SCHEMA_VERSION {
             return Err(StoreError::SchemaTooNew {
                 database,

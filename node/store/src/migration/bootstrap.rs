@@ -6,6 +6,7 @@
 use futures::future::join_all;
 use tim_core::id::NodeName;
 
+use crate::decode::Skip;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -214,12 +215,13 @@ impl Transaction {
             return Ok(None);
         };
         let read = || -> Option<Record> {
+            let (node, raft_id): (String, i64) = self.database.decode(group).ok()?;
             let holder = Bootstrap {
-                node: NodeName::new(group.try_get_by_index::<String>(0).ok()?).ok()?,
-                raft_id: group.try_get_by_index::<i64>(1).ok()?.cast_unsigned(),
+                node: NodeName::new(node).ok()?,
+                raft_id: raft_id.cast_unsigned(),
             };
-            let generation = rows.get(1).map_or(Ok(0), |row| row.try_get_by_index::<i64>(1));
-            let generation = u64::try_from(generation.ok()?).ok()?;
+            let generations: Vec<(Skip<String>, u64)> = self.database.decode_all(&rows[1..]).ok()?;
+            let generation = generations.first().map_or(0, |(_, generation)| *generation);
             Some(Record { holder, generation })
         };
         read().map(Some).ok_or_else(|| self.database.damaged(TABLE))

@@ -101,7 +101,6 @@ impl Transaction {
         let rows = self
             .rows_unexplained(summary("SELECT", ""), text, Vec::new())
             .await?;
-        let names: Result<_, _> = rows.iter().map(|row| row.try_get_by_index::<String>(0)).collect();
-        names.map_err(|error| self.database.error(error))
+        self.database.decode_all(&rows).map(BTreeSet::from_iter)
     }
 }

@@ -83,8 +83,6 @@ impl Database {
 impl Transaction {
     pub(crate) async fn data_center_record(&self) -> Result<Option<Vec<u8>>, StoreError> {
         let text = "SELECT record FROM tim_data_center WHERE id = 1";
-        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
-        let record = rows.first().map(|row| row.try_get_by_index::<Vec<u8>>(0));
-        record.transpose().map_err(|error| self.database.error(error))
+        self.first(summary("SELECT", TABLE), text, Vec::new()).await
     }
 }

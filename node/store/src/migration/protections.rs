@@ -61,11 +61,7 @@ impl Database {
 impl Transaction {
     pub(crate) async fn protections(&self) -> Result<BTreeSet<u16>, StoreError> {
         let text = "SELECT id FROM tim_account_rule WHERE id > 1";
-        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
-        let numbers: Result<_, _> = rows
-            .iter()
-            .map(|row| row.try_get_by_index::<i16>(0).map(i16::cast_unsigned))
-            .collect();
-        numbers.map_err(|error| self.database.error(error))
+        let ids = self.query(summary("SELECT", TABLE), text, Vec::new()).await?;
+        Ok(ids.into_iter().map(i16::cast_unsigned).collect())
     }
 }

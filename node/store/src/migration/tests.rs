@@ -7,8 +7,9 @@ use tim_core::id::DatabaseName;
 
 use super::SCHEMA_VERSION;
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::keys::StorageKeys;
-use crate::schema::{CHANGE, Kind as ColumnKind, MOVING, Table};
+use crate::schema::{CHANGE, Kind as ColumnKind, Table};
 use crate::store::{Database, Store, StoreConfig};
 use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};

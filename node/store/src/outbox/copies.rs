@@ -3,16 +3,18 @@
 use tim_core::id::Slot;
 
 use super::{Event, Recipient};
+use crate::entity::{self, OUTBOX};
 use crate::error::StoreError;
 use crate::fence::FenceState;
-use crate::schema::OUTBOX;
-use crate::statement::Row;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 impl Database {
     /// A copy's ID derives from that of its original, so a repeated move delivers it under the same ID.
-    pub(super) fn copy_rows(&self, copies: &[(Event, Recipient)]) -> Result<Vec<(Slot, Row)>, StoreError> {
+    pub(super) fn copy_rows(
+        &self,
+        copies: &[(Event, Recipient)],
+    ) -> Result<Vec<(Slot, entity::Outbox)>, StoreError> {
         let mut rows = Vec::with_capacity(copies.len());
         for (event, to) in copies {
             if let Some(happened) = &event.happened {
@@ -27,7 +29,7 @@ impl Database {
 
 impl Transaction {
     /// Skips closed ranges, in which the originals stay too. The caller holds the fences.
-    pub(super) async fn insert_copies(&mut self, rows: &[(Slot, Row)]) -> Result<(), StoreError> {
+    pub(super) async fn insert_copies(&mut self, rows: &[(Slot, entity::Outbox)]) -> Result<(), StoreError> {
         let mut open = Vec::with_capacity(rows.len());
         for (slot, row) in rows {
             let fence = self.fences.iter().find(|fence| fence.covers(*slot));
@@ -36,7 +38,7 @@ impl Transaction {
             }
         }
         if !open.is_empty() {
-            self.insert_absent(&OUTBOX, open).await?;
+            self.insert_absent(open).await?;
         }
         Ok(())
     }
@@ -47,14 +49,13 @@ impl Transaction {
         let (mut targets, mut last) = (String::from("1, 2, 3, 4"), 4_i64);
         loop {
             let text = "SELECT target FROM tim_outbox WHERE target > ? ORDER BY target LIMIT 1";
-            let rows = self
-                .rows(summary("SELECT", OUTBOX.name), text, vec![last.into()])
-                .await?;
-            let Some(row) = rows.first() else {
+            let Some(target) = self
+                .first::<i16>(OUTBOX.select(), text, vec![last.into()])
+                .await?
+            else {
                 return Ok(format!("target IN ({targets}) AND sent = ?"));
             };
-            let target = row.try_get_by_index::<i16>(0);
-            last = i64::from(target.map_err(|error| self.database.error(error))?);
+            last = i64::from(target);
             targets = format!("{targets}, {last}");
         }
     }

@@ -8,8 +8,8 @@ use tim_core::id::AccountId;
 use tim_core::placement;
 
 use super::{EventBody, RoomEvent};
+use crate::entity;
 use crate::error::StoreError;
-use crate::statement::Row;
 use crate::store::Database;
 
 /// An account's removal from a room.
@@ -37,7 +37,10 @@ impl Departure<'_> {
 
 impl Database {
     /// Returns the outbox rows of a departure, if room events are announced.
-    pub(crate) fn events_of_departure(&self, departure: &Departure<'_>) -> Result<Vec<Row>, StoreError> {
+    pub(crate) fn events_of_departure(
+        &self,
+        departure: &Departure<'_>,
+    ) -> Result<Vec<entity::Outbox>, StoreError> {
         let announce = self.inner.shared.announce;
         if !announce.rooms {
             return Ok(Vec::new());

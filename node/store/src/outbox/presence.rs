@@ -11,22 +11,18 @@ use tim_core::placement;
 
 use super::{Event, EventBody, Recipient};
 use crate::admit::Admitted;
+use crate::column::Flag;
+use crate::entity::{self, OUTBOX};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::schema::OUTBOX;
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The `target` of a marker row. The row counts as sent once the account has been reported as offline.
 const ONLINE_MARKER: i64 = 3;
-
-/// Indexes into the columns of `OUTBOX`.
-const SENT: usize = 3;
-const VERSION: usize = 6;
 
 /// The rows for one account's presence change.
 struct PresenceRows {
@@ -34,8 +30,8 @@ struct PresenceRows {
     epoch: Epoch,
     key: RowKey,
     /// The first version of its marker row.
-    held: Row,
-    events: Vec<Row>,
+    held: entity::Outbox,
+    events: Vec<entity::Outbox>,
 }
 
 /// A stored marker row.
@@ -117,16 +113,16 @@ impl Transaction {
             let is_changed = admitted.map(|()| was_online != online);
             if is_changed == Ok(true) {
                 let mut row = changes.held.clone();
-                row[SENT] = Cell::Number(i64::from(!online));
-                row[VERSION] = Cell::Number(found.map_or(0, |found| found.version) + 1);
+                row.sent = Flag(!online);
+                row.version = found.map_or(0, |found| found.version);
                 held.push(row);
                 events.extend(changes.events.iter().cloned());
             }
             answers.push(is_changed);
         }
         if !held.is_empty() {
-            self.upsert(&OUTBOX, held).await?;
-            self.insert_absent(&OUTBOX, events).await?;
+            self.update(held).await?;
+            self.insert_absent(events).await?;
         }
         Ok(answers)
     }
@@ -150,15 +146,9 @@ impl Transaction {
                 [transaction.marker_query(keys)]
             })
             .await?;
-        let found = rows.iter().map(|row| {
-            let found = Marker {
-                is_sent: row.try_get_by_index::<i16>(1)? != 0,
-                version: row.try_get_by_index::<i64>(2)?,
-            };
-            Ok((read::place(row, 0)?, found))
-        });
-        let found = found.collect::<Result<_, _>>();
-        Ok((admitted, found.map_err(|error| self.database.error(error))?))
+        let found = self.database.decode_all(&rows)?.into_iter();
+        let marker = |(place, Flag(is_sent), version)| (place, Marker { is_sent, version });
+        Ok((admitted, found.map(marker).collect()))
     }
 
     fn marker_query(&self, keys: KeyRows) -> Option<Query> {
@@ -167,7 +157,7 @@ impl Transaction {
             KeyColumn::Number("slot"),
             KeyColumn::Bytes("event"),
         ];
-        Query::over(keys, summary("SELECT", OUTBOX.name), || {
+        Query::over(keys, OUTBOX.select(), || {
             format!(
                 "SELECT k.place, o.sent, o.version FROM {keys} {join} tim_outbox o \
                  ON o.slot = k.slot AND o.event = k.event",

@@ -12,30 +12,22 @@ use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 use tim_core::push::{Audience, MessageRef, Notice};
 
-use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::admit::{Admitted, Wanted};
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
 use crate::dsn::Engine;
+use crate::entity::{self, OUTBOX, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::read;
 use crate::replication::rows::{place, signed};
-use crate::schema::{OUTBOX, ROOM_MEMBER};
-use crate::statement::{Cell, OnConflict, Row, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The rows' `target`.
 const TARGET: i16 = 4;
 /// The low bits of a version count the changes that are not commits.
 const SEQ_SHIFT: u32 = 20;
-
-// Indexes into the columns of `OUTBOX`.
-const SENT: usize = 3;
-const MADE: usize = 4;
-const SEALED: usize = 5;
-const VERSION: usize = 6;
 
 /// Keeps a waiting notice, and replaces one that was checked while its range was being copied.
 const EXTEND: &str = "ON CONFLICT (slot, event) DO UPDATE SET \
@@ -66,8 +58,8 @@ pub struct QueuedNotice {
 }
 
 impl QueuedNotice {
-    fn key(&self) -> Row {
-        vec![Cell::Number(i64::from(self.slot.0)), Cell::bytes(&self.id)]
+    fn key(&self) -> (Slot, RowKey) {
+        (self.slot, self.id)
     }
 }
 
@@ -82,7 +74,7 @@ pub enum Checked {
 
 /// The rows that a commit writes.
 #[derive(Debug, Default)]
-pub(crate) struct NoticeWrites(Vec<Row>);
+pub(crate) struct NoticeWrites(Vec<entity::Outbox>);
 
 impl NoticeWrites {
     /// Adds a row for each sender of a stored message, unless push is off.
@@ -115,15 +107,15 @@ impl NoticeWrites {
                 sender: sender.clone(),
                 audience,
             };
-            self.0.push(vec![
-                Cell::Number(i64::from(placement::slot(&conversation.0).0)),
-                Cell::bytes(&id),
-                Cell::Number(TARGET.into()),
-                Cell::Number(0),
-                Cell::Number(now_ns),
-                Cell::Bytes(database.encrypt(place(&OUTBOX, &[&id]), &notice)?),
-                Cell::Number(signed(newest.0 << SEQ_SHIFT)),
-            ]);
+            self.0.push(entity::Outbox {
+                slot: RowSlot(placement::slot(&conversation.0)),
+                event: KeyedId(id),
+                target: TARGET,
+                sent: Flag(false),
+                made_ns: now_ns,
+                sealed: database.encrypt(place(&OUTBOX, &[&id]), &notice)?,
+                version: signed(newest.0 << SEQ_SHIFT),
+            });
         }
         Ok(())
     }
@@ -145,11 +137,8 @@ impl Database {
                  AND made_ns <= ?{served} ORDER BY made_ns, event LIMIT {limit}"
             );
             transaction.order_by_index().await?;
-            let rows = transaction
-                .rows(summary("SELECT", OUTBOX.name), &text, values)
-                .await?;
-            let notices: Result<Vec<_>, _> = rows.iter().map(|row| self.queued_notice(row, now_ms)).collect();
-            notices.map_err(|error| self.error(error))
+            let rows = transaction.rows(OUTBOX.select(), &text, values).await?;
+            rows.iter().map(|row| self.queued_notice(row, now_ms)).collect()
         })
         .await
     }
@@ -183,46 +172,33 @@ impl Database {
         });
         let wanted = &wanted.collect::<Vec<_>>();
         self.transact(Access::Read, async |transaction| {
-                let query = |transaction: &Transaction, keys| {
-                    let engine = transaction.engine();
-                    Query::over(keys, summary("SELECT", ROOM_MEMBER.name), || {
-                        format!(
-                            "SELECT k.place, r.account, r.standing, r.sealed FROM {keys} {join} tim_room_member r \
-                             ON r.slot = k.slot AND r.conversation = k.conversation AND r.standing = {member}",
-                            keys = key_rows(engine, &BY_CONVERSATION),
-                            join = join(engine),
-                            member = Standing::MEMBER.to_byte(),
-                        )
-                    })
-                };
-                let (rows, mut found) = transaction.admit_each::<Vec<AccountId>, 1>(wanted, query).await?;
-                for row in &rows {
-                    let index = self.index_of(row)?;
-                    let member = self.keyed_member(&wanted[index].keys[0], row, 1);
-                    if let (Ok(members), Ok(member)) = (&mut found[index], member) {
-                        members.push(member.account);
-                    }
+            let columns = "t.account, t.standing, t.sealed";
+            let members = format!(" AND t.standing = {}", Standing::MEMBER.to_byte());
+            let rows =
+                transaction.admit_rows::<Vec<AccountId>, _, 1>(wanted, &ROOM_MEMBER, columns, &members);
+            let (rows, mut found) = rows.await?;
+            for (index, columns) in rows {
+                let member = self.member(&wanted[index].keys[0], columns);
+                if let (Ok(members), Ok(member)) = (&mut found[index], member) {
+                    members.push(member.account);
                 }
-                Ok(found)
-            })
+            }
+            Ok(found)
+        })
         .await
     }
 
-    fn queued_notice(
-        &self,
-        row: &sea_orm::QueryResult,
-        read_ms: i64,
-    ) -> Result<QueuedNotice, sea_orm::DbErr> {
-        let id = read::key(row, 1)?;
-        let plain = self.open_sealed(place(&OUTBOX, &[&id]), row.try_get_by_index(2)?);
+    fn queued_notice(&self, row: &sea_orm::QueryResult, read_ms: i64) -> Result<QueuedNotice, StoreError> {
+        let (slot, id, sealed, version): (Slot, RowKey, Sealed, i64) = self.decode(row)?;
+        let plain = self.open_sealed(place(&OUTBOX, &[&id]), sealed);
         let plain = plain.unwrap_or_default();
         let mut fields = Fields(&plain);
         Ok(QueuedNotice {
             notice: fields.required().ok(),
             checked: fields.added().unwrap_or_default(),
-            slot: Slot(row.try_get_by_index::<i32>(0)?.unsigned_abs()),
+            slot,
             id,
-            newest: newest_seq(row.try_get_by_index(3)?),
+            newest: newest_seq(version),
             read_ms,
         })
     }
@@ -237,10 +213,7 @@ impl Transaction {
             Engine::MySql => EXTEND_MYSQL,
             Engine::Sqlite | Engine::Postgres => EXTEND,
         };
-        self.note_changes(&OUTBOX, &notices.0);
-        self.write(&OUTBOX, notices.0, OnConflict::Merge(clause))
-            .await
-            .map(drop)
+        self.merge(notices.0, clause).await
     }
 
     async fn settle_notices(
@@ -255,16 +228,13 @@ impl Transaction {
         for (queued, _) in notices {
             keys.extend(self.writable_fence(queued.slot).map(|_| queued.key()));
         }
-        let mut rows = self.lock_in_order(&OUTBOX, keys).await?;
+        let mut rows = self.lock_all::<entity::Outbox>(&keys).await?;
         let (mut deleted, mut written) = (Vec::new(), Vec::new());
         for (queued, checked) in notices {
-            let Some(mut row) = rows
-                .remove(&queued.key())
-                .filter(|row| row[SENT].as_number() == 0)
-            else {
+            let Some(mut row) = rows.remove(&queued.key()).filter(|row| !row.sent.0) else {
                 continue;
             };
-            let newest = newest_seq(row[VERSION].as_number());
+            let newest = newest_seq(row.version);
             match (checked, &queued.notice) {
                 (Checked::Postponed, _) => {}
                 (Checked::Done, Some(notice)) if newest > notice.message.seq => {
@@ -278,20 +248,19 @@ impl Transaction {
                     };
                     // Older nodes ignore the second field.
                     let fields = (next, Some(notice.message.seq));
-                    row[SEALED] = Cell::Bytes(self.database.encrypt(place(&OUTBOX, &[&queued.id]), &fields)?);
+                    row.sealed = self.database.encrypt(place(&OUTBOX, &[&queued.id]), &fields)?;
                 }
                 (Checked::Done, _) if self.is_quiet(queued.slot) => {
                     deleted.push(row);
                     continue;
                 }
                 // A repartition copies states, not deletions.
-                (Checked::Done, _) => row[SENT] = Cell::Number(1),
+                (Checked::Done, _) => row.sent = Flag(true),
             }
-            row[MADE] = Cell::Number(queued_ms.saturating_mul(1_000_000));
-            row[VERSION] = Cell::Number(row[VERSION].as_number() + 1);
+            row.made_ns = queued_ms.saturating_mul(1_000_000);
             written.push(row);
         }
-        self.delete_unchanged(&OUTBOX, &deleted).await?;
-        self.upsert(&OUTBOX, written).await
+        self.delete_all(deleted).await?;
+        self.update(written).await
     }
 }

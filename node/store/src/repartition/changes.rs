@@ -8,14 +8,14 @@ use tim_core::repartition::Done;
 
 use super::Move;
 use super::copy::Batch;
-use super::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS, SlotRange};
 use crate::connection::Isolation;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, Table};
+use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS, SlotRange};
 use crate::statement::Row;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Most change records that are counted, so that a large backlog does not slow down every step.
 const COUNTED_CHANGES_MAX: u64 = 100_000;
@@ -93,9 +93,7 @@ impl Transaction {
              ORDER BY slot, table_code, row_key LIMIT {MAX_PIECE_ROWS}",
             CHANGE.column_list()
         );
-        let results = self
-            .rows(summary("SELECT", CHANGE.name), &text, range.values())
-            .await?;
+        let results = self.rows(CHANGE.select(), &text, range.values()).await?;
         let mut records = self.database.decode_rows(&CHANGE, &results)?;
         if records.len() == MAX_PIECE_ROWS {
             cut(&mut records, MAX_PIECE_ROWS - 1);

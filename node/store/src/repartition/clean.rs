@@ -2,13 +2,14 @@
 
 use tim_core::repartition::Done;
 
-use super::rows::SlotRange;
 use super::{Move, refuse};
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{CHANGE, MOVING, Table};
+use crate::schema::{CHANGE, Table};
 use crate::sql::lookup::target_row;
+use crate::sql::rows::SlotRange;
 use crate::transaction::{Transaction, summary};
 
 /// Most rows that one step deletes.
@@ -144,10 +145,7 @@ impl Transaction {
         let mut room = MAX_CLEAN_ROWS;
         for table in tables {
             let text = delete_text(self.engine(), table, room);
-            room -= self
-                .run(summary("DELETE", table.name), &text, range.values())
-                .await?
-                .min(room);
+            room -= self.run(table.delete(), &text, range.values()).await?.min(room);
             if room == 0 {
                 return Ok(false);
             }

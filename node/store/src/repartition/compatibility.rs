@@ -5,12 +5,13 @@
 //! and it has a `slot` column; other tables in the database are ignored.
 
 use super::Move;
-use super::rows::SlotRange;
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::migration::online::Backfill;
-use crate::schema::{CHANGE, MOVING};
+use crate::schema::CHANGE;
+use crate::sql::rows::SlotRange;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 

@@ -4,13 +4,14 @@
 use futures::future::join;
 use tim_core::repartition::Done;
 
-use super::rows::{Behind, MAX_PIECE_ROWS, Piece};
 use super::{Move, refuse};
+use crate::column::Flag;
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState};
-use crate::read;
-use crate::schema::{MOVING, Table};
+use crate::schema::Table;
+use crate::sql::rows::{Behind, MAX_PIECE_ROWS, Piece};
 use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -181,14 +182,14 @@ impl Transaction {
             let Some(table) = Table::of_code(code) else {
                 continue;
             };
-            let slot = i64::from(row.try_get_by_index::<i32>(1).map_err(error)?);
-            let key: Vec<u8> = row.try_get_by_index(2).map_err(error)?;
+            let (_, slot, key, rows, Flag(done)): (i16, i32, Vec<u8>, u64, Flag) =
+                self.database.decode(row)?;
             checkpoints.push((
                 code,
                 Checkpoint {
-                    behind: Behind(table.parse_key(slot, &key)),
-                    rows: read::number(row, 3).map_err(error)?,
-                    done: row.try_get_by_index::<i16>(4).map_err(error)? != 0,
+                    behind: Behind(table.parse_key(slot.into(), &key)),
+                    rows,
+                    done,
                 },
             ));
         }

@@ -3,13 +3,13 @@
 use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::repartition::Plan;
 
-use super::rows::{MAX_PIECE_ROWS, SlotRange, encrypted_length};
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
-use crate::schema::{KEY_BYTES, Kind, MOVING, Table};
+use crate::schema::{KEY_BYTES, Kind, Table};
+use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, encrypted_length};
 use crate::store::Store;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Most rows counted per table. A larger table is extrapolated from the slots that these rows span.
 const COUNTED_MAX: u64 = 100_000;
@@ -90,14 +90,8 @@ impl Transaction {
             self.as_integer("COALESCE(MAX(slot), 0)"),
             table.name
         );
-        let rows = self
-            .rows(summary("SELECT", table.name), &text, range.values())
-            .await?;
-        let Some(row) = rows.first() else {
-            return Ok(0);
-        };
-        let number = |column| read::number(row, column).map_err(|error| self.database.error(error));
-        Ok(extrapolate(number(0)?, number(1)?, range))
+        let row = self.first(table.select(), &text, range.values()).await?;
+        Ok(row.map_or(0, |(counted, last_slot)| extrapolate(counted, last_slot, range)))
     }
 }
 

@@ -3,10 +3,10 @@
 use tim_core::id::Slot;
 use tim_core::repartition::Done;
 
-use super::rows::SlotRange;
 use super::{Move, refuse};
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState, MAX_OPERATION_BYTES};
+use crate::sql::rows::SlotRange;
 
 use crate::transaction::Transaction;
 

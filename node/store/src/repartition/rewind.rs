@@ -6,10 +6,10 @@
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::rewind::{Cause, Ledger};
 
-use super::rows::SlotRange;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState, Moving};
-use crate::schema::MOVING;
+use crate::sql::rows::SlotRange;
 use crate::sql::timeline::TABLE;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -259,11 +259,7 @@ impl Transaction {
         for table in MOVING {
             let name = table.name;
             let text = format!("SELECT slot FROM {name} WHERE slot >= ? AND slot < ? LIMIT 1");
-            if !self
-                .rows(summary("SELECT", name), &text, range.values())
-                .await?
-                .is_empty()
-            {
+            if !self.rows(table.select(), &text, range.values()).await?.is_empty() {
                 return Ok(Some(name));
             }
         }

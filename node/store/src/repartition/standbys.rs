@@ -2,7 +2,6 @@
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::read;
 use crate::store::Database;
 use crate::transaction::summary;
 
@@ -56,15 +55,13 @@ impl Database {
         let Some(row) = rows.first() else {
             return Ok(Standbys::Unknown);
         };
-        let error = |error| self.error(error);
-        let copied: Option<i64> = row.try_get_by_index(2).map_err(error)?;
-        Ok(match (read::number(row, 0).map_err(error)?, copied) {
-            (1.., _) => Standbys::Unknown,
-            (0, None) => Standbys::None,
-            (0, Some(copied)) => Standbys::Known {
-                written: read::number(row, 1).map_err(error)?,
+        Ok(match self.decode::<(u64, Option<u64>, Option<i64>)>(row)? {
+            (0, _, None) => Standbys::None,
+            (0, Some(written), Some(copied)) => Standbys::Known {
+                written,
                 copied: copied.unsigned_abs(),
             },
+            _ => Standbys::Unknown,
         })
     }
 }

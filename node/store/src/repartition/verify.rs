@@ -9,12 +9,13 @@ use futures::future::join;
 use tim_core::repartition::Done;
 
 use super::copy::read_ahead_from;
-use super::rows::{Behind, Piece};
 use super::{Move, refuse};
 use crate::connection::Isolation;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{CHANGE, MOVING, Table};
+use crate::schema::{CHANGE, Table};
+use crate::sql::rows::{Behind, Piece};
 use crate::statement::{Cell, Row};
 use crate::transaction::Transaction;
 
@@ -234,7 +235,7 @@ impl Transaction {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::TRIMMED;
+    use crate::entity::TRIMMED;
     use proptest::prelude::*;
 
     fn row(slot: i64, value: i64, version: i64) -> Row {

@@ -6,15 +6,14 @@ use tim_core::conversation::{
 use tim_core::id::{ConversationId, Epoch, MessageKey, Seq, Slot};
 use tim_core::placement;
 
+use crate::entity::{KEY_EPOCH, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::grant::KeyMaterial;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::{KEY_EPOCH, ROOM_MEMBER};
 use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Member rows per page.
 const PAGE_MEMBERS: usize = 256;
@@ -262,14 +261,10 @@ impl Transaction {
         );
         let mut values = self.conversation_key(id);
         values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
-        let rows = self
-            .rows(summary("SELECT", ROOM_MEMBER.name), &text, values)
-            .await?;
+        let rows = self.query(ROOM_MEMBER.select(), &text, values).await?;
         let conversation = self.database.keys().conversation(id);
-        for row in &rows {
-            parts.extend(part_of(&self.database.keyed_member(&conversation, row, 0)?));
-        }
-        let last = rows.get(PAGE_MEMBERS - 1).map(|row| read::key(row, 0));
-        last.transpose().map_err(|error| self.database.error(error))
+        let members = self.database.members(&conversation, rows)?;
+        parts.extend(members.iter().filter_map(|(_, member)| part_of(member)));
+        Ok(members.get(PAGE_MEMBERS - 1).map(|(key, _)| *key))
     }
 }

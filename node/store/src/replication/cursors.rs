@@ -9,15 +9,16 @@ use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Epo
 use super::log::Log;
 use super::rows::{BY_SEQ, RECORD_COLUMNS, signed};
 use crate::admit::Admitted;
+use crate::column::Sealed;
 use crate::cursor::{CursorAdvance, Rule};
+use crate::entity::{EVENT, MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::schema::{EVENT, MEMBER};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The sizes of the pages of one scan. A longer scan is abandoned and the cursor stays, so its device may see messages
 /// again. That happens only behind a long run of concurrent events, and ends when the device has confirmed both runs.
@@ -116,7 +117,7 @@ impl Transaction {
             let account = self.database.keys().account(&id.account);
             row.bytes(&log.key).bytes(&account).number(id.class.0.into());
         }
-        let query = Query::over(keys, summary("SELECT", MEMBER.name), || {
+        let query = Query::over(keys, MEMBER.select(), || {
             let columns = [
                 &BY_SEQ[..3],
                 &[KeyColumn::Bytes("account"), KeyColumn::Number("class")],
@@ -130,10 +131,9 @@ impl Transaction {
             )
         });
         let mut located: Vec<Located> = logs.into_iter().map(|log| log.map(|log| (log, None))).collect();
-        for row in self.rows_found(query).await? {
-            let position = read::number(&row, 1).map_err(|error| self.database.error(error))?;
-            if let Ok((_, cursor)) = &mut located[self.database.index_of(&row)?] {
-                *cursor = Some(Seq(position));
+        for (index, position) in self.fetch::<(usize, Seq)>(query).await? {
+            if let Ok((_, cursor)) = &mut located[index] {
+                *cursor = Some(position);
             }
         }
         Ok(located)
@@ -153,7 +153,7 @@ impl Transaction {
                 log.add_key(&mut keys, index, cursor.0);
             }
         }
-        let query = Query::over(keys, summary("SELECT", EVENT.name), || {
+        let query = Query::over(keys, EVENT.select(), || {
             format!(
                 "SELECT k.place, {RECORD_COLUMNS} FROM {keys} {join} tim_event e \
                  ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq",
@@ -161,10 +161,7 @@ impl Transaction {
                 join = join(self.engine()),
             )
         });
-        let mut rows = HashMap::new();
-        for row in self.rows_found(query).await? {
-            rows.insert(self.database.index_of(&row)?, row);
-        }
+        let mut rows: HashMap<usize, (RowKey, Sealed)> = HashMap::from_iter(self.fetch(query).await?);
         let mut positions = Vec::with_capacity(located.len());
         for (index, one) in located.into_iter().enumerate() {
             let (log, cursor) = match one {
@@ -175,8 +172,8 @@ impl Transaction {
                 }
             };
             // Without its record, the position falls back to one that is certainly confirmed.
-            let record = match rows.get(&index) {
-                Some(row) => self.database.event_record(&log.key, row, 1).ok(),
+            let record = match rows.remove(&index) {
+                Some(columns) => self.database.event_record(&log.key, columns).ok(),
                 None if cursor > log.base() => self
                     .records_before(&log, (log.base(), cursor), 1)
                     .await?
@@ -210,10 +207,10 @@ impl Transaction {
             }
         }
         let mut records: HashMap<usize, Vec<EventRecord>> = HashMap::new();
-        for row in self.rows_found(self.events_by_mid(RECORD_COLUMNS, keys)).await? {
-            let index = self.database.index_of(&row)?;
+        let query = self.events_by_mid(RECORD_COLUMNS, keys);
+        for (index, columns) in self.fetch::<(usize, _)>(query).await? {
             if let Ok((log, _)) = &located[index] {
-                let record = self.database.event_record(&log.key, &row, 1);
+                let record = self.database.event_record(&log.key, columns);
                 records.entry(index).or_default().extend(record.ok());
             }
         }
@@ -305,10 +302,10 @@ impl Transaction {
         );
         let mut values = vec![(log.slot.0 as i32).into(), log.key.to_vec().into()];
         values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
+        let rows = self.rows(EVENT.select(), &text, values).await?;
         Ok(rows
             .iter()
-            .map(|row| self.database.event_record(&log.key, row, 0).ok())
+            .map(|row| self.database.readable_record(&log.key, row))
             .collect())
     }
 }

@@ -12,10 +12,10 @@ use tim_core::id::{AccountId, DeviceClass, Seq};
 
 use super::log::Log;
 use super::rows::{KNOWN_COLUMNS, signed};
+use crate::entity::EVENT;
 use crate::error::StoreError;
-use crate::schema::EVENT;
 use crate::seal::Unsealable;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Returns `None` for a row that is damaged beyond recovery. One with an unknown key or level may be readable later.
 pub(super) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
@@ -70,8 +70,7 @@ impl Transaction {
         let (event, mut deps) = (known.event, Vec::new());
         // A local event descends from the whole log before it, and any event from the earlier ones of its origin.
         let is_local = self.database.own_origin() == Some(event.mid.origin());
-        for row in self.rows(summary("SELECT", EVENT.name), &text, values).await? {
-            let earlier = self.database.known_event(&row, 0)?.event;
+        for KnownEvent { event: earlier, .. } in self.query(EVENT.select(), &text, values).await? {
             if earlier.mid < event.mid && (is_local || earlier.mid.origin() == event.mid.origin()) {
                 deps.push(earlier);
             }

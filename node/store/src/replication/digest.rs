@@ -10,18 +10,19 @@ use tim_core::id::{Epoch, Mid, Slot};
 use tim_core::placement::SLOT_COUNT;
 
 use super::Subject;
+use crate::column::KeyedId;
+use crate::entity::{
+    ACCOUNT, ACCOUNT_CONVERSATION, KEY_EPOCH, MEMBER, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER,
+};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::repartition::rows::SlotRange;
 use crate::roster;
-use crate::schema::{
-    ACCOUNT, ACCOUNT_CONVERSATION, KEY_EPOCH, MEMBER, MEMBER_STATE, REPLICA, ROOM, ROOM_MEMBER, Table,
-};
+use crate::schema::Table;
+use crate::sql::rows::SlotRange;
 use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 pub use cursors::KeyedCursor;
 
@@ -159,19 +160,9 @@ impl Transaction {
             "SELECT slot FROM {} WHERE slot >= ? AND slot < ? ORDER BY slot LIMIT 1 OFFSET {limit}",
             table.name
         );
-        let rows = self
-            .rows(summary("SELECT", table.name), &text, range.values())
-            .await?;
-        let until = rows.first().map(|row| self.slot_in(row)).transpose()?;
+        let until: Option<Slot> = self.first(table.select(), &text, range.values()).await?;
         let until = until.map_or(range.until, |slot| slot.max(Slot(range.from.0 + 1)));
         Ok(SlotRange { until, ..range })
-    }
-
-    fn slot_in(&self, row: &sea_orm::QueryResult) -> Result<Slot, StoreError> {
-        let slot = row.try_get_by_index::<i32>(0);
-        Ok(Slot(
-            slot.map_err(|error| self.database.error(error))?.cast_unsigned(),
-        ))
     }
 
     async fn digests(&self, kind: Kind, range: SlotRange) -> Result<DigestPage, StoreError> {
@@ -219,10 +210,9 @@ impl Transaction {
              WHERE slot >= ? AND slot < ? AND listed = {} ORDER BY slot",
             roster::CONVERSATION
         );
-        let listed = summary("SELECT", ACCOUNT_CONVERSATION.name);
-        for row in self.rows(listed, &text, range.values()).await? {
-            let key = |column| read::key(&row, column).map_err(|error| self.database.error(error));
-            let digest = Digest::of_list_entry(self.slot_in(&row)?, key(1)?, &key(2)?);
+        let listed = ACCOUNT_CONVERSATION.select();
+        for (slot, account, conversation) in self.query(listed, &text, range.values()).await? {
+            let digest = Digest::of_list_entry(slot, account, &conversation);
             page.digests.push(digest);
         }
         Ok(())
@@ -231,13 +221,9 @@ impl Transaction {
     async fn add_conversations(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
         let text = "SELECT slot, conversation, sealed, version FROM tim_replica \
                     WHERE slot >= ? AND slot < ? ORDER BY slot";
-        for row in self
-            .rows(summary("SELECT", REPLICA.name), text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 1).map_err(|error| self.database.error(error))?;
-            let stored = self.database.replica_at(&key, &row, 2)?;
-            let digest = Digest::of_conversation(self.slot_in(&row)?, key, &stored.replica.heads);
+        for (slot, key, sealed, version) in self.query(REPLICA.select(), text, range.values()).await? {
+            let stored = self.database.stored_replica(&key, sealed, version)?;
+            let digest = Digest::of_conversation(slot, key, &stored.replica.heads);
             page.digests.push(digest);
             page.subjects
                 .insert(key, Subject::Conversation(stored.conversation));
@@ -248,14 +234,12 @@ impl Transaction {
     async fn add_member_states(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
         let text = "SELECT slot, conversation, account, sealed FROM tim_member_state \
                     WHERE slot >= ? AND slot < ? ORDER BY slot";
-        let what = summary("SELECT", MEMBER_STATE.name);
-        for row in self.rows(what, text, range.values()).await? {
-            let key = |column| read::key(&row, column).map_err(|error| self.database.error(error));
-            let (id, state) = self.database.member_state_at(&[key(1)?, key(2)?], &row, 3)?;
+        let rows = self.query(MEMBER_STATE.select(), text, range.values());
+        for (slot, conversation, account, sealed) in rows.await? {
+            let (id, state) = self.database.member_state(&conversation, &account, sealed)?;
             let subject = Subject::MemberState(id);
             let key = self.database.subject_key(&subject);
-            page.digests
-                .push(Digest::of_member_state(self.slot_in(&row)?, key, state));
+            page.digests.push(Digest::of_member_state(slot, key, state));
             page.subjects.insert(key, subject);
         }
         Ok(())
@@ -263,7 +247,7 @@ impl Transaction {
 
     /// Damaged rooms and members are left out, so that they do not stop the sweep.
     async fn add_registers(&self, page: &mut DigestPage, range: SlotRange) -> Result<(), StoreError> {
-        let (database, error) = (&self.database, |error| self.database.error(error));
+        let database = &self.database;
         let select = |columns: &str, table: &Table| {
             format!(
                 "SELECT slot, conversation, {columns} FROM {} WHERE slot >= ? AND slot < ? ORDER BY slot",
@@ -272,45 +256,28 @@ impl Transaction {
         };
         let (mut rooms, mut indexes) = (HashMap::new(), HashMap::new());
         let text = select("sealed", &ROOM);
-        for row in self
-            .rows(summary("SELECT", ROOM.name), &text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 1).map_err(error)?;
-            let room = database.room(&key, row.try_get_by_index(2).map_err(error)?);
+        for (Slot(_), key, sealed) in self.query(ROOM.select(), &text, range.values()).await? {
+            let room = database.room(&key, sealed);
             rooms.extend(room.ok().map(|room| (key, room)));
         }
         let text = select("sealed, version", &REPLICA);
-        for row in self
-            .rows(summary("SELECT", REPLICA.name), &text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 1).map_err(error)?;
-            let stored = database.replica_at(&key, &row, 2)?;
+        for (slot, key, sealed, version) in self.query(REPLICA.select(), &text, range.values()).await? {
+            let stored = database.stored_replica(&key, sealed, version)?;
             let parts = stored.replica.register_parts(rooms.get(&key));
             indexes.insert(key, page.digests.len());
-            page.digests
-                .push(Digest::of_registers(self.slot_in(&row)?, key, &parts));
+            page.digests.push(Digest::of_registers(slot, key, &parts));
             page.subjects
                 .insert(key, Subject::Conversation(stored.conversation));
         }
         let text = select("key_epoch", &KEY_EPOCH);
-        for row in self
-            .rows(summary("SELECT", KEY_EPOCH.name), &text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 1).map_err(error)?;
+        for (Slot(_), KeyedId(key)) in self.query(KEY_EPOCH.select(), &text, range.values()).await? {
             if let Some(index) = indexes.get(&key) {
                 page.digests[*index].mark_encrypted();
             }
         }
         let text = select("account, standing, sealed", &ROOM_MEMBER);
-        for row in self
-            .rows(summary("SELECT", ROOM_MEMBER.name), &text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 1).map_err(error)?;
-            let member = database.keyed_member(&key, &row, 2).ok();
+        for (Slot(_), key, member) in self.query(ROOM_MEMBER.select(), &text, range.values()).await? {
+            let member = database.member(&key, member).ok();
             if let Some((index, part)) = indexes
                 .get(&key)
                 .zip(member.as_ref().and_then(Baseline::of_member))

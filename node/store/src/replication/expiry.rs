@@ -1,15 +1,16 @@
 //! Retention in signed logs. Events and headers stay, because a new holder needs the whole log; content is deleted.
 
 use bytes::Bytes;
+use sea_orm::{ColumnTrait as _, Condition, EntityTrait as _, QueryFilter as _, QuerySelect as _};
 use tim_core::id::Slot;
 
 use super::usage::UsageChanges;
+use crate::column::{Flag, KeyedId, RowSlot};
+use crate::entity::event::{Column, Entity};
+use crate::entity::{self, EVENT, SIGNED_EVENT};
 use crate::error::StoreError;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::{EVENT, SIGNED_EVENT};
-use crate::statement::Cell;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The events that are in memory at once. Each has up to 1 MiB.
 const EVENTS_AT_ONCE: usize = 16;
@@ -22,27 +23,20 @@ impl Transaction {
         (slot, conversation): (Slot, &RowKey),
         (first, last): (i64, i64),
     ) -> Result<(), StoreError> {
-        let range = "slot = ? AND conversation = ? AND seq >= ? AND seq <= ?";
-        let key = conversation.to_vec();
-        let values: Vec<sea_orm::Value> = vec![(slot.0 as i32).into(), key.into(), first.into(), last.into()];
-        let text =
-            format!("UPDATE tim_event SET listed = 0, version = version + 1 WHERE {range} AND listed = 1");
-        self.run(summary("UPDATE", EVENT.name), &text, values.clone())
+        let range = Condition::all()
+            .add(Column::Slot.eq(RowSlot(slot)))
+            .add(Column::Conversation.eq(KeyedId(*conversation)))
+            .add(Column::Seq.between(first, last));
+        let listed = range.clone().add(Column::Listed.eq(Flag(true)));
+        self.update_where::<Entity>((Column::Listed, Flag(false)), listed)
             .await?;
-        let text = format!("SELECT event FROM tim_event WHERE {range}");
-        let (mut keys, mut changes) = (Vec::new(), UsageChanges::default());
-        for row in self.rows(summary("SELECT", EVENT.name), &text, values).await? {
-            let event = read::key(&row, 0).map_err(|error| self.database.error(error))?;
-            let slot = Cell::Number(i64::from(slot.0));
-            keys.push(vec![slot, Cell::bytes(conversation), Cell::bytes(&event)]);
-        }
+        let events = Entity::find().select_only().column(Column::Event).filter(range);
+        let events: Vec<RowKey> = self.select(events).await?;
+        let keys = Vec::from_iter(events.into_iter().map(|event| (slot, *conversation, event)));
+        let mut changes = UsageChanges::default();
         for keys in keys.chunks(EVENTS_AT_ONCE) {
             let mut rows = Vec::new();
-            for row in self
-                .lock_in_order(&SIGNED_EVENT, keys.to_vec())
-                .await?
-                .into_values()
-            {
+            for row in self.lock_all::<entity::SignedEvent>(keys).await?.into_values() {
                 // A damaged row is not relayed either.
                 let Ok(mut event) = self.database.signed_row(&row) else {
                     continue;
@@ -54,12 +48,12 @@ impl Transaction {
                 };
                 if let Some(expired) = event.transfer.expired(target) {
                     changes.refund(&event);
-                    (event.transfer, event.version) = (expired, event.version + 1);
+                    event.transfer = expired;
                     changes.charge(&event, 0);
                     rows.push(self.database.signed_event_row(&event)?);
                 }
             }
-            self.upsert(&SIGNED_EVENT, rows).await?;
+            self.update(rows).await?;
         }
         self.write_usage(changes).await
     }
@@ -76,12 +70,8 @@ impl Transaction {
             conversation.to_vec().into(),
             event.to_vec().into(),
         ];
-        let rows = self
-            .rows(summary("SELECT", SIGNED_EVENT.name), text, values)
-            .await?;
-        let found = rows
-            .first()
-            .and_then(|row| self.database.signed_header(conversation, row, 0).ok());
+        let row = self.first(SIGNED_EVENT.select(), text, values).await?;
+        let found = row.and_then(|columns| self.database.signed_header(conversation, columns).ok());
         Ok(found.map(|(.., header)| header))
     }
 
@@ -96,11 +86,7 @@ impl Transaction {
              ORDER BY seq LIMIT {limit}) oldest"
         );
         let values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
-        let rows = self.rows(summary("SELECT", EVENT.name), &text, values).await?;
-        let last = rows
-            .first()
-            .map_or(Ok(None), |row| row.try_get_by_index::<Option<i64>>(0));
-        let Some(last) = last.map_err(|error| self.database.error(error))? else {
+        let Some(Some(last)) = self.first(EVENT.select(), &text, values).await? else {
             return Ok(false);
         };
         self.delete_events(slot, &conversation, last).await?;

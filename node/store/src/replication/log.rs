@@ -6,34 +6,40 @@ use std::collections::{BTreeSet, HashMap};
 
 use sea_orm::QueryResult;
 use tim_core::border::shipping::{LogEvent, LogRange, Page};
-use tim_core::conversation::{EventRef, KeyOperation, Replica};
+use tim_core::conversation::{EventRef, KeyOperation, KnownEvent, Replica};
 use tim_core::id::{ContentHash, ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 
 use super::damaged::{self, unless_damaged};
 use super::rows::{BY_SEQ, KNOWN_COLUMNS, RECORD_COLUMNS, signed};
 use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
+use crate::column::Sealed;
+use crate::decode::{Length, Skip};
 use crate::dsn::Engine;
+use crate::entity::{CONVERSATION, EVENT, MESSAGE, SIGNED_EVENT};
+use crate::entry::StoredEntry;
 use crate::error::{Retry, StoreError};
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::page::SMALL_BYTES;
 use crate::queries::Query;
-use crate::read;
-use crate::schema::{CONVERSATION, EVENT, LANE, MESSAGE, SIGNED_EVENT};
+use crate::schema::LANE;
 use crate::seal::MAX_SEALED_BYTES;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most events in one read.
 const MAX_EVENTS: u64 = 1_024;
 
-// The columns of `events_at`.
-const ENTRY: usize = 1;
-const LENGTH: usize = ENTRY + read::ENTRY_COLUMN_COUNT;
-const RECORD: usize = LENGTH + 1;
-const KNOWN: usize = RECORD + 2;
+/// A row of [`Transaction::events_at`]: the index, the content, its length, the record and the event.
+type EventRow = (
+    usize,
+    Skip<StoredEntry>,
+    Skip<Length>,
+    (RowKey, Sealed),
+    KnownEvent,
+);
 
 /// The extent of a conversation's log.
 #[derive(Debug)]
@@ -114,12 +120,16 @@ impl Transaction {
         (log, seq): (&Log, Seq),
         row: &QueryResult,
     ) -> Result<LogEvent, StoreError> {
-        let record = self.database.event_record(&log.key, row, RECORD);
+        // The content is decoded separately, because its damage must not hide the event.
+        let (.., record, known): EventRow = self.database.decode(row)?;
+        let record = self.database.event_record(&log.key, record);
         if self.database.is_federated() {
-            return self.database.signed_log_event(&log.key, record?, row, ENTRY);
+            let (_, header, body): (usize, _, _) = self.database.decode(row)?;
+            return self.database.signed_log_event(&log.key, record?, header, body);
         }
-        let known = self.database.known_event(row, KNOWN)?;
-        let entry = unless_damaged(self.database.hashed_entry(&log.key, row, ENTRY))?;
+        let stored = self.database.decode::<(usize, StoredEntry)>(row);
+        let entry =
+            unless_damaged(stored.and_then(|(_, stored)| self.database.hashed_entry(&log.key, stored)))?;
         let (entry, hash) = entry.unwrap_or_else(|| (damaged::entry_of(known), ContentHash::default()));
         let record = match unless_damaged(record)? {
             Some(record) => record,
@@ -163,15 +173,12 @@ impl Transaction {
             .map(|(admitted, one)| admitted.map(|()| empty(one)))
             .collect();
         for row in &rows {
-            let error = |error| self.database.error(error);
-            let Ok(log) = &mut logs[self.database.index_of(row)?] else {
-                continue;
-            };
-            log.head = Seq(read::number(row, 1).map_err(error)?);
-            let trimmed = row.try_get_by_index::<Option<i64>>(2).map_err(error)?;
-            log.trimmed = Seq(trimmed.map_or(0, i64::unsigned_abs));
-            if row.try_get_by_index::<Option<i64>>(4).map_err(error)?.is_some() {
-                let stored = self.database.replica_at(&log.key, row, 3);
+            let (index, head, trimmed, replica): (usize, Seq, Option<Seq>, _) = self.database.decode(row)?;
+            let Ok(log) = &mut logs[index] else { continue };
+            log.head = head;
+            log.trimmed = trimmed.unwrap_or_default();
+            if let Some((sealed, version)) = replica {
+                let stored = self.database.stored_replica(&log.key, sealed, version);
                 log.replica = stored.map(|stored| Some(stored.replica));
             }
         }
@@ -179,7 +186,7 @@ impl Transaction {
     }
 
     fn log_query(&self, keys: KeyRows) -> Option<Query> {
-        Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+        Query::over(keys, CONVERSATION.select(), || {
             format!(
                 "SELECT k.place, c.head, t.up_to, r.sealed, r.version FROM {keys} \
                  {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
@@ -269,7 +276,7 @@ impl Transaction {
         rows.sort_by_key(order);
         let (mut kept, mut large, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (selected, row) in rows {
-            let length = usize::try_from(self.length(&row, LENGTH)?).unwrap_or_default();
+            let (_, Length(length)): (Skip<(usize, StoredEntry)>, _) = self.database.decode(&row)?;
             if bytes > 0 && bytes + length > max_bytes {
                 break;
             }
@@ -296,7 +303,7 @@ impl Transaction {
             log.add_key(&mut keys, position, *seq)
                 .number(signed(log.trimmed.0));
         }
-        let query = Query::over(keys, summary("SELECT", EVENT.name), || {
+        let query = Query::over(keys, EVENT.select(), || {
             let columns = [&BY_SEQ[..], &[KeyColumn::Number("trimmed")]].concat();
             let (table, selected, holds_content) = self.content_source(inline_bytes);
             let entry = match self.engine() {
@@ -319,7 +326,7 @@ impl Transaction {
             .collect()
     }
 
-    /// Returns the table `m` that holds the content of an event `e`, its columns from [`ENTRY`] to [`LENGTH`], and the join condition.
+    /// Returns the table `m` with the content of an event `e`, its columns of an [`EventRow`], and the join condition.
     fn content_source(&self, inline_bytes: usize) -> (&'static str, String, String) {
         let same_conversation = "m.slot = e.slot AND m.conversation = e.conversation";
         if self.database.is_federated() {
@@ -353,9 +360,7 @@ impl Transaction {
             log.key.to_vec().into(),
             signed(seq).into(),
         ];
-        let rows = self.rows(summary("SELECT", EVENT.name), text, values).await?;
-        let next = rows.first().map(|row| read::number(row, 0)).transpose();
-        next.map_err(|error| self.database.error(error))
+        self.first(EVENT.select(), text, values).await
     }
 
     async fn has_events(
@@ -379,10 +384,12 @@ impl Transaction {
                 missing.entry(index).or_default().push(*event);
             }
         }
-        for row in self.rows_found(self.events_by_mid(KNOWN_COLUMNS, keys)).await? {
-            let found = self.database.known_event(&row, 1)?.event;
-            let of_conversation = missing.entry(self.database.index_of(&row)?).or_default();
-            of_conversation.retain(|event| *event != found);
+        let rows: Vec<(usize, KnownEvent)> = self.fetch(self.events_by_mid(KNOWN_COLUMNS, keys)).await?;
+        for (index, found) in rows {
+            missing
+                .entry(index)
+                .or_default()
+                .retain(|event| *event != found.event);
         }
         let is_complete = |index| missing.get(&index).is_none_or(Vec::is_empty);
         let logs = logs.into_iter().enumerate();

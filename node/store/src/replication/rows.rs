@@ -2,28 +2,36 @@
 
 use std::collections::HashMap;
 
-use sea_orm::QueryResult;
+use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _, QueryResult};
 use tim_core::conversation::{EventRecord, EventRef, KnownEvent, Replica, VersionVector};
 use tim_core::id::{ConversationId, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
 
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::decode::from_columns;
 use crate::dsn::Engine;
+use crate::entity::event::{Column, Entity};
+use crate::entity::{self, EVENT, REPLICA};
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::schema::{EVENT, REPLICA, Table};
+use crate::schema::Table;
 use crate::seal::Place;
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 /// The columns that [`Database::event_record`] reads.
 pub(crate) const RECORD_COLUMNS: &str = "e.event, e.sealed";
 
-/// The columns that [`Database::known_event`] reads.
+/// The columns of a [`KnownEvent`].
 pub(crate) const KNOWN_COLUMNS: &str = "e.mid, e.event, e.content";
+
+from_columns! {
+    KnownEvent: |(mid, id, content)| as (Mid, RowKey, Seq) =>
+        KnownEvent { event: EventRef { mid, id: MessageKey(id) }, content };
+}
 
 /// Key rows that name one entry of a conversation.
 pub(crate) const BY_SEQ: [KeyColumn; 4] = [
@@ -61,7 +69,7 @@ impl Database {
         (id, key): (&ConversationId, &RowKey),
         replica: &Replica,
         version: i64,
-    ) -> Result<Row, StoreError> {
+    ) -> Result<entity::Replica, StoreError> {
         let fields = (
             id,
             replica,
@@ -77,12 +85,12 @@ impl Database {
             true => self.encrypt(place(&REPLICA, &[key]), &fields)?,
             false => self.encrypt(place(&REPLICA, &[key]), &(fields, newer))?,
         };
-        Ok(vec![
-            Cell::Number(i64::from(placement::slot(&id.0).0)),
-            Cell::bytes(key),
-            Cell::Bytes(sealed),
-            Cell::Number(version),
-        ])
+        Ok(entity::Replica {
+            slot: RowSlot(placement::slot(&id.0)),
+            conversation: KeyedId(*key),
+            sealed,
+            version,
+        })
     }
 
     pub(crate) fn stored_replica(
@@ -111,20 +119,13 @@ impl Database {
         })
     }
 
-    /// Reads `sealed` and `version` of a replica, from `column` on.
-    pub(crate) fn replica_at(
-        &self,
-        conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<StoredReplica, StoreError> {
-        let error = |error| self.error(error);
-        let sealed = row.try_get_by_index(column).map_err(error)?;
-        self.stored_replica(
-            conversation,
-            sealed,
-            row.try_get_by_index(column + 1).map_err(error)?,
-        )
+    /// Returns the IDs in rows of a replica's `conversation`, `sealed` and `version`. Skips damaged rows.
+    pub(crate) fn readable_conversations(&self, rows: &[QueryResult]) -> Vec<ConversationId> {
+        let id = |row| {
+            let (key, sealed, version) = self.decode(row).ok()?;
+            Some(self.stored_replica(&key, sealed, version).ok()?.conversation)
+        };
+        rows.iter().filter_map(id).collect()
     }
 
     pub(crate) fn record_row(
@@ -133,61 +134,37 @@ impl Database {
         record: &EventRecord,
         is_listed: bool,
         version: i64,
-    ) -> Result<Row, StoreError> {
-        Ok(vec![
-            Cell::Number(i64::from(slot.0)),
-            Cell::bytes(conversation),
-            Cell::Number(signed(record.seq.0)),
-            Cell::Number(signed(record.header.mid.0)),
-            Cell::bytes(&record.id.0),
-            Cell::Number(signed(record.content.0)),
-            Cell::Number(i64::from(is_listed)),
-            Cell::Bytes(self.encrypt(place(&EVENT, &[conversation, &record.id.0]), record)?),
-            Cell::Number(version),
-        ])
+    ) -> Result<entity::Event, StoreError> {
+        Ok(entity::Event {
+            slot: RowSlot(slot),
+            conversation: KeyedId(*conversation),
+            seq: signed(record.seq.0),
+            mid: signed(record.header.mid.0),
+            event: KeyedId(record.id.0),
+            content: signed(record.content.0),
+            listed: Flag(is_listed),
+            sealed: self.encrypt(place(&EVENT, &[conversation, &record.id.0]), record)?,
+            version,
+        })
     }
 
-    /// Reads [`RECORD_COLUMNS`], from `column` on.
+    /// Returns the record in a row of [`RECORD_COLUMNS`], unless it is damaged.
+    pub(crate) fn readable_record(&self, conversation: &RowKey, row: &QueryResult) -> Option<EventRecord> {
+        self.event_record(conversation, self.decode(row).ok()?).ok()
+    }
+
+    /// Decrypts the [`RECORD_COLUMNS`].
     pub(crate) fn event_record(
         &self,
         conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        (id, sealed): (RowKey, Sealed),
     ) -> Result<EventRecord, StoreError> {
-        let error = |error| self.error(error);
-        let id = read::key(row, column).map_err(error)?;
-        let sealed = row.try_get_by_index(column + 1).map_err(error)?;
         self.decrypt(place(&EVENT, &[conversation, &id]), sealed)
-    }
-
-    /// Reads a whole row of `tim_event`: its record, whether it is listed, and its version.
-    pub(crate) fn stored_event(
-        &self,
-        conversation: &RowKey,
-        row: &QueryResult,
-    ) -> Result<(EventRecord, bool, i64), StoreError> {
-        let error = |error| self.error(error);
-        let id = read::key(row, 4).map_err(error)?;
-        let listed = row.try_get_by_index::<i16>(6).map_err(error)?;
-        let sealed = row.try_get_by_index(7).map_err(error)?;
-        let record = self.decrypt(place(&EVENT, &[conversation, &id]), sealed)?;
-        Ok((record, listed != 0, row.try_get_by_index(8).map_err(error)?))
-    }
-
-    /// Reads [`KNOWN_COLUMNS`], from `column` on.
-    pub(crate) fn known_event(&self, row: &QueryResult, column: usize) -> Result<KnownEvent, StoreError> {
-        let error = |error| self.error(error);
-        let event = EventRef {
-            mid: Mid(read::number(row, column).map_err(error)?),
-            id: MessageKey(read::key(row, column + 1).map_err(error)?),
-        };
-        let content = Seq(read::number(row, column + 2).map_err(error)?);
-        Ok(KnownEvent { event, content })
     }
 
     /// Returns the index of the key row that the first column of a result refers to.
     pub(crate) fn index_of(&self, row: &QueryResult) -> Result<usize, StoreError> {
-        read::place(row, 0).map_err(|error| self.error(error))
+        self.decode(row)
     }
 }
 
@@ -207,7 +184,7 @@ impl Transaction {
     /// Selects `k.place`, `sealed` and `version` of replicas by key rows of [`crate::admit::BY_CONVERSATION`].
     pub(crate) fn replica_query(&self, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
-        Query::over(keys, summary("SELECT", REPLICA.name), || {
+        Query::over(keys, REPLICA.select(), || {
             format!(
                 "SELECT k.place, r.sealed, r.version FROM {keys} {join} tim_replica r \
                  ON r.slot = k.slot AND r.conversation = k.conversation",
@@ -225,7 +202,7 @@ impl Transaction {
             KeyColumn::Bytes("conversation"),
             KeyColumn::Number("mid"),
         ];
-        Query::over(keys, summary("SELECT", EVENT.name), || {
+        Query::over(keys, EVENT.select(), || {
             format!(
                 "SELECT k.place, {columns} FROM {keys} {join} tim_event e \
                  ON e.conversation = k.conversation AND e.mid = k.mid",
@@ -243,10 +220,9 @@ impl Transaction {
     ) -> Result<Option<StoredReplica>, StoreError> {
         let mut keys = KeyRows::new();
         keys.row().number(0).number(i64::from(slot.0)).bytes(conversation);
-        let rows = self.rows_found(self.replica_query(keys)).await?;
-        let stored = rows
-            .first()
-            .map(|row| self.database.replica_at(conversation, row, 1));
+        let row: Option<(usize, Sealed, i64)> = self.fetch(self.replica_query(keys)).await?.pop();
+        let stored =
+            row.map(|(_, sealed, version)| self.database.stored_replica(conversation, sealed, version));
         stored.transpose()
     }
 
@@ -263,9 +239,11 @@ impl Transaction {
                 .bytes(key);
         }
         let mut replicas = HashMap::new();
-        for row in self.rows_found(self.replica_query(keys)).await? {
-            let (index, _, key) = &wanted[self.database.index_of(&row)?];
-            replicas.insert(*index, self.database.replica_at(key, &row, 1)?.replica);
+        let rows: Vec<(usize, Sealed, i64)> = self.fetch(self.replica_query(keys)).await?;
+        for (position, sealed, version) in rows {
+            let (index, _, key) = &wanted[position];
+            let stored = self.database.stored_replica(key, sealed, version)?;
+            replicas.insert(*index, stored.replica);
         }
         Ok(replicas)
     }
@@ -284,8 +262,8 @@ impl Transaction {
         let result = change(&mut replica);
         if replica != stored.replica {
             let id = (&stored.conversation, conversation);
-            let row = self.database.replica_row(id, &replica, stored.version + 1)?;
-            self.upsert(&REPLICA, vec![row]).await?;
+            let row = self.database.replica_row(id, &replica, stored.version)?;
+            self.update(vec![row]).await?;
         }
         Ok(Some(result))
     }
@@ -297,9 +275,10 @@ impl Transaction {
         conversation: &RowKey,
         seq: i64,
     ) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
-        let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), seq.into()];
-        self.run(summary("DELETE", EVENT.name), text, values).await?;
-        Ok(())
+        let rows = Entity::delete_many()
+            .filter(Column::Slot.eq(RowSlot(slot)))
+            .filter(Column::Conversation.eq(KeyedId(*conversation)))
+            .filter(Column::Seq.lte(seq));
+        self.delete(rows).await.map(drop)
     }
 }

@@ -8,7 +8,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sea_orm::QueryResult;
 use tim_core::border::shipping::LogEvent;
 use tim_core::conversation::{ConversationState, EventRecord, EventRef};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
@@ -16,26 +15,17 @@ use tim_federation::{Body, ClusterId, Conversation, Erasure, Identity, MessageGr
 
 use super::usage::UsageChanges;
 use crate::admit::Admitted;
+use crate::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::contents::Fields;
+use crate::entity::{self, SIGNED_EVENT};
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::SIGNED_EVENT;
 use crate::seal::Place;
-use crate::statement::{Cell, KeyRows, Row};
+use crate::statement::KeyRows;
 use crate::store::{Database, Store};
-use crate::transaction::{Transaction, summary};
-
-// Indexes into the columns of `SIGNED_EVENT`.
-const CONVERSATION: usize = 1;
-const EVENT_ID: usize = 2;
-const GROUP: usize = 3;
-const ERASED: usize = 4;
-const HEADER: usize = 5;
-const BODY: usize = 6;
-const VERSION: usize = 7;
+use crate::transaction::Transaction;
 
 /// How many of a group's events without a body are searched for a proof of erasure. The others may have expired.
 const PROOFS_SEARCHED: usize = 64;
@@ -115,75 +105,64 @@ impl Database {
         .await
     }
 
-    pub(crate) fn signed_event_row(&self, row: &SignedRow) -> Result<Row, StoreError> {
+    pub(crate) fn signed_event_row(&self, row: &SignedRow) -> Result<entity::SignedEvent, StoreError> {
         let (keys, Transfer { header, body }) = ([&row.conversation, &row.event, &row.group], &row.transfer);
         let header = match row.charged_to {
             None => self.encrypt(place("header", &keys), header)?,
             peer => self.encrypt(place("header", &keys), &(header, peer))?,
         };
-        Ok(vec![
-            Cell::Number(i64::from(row.slot.0)),
-            Cell::bytes(&row.conversation),
-            Cell::bytes(&row.event),
-            Cell::bytes(&row.group),
-            Cell::Number(i64::from(!matches!(body, Body::Present(_)))),
-            Cell::Bytes(header),
-            Cell::Bytes(self.encrypt(place("body", &keys), body)?),
-            Cell::Number(row.version),
-        ])
+        Ok(entity::SignedEvent {
+            slot: RowSlot(row.slot),
+            conversation: KeyedId(row.conversation),
+            event: KeyedId(row.event),
+            message: KeyedId(row.group),
+            erased: Flag(!matches!(body, Body::Present(_))),
+            header,
+            body: self.encrypt(place("body", &keys), body)?,
+            version: row.version,
+        })
     }
 
-    pub(crate) fn signed_row(&self, row: &Row) -> Result<SignedRow, StoreError> {
-        let key = |column: usize| {
-            RowKey::try_from(row[column].as_bytes()).map_err(|_| self.damaged(SIGNED_EVENT.name))
-        };
-        let (conversation, event, group) = (key(CONVERSATION)?, key(EVENT_ID)?, key(GROUP)?);
+    pub(crate) fn signed_row(&self, row: &entity::SignedEvent) -> Result<SignedRow, StoreError> {
+        let (conversation, event, group) = (row.conversation.0, row.event.0, row.message.0);
         let keys = [&conversation, &event, &group];
-        let plain = self.open_sealed(place("header", &keys), row[HEADER].as_bytes().to_vec())?;
+        let plain = self.open_sealed(place("header", &keys), row.header.clone())?;
         let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&SIGNED_EVENT));
         let transfer = Transfer {
             header: fields.required().map_err(undecodable)?,
-            body: self.decrypt(place("body", &keys), row[BODY].as_bytes().to_vec())?,
+            body: self.decrypt(place("body", &keys), row.body.clone())?,
         };
         Ok(SignedRow {
-            slot: Slot(row[0].as_number() as u32),
+            slot: row.slot.0,
             conversation,
             event,
             group,
             transfer,
             charged_to: fields.added().map_err(undecodable)?,
-            version: row[VERSION].as_number(),
+            version: row.version,
         })
     }
 
-    /// Reads `event`, `message` and `header` from `column` on. Returns the event's ID, its group and its signed header.
+    /// Decrypts the columns `event`, `message` and `header`.
     pub(crate) fn signed_header(
         &self,
         conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        (event, group, sealed): (RowKey, MessageGroup, Sealed),
     ) -> Result<(RowKey, MessageGroup, Bytes), StoreError> {
-        let error = |error| self.error(error);
-        let event = read::key(row, column).map_err(error)?;
-        let group = read::key(row, column + 1).map_err(error)?;
-        let sealed = row.try_get_by_index(column + 2).map_err(error)?;
         let header = self.decrypt(place("header", &[conversation, &event, &group]), sealed)?;
         Ok((event, group, header))
     }
 
-    /// Reads `event`, `message`, `header` and `body` from `column` on.
+    /// Returns a signed event as it is shipped.
     pub(super) fn signed_log_event(
         &self,
         conversation: &RowKey,
         record: EventRecord,
-        row: &QueryResult,
-        column: usize,
+        header: (RowKey, MessageGroup, Sealed),
+        body: Sealed,
     ) -> Result<LogEvent, StoreError> {
-        let (event, group, header) = self.signed_header(conversation, row, column)?;
-        let sealed = row
-            .try_get_by_index(column + 3)
-            .map_err(|error| self.error(error))?;
-        let body = self.decrypt(place("body", &[conversation, &event, &group]), sealed)?;
+        let (event, group, header) = self.signed_header(conversation, header)?;
+        let body = self.decrypt(place("body", &[conversation, &event, &group]), body)?;
         let submission = Transfer { header, body }.shipped(&record);
         Ok(LogEvent {
             submission: submission.map_err(|_| self.undecodable(&SIGNED_EVENT))?,
@@ -247,13 +226,8 @@ impl Transaction {
              ORDER BY event LIMIT {PROOFS_SEARCHED}"
         );
         let values = vec![conversation.to_vec().into(), group.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", SIGNED_EVENT.name), &text, values)
-            .await?;
-        let error = |error| self.database.error(error);
-        for row in &rows {
-            let event = read::key(row, 0).map_err(error)?;
-            let sealed = row.try_get_by_index(1).map_err(error)?;
+        let rows: Vec<(RowKey, Sealed)> = self.query(SIGNED_EVENT.select(), &text, values).await?;
+        for (event, sealed) in rows {
             let body: Body = self
                 .database
                 .decrypt(place("body", &[conversation, &event, group]), sealed)?;
@@ -280,7 +254,9 @@ impl Transaction {
         );
         loop {
             let values = vec![conversation.to_vec().into(), group.to_vec().into()];
-            let mut piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
+            let mut piece = self
+                .find_piece::<entity::SignedEvent>(condition, "event", values)
+                .await?;
             for row in &mut piece.rows {
                 // A damaged body is erased too, but stays charged.
                 if let Ok(mut event) = self.database.signed_row(row) {
@@ -288,14 +264,11 @@ impl Transaction {
                     event.transfer.body = body.clone();
                     usage.charge(&event, 0);
                 }
-                let event = RowKey::try_from(row[EVENT_ID].as_bytes());
-                let event = event.map_err(|_| self.database.damaged(SIGNED_EVENT.name))?;
-                let keys = [conversation, &event, group];
-                row[ERASED] = Cell::Number(1);
-                row[BODY] = Cell::Bytes(self.database.encrypt(place("body", &keys), &body)?);
-                row[VERSION] = Cell::Number(row[VERSION].as_number() + 1);
+                let keys = [conversation, &row.event.0, group];
+                row.erased = Flag(true);
+                row.body = self.database.encrypt(place("body", &keys), &body)?;
             }
-            self.upsert(&SIGNED_EVENT, piece.rows).await?;
+            self.update(piece.rows).await?;
             if piece.last {
                 return Ok(());
             }

@@ -15,11 +15,12 @@ use serde::{Deserialize, Serialize};
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 
-use crate::keys::RowKey;
-use crate::schema::{
+use crate::entity::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
-    EVENT, GRANT, KEY_EPOCH, Kind, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED, Table,
+    EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
 };
+use crate::keys::RowKey;
+use crate::schema::{Kind, Table};
 use crate::sql::key_state::{convert_sealed, key_of};
 use crate::statement::{Cell, Row};
 
@@ -242,7 +243,7 @@ fn slot_of(row: &[Cell]) -> Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::MOVING;
+    use crate::entity::MOVING;
 
     #[test]
     fn only_local_tables_are_left_out() {

@@ -18,23 +18,18 @@ use tim_federation::{Address, Payer};
 
 use super::rows::{place, signed};
 use super::signed::SignedRow;
+use crate::column::{KeyedId, RowSlot, Sealed};
+use crate::entity::{self, PEER, REMOTE_USAGE, REPLICA};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::{PEER, REMOTE_USAGE, REPLICA, SIGNED_EVENT};
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 const COUNTED: RowKey = [0; 16];
 const PAGE_ROWS: usize = 2_000;
 /// The charge for a row of `tim_peer`.
 const CLUSTER_BYTES: u64 = 2 << 10;
-
-// Indexes into the columns of `REMOTE_USAGE`.
-const BYTES: usize = 3;
-const VERSION: usize = 5;
 
 /// Data of another cluster that is not an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,9 +67,8 @@ pub struct UsagePage {
 struct Key(Slot, RowKey, RowKey);
 
 impl Key {
-    fn cells(&self) -> Row {
-        let slot = Cell::Number(i64::from(self.0.0));
-        vec![slot, Cell::bytes(&self.1), Cell::bytes(&self.2)]
+    fn primary(&self) -> (Slot, RowKey, RowKey) {
+        (self.0, self.1, self.2)
     }
 }
 
@@ -114,13 +108,13 @@ impl Database {
     /// Returns the bytes that are charged for each record. They must have the same slot.
     pub async fn charges(&self, epoch: Epoch, records: &[RemoteRecord]) -> Result<Vec<u64>, StoreError> {
         let slots = &Vec::from_iter(records.first().map(RemoteRecord::slot));
-        let keys = &Vec::from_iter(records.iter().map(|record| self.record_key(record).cells()));
+        let keys = &Vec::from_iter(records.iter().map(|record| self.record_key(record).primary()));
         self.transact(Access::Read, async |transaction| {
             transaction.admit_all(slots, epoch, Access::Read).await?;
-            let rows = transaction.read_by_key(&REMOTE_USAGE, keys, "").await?;
-            let bytes = |row: &Row| (row[..BYTES].to_vec(), row[BYTES].as_number().unsigned_abs());
-            let found: BTreeMap<Row, u64> = rows.iter().map(bytes).collect();
-            let charges = keys.iter().map(|key| found.get(key).copied().unwrap_or(0));
+            let found = transaction.find_all::<entity::RemoteUsage>(keys).await?;
+            let charges = keys
+                .iter()
+                .map(|key| found.get(key).map_or(0, |row| row.bytes.unsigned_abs()));
             Ok(charges.collect::<Vec<u64>>())
         })
         .await
@@ -159,13 +153,8 @@ impl Database {
             let range = transaction.first_slots(&REPLICA, range, PAGE_ROWS).await?;
             let mut values = range.values();
             values.push(COUNTED.to_vec().into());
-            let what = summary("SELECT", REPLICA.name);
-            let rows = transaction.rows(what, text, values).await?;
-            let stored = rows
-                .iter()
-                .filter_map(|row| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok());
-            let ids: Vec<ConversationId> = stored.map(|stored| stored.conversation).collect();
-            Ok((ids, range.until))
+            let rows = transaction.rows(REPLICA.select(), text, values).await?;
+            Ok((self.readable_conversations(&rows), range.until))
         })
         .await
     }
@@ -232,53 +221,45 @@ impl Transaction {
         if rows.is_empty() {
             return Ok(());
         }
-        let keys = rows.keys().map(Key::cells).collect();
-        let stored = self.lock_in_order(&REMOTE_USAGE, keys).await?;
+        let keys: Vec<_> = rows.keys().map(Key::primary).collect();
+        let stored = self.lock_all::<entity::RemoteUsage>(&keys).await?;
         let (mut new, mut changed) = (Vec::new(), Vec::new());
-        for (key, (payer, bytes)) in rows {
-            let mut row = key.cells();
-            let before = stored.get(&row);
-            let number = |column: usize| before.map_or(0, |row| row[column].as_number());
-            let sealed = self
-                .database
-                .encrypt(place(&REMOTE_USAGE, &[&key.1, &key.2]), &payer)?;
-            row.extend([
-                Cell::Number(combine(number(BYTES), bytes).max(0)),
-                Cell::Bytes(sealed),
-                Cell::Number(number(VERSION) + 1),
-            ]);
+        for (Key(slot, subject, item), (payer, bytes)) in rows {
+            let before = stored.get(&(slot, subject, item));
+            let row = entity::RemoteUsage {
+                slot: RowSlot(slot),
+                subject: KeyedId(subject),
+                item: KeyedId(item),
+                bytes: combine(before.map_or(0, |row| row.bytes), bytes).max(0),
+                sealed: self
+                    .database
+                    .encrypt(place(&REMOTE_USAGE, &[&subject, &item]), &payer)?,
+                version: before.map_or(0, |row| row.version) + 1,
+            };
             match before {
                 None => new.push(row),
                 Some(_) => changed.push(row),
             }
         }
-        self.insert_new(&REMOTE_USAGE, new).await?;
-        self.upsert(&REMOTE_USAGE, changed).await
+        self.insert_new(new).await?;
+        self.upsert(changed).await
     }
 
     async fn remote_usage(&mut self, epoch: Epoch, from: Slot) -> Result<UsagePage, StoreError> {
         let range = self.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
         let range = self.first_slots(&REMOTE_USAGE, range, PAGE_ROWS).await?;
         let range = self.first_slots(&PEER, range, 10 * PAGE_ROWS).await?;
-        let error = |error| self.database.error(error);
         let text = "SELECT COUNT(*) FROM tim_peer WHERE slot >= ? AND slot < ?";
-        let rows = self
-            .rows(summary("SELECT", PEER.name), text, range.values())
-            .await?;
-        let clusters = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-        let mut usage = vec![(None, clusters.map_err(error)? * CLUSTER_BYTES)];
+        let clusters = self.number(&PEER, text, range.values()).await?;
+        let mut usage = vec![(None, clusters * CLUSTER_BYTES)];
         let text = "SELECT subject, item, bytes, sealed FROM tim_remote_usage WHERE slot >= ? AND slot < ? AND bytes > 0";
-        let what = summary("SELECT", REMOTE_USAGE.name);
-        for row in self.rows(what, text, range.values()).await? {
-            let (subject, item) = (
-                read::key(&row, 0).map_err(error)?,
-                read::key(&row, 1).map_err(error)?,
-            );
-            let sealed = row.try_get_by_index(3).map_err(error)?;
+        let rows: Vec<(RowKey, RowKey, u64, Sealed)> =
+            self.query(REMOTE_USAGE.select(), text, range.values()).await?;
+        for (subject, item, bytes, sealed) in rows {
             let payer: Result<Option<Payer>, _> = self
                 .database
                 .decrypt(place(&REMOTE_USAGE, &[&subject, &item]), sealed);
-            usage.push((payer.unwrap_or(None), read::number(&row, 2).map_err(error)?));
+            usage.push((payer.unwrap_or(None), bytes));
         }
         let until = range.until;
         Ok(UsagePage { usage, until })
@@ -299,11 +280,8 @@ impl Transaction {
         let mut values = self.conversation_key(conversation);
         values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
         let condition = "slot = ? AND conversation = ? AND event > ?";
-        let piece = self.read_where(&SIGNED_EVENT, condition, "event", values).await?;
-        let last = piece
-            .rows
-            .last()
-            .and_then(|row| row[2].as_bytes().try_into().ok());
+        let piece = self.find_piece(condition, "event", values).await?;
+        let last = piece.rows.last().map(|row: &entity::SignedEvent| row.event.0);
         let (mut changes, mut rows) = (UsageChanges::default(), Vec::new());
         for mut event in piece
             .rows
@@ -315,12 +293,12 @@ impl Transaction {
                 && header.origin != identity.cluster()
                 && !hosted.contains(&header.sender)
             {
-                (event.charged_to, event.version) = (Some(header.origin), event.version + 1);
+                event.charged_to = Some(header.origin);
                 changes.charge(&event, 0);
                 rows.push(self.database.signed_event_row(&event)?);
             }
         }
-        self.upsert(&SIGNED_EVENT, rows).await?;
+        self.update(rows).await?;
         self.write_usage(changes).await?;
         if !piece.last {
             return Ok(last);

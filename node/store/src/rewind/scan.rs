@@ -6,16 +6,17 @@ use tim_core::conversation::{Entry, RoomMember};
 use tim_core::id::{AccountId, Epoch, Seq, Slot};
 use tim_core::placement;
 
+use crate::entity::{self, CONVERSATION, MESSAGE, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::read::{self, ENTRY_COLUMNS};
-use crate::repartition::rows::{Behind, SlotRange};
 use crate::roster::{Listed, ListedConversation};
-use crate::schema::{CONVERSATION, LANE, MESSAGE, ROOM_MEMBER};
-use crate::statement::{KeyRows, Row};
+use crate::schema::LANE;
+use crate::sql::rows::{Behind, SlotRange};
+use crate::statement::KeyRows;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// A page ends once it has this many changed conversations.
 const CHANGED_MAX: usize = 64;
@@ -111,20 +112,20 @@ impl Transaction {
         let piece = self
             .read_piece(&CONVERSATION, SlotRange { from, until }, &position.behind)
             .await?;
-        let after = |row: &Row| ScanPosition {
-            slot: Slot(row[0].as_number() as u32),
-            behind: Behind(Some(CONVERSATION.key_of(row).to_vec())),
+        let rows: Vec<entity::Conversation> = self.database.models(piece.rows)?;
+        let after = |row: &entity::Conversation| ScanPosition {
+            slot: row.slot.0,
+            behind: Behind::key::<entity::Conversation>(Some((row.slot.0, row.conversation.0))),
         };
         let mut page = ScannedPage {
             found: Vec::new(),
             unidentified: 0,
-            next: piece
-                .rows
+            next: rows
                 .last()
                 .filter(|_| !piece.last)
                 .map_or(ScanPosition::at(until), after),
         };
-        let changed = piece.rows.iter().filter(|row| row[3].as_number() >= since_ns);
+        let changed = rows.iter().filter(|row| row.last_timestamp_ns >= since_ns);
         for (count, row) in (1..).zip(changed) {
             match self.accounts_of(row, addressee).await {
                 Ok(Some(found)) => page.found.extend(found),
@@ -143,13 +144,13 @@ impl Transaction {
 
     async fn accounts_of(
         &self,
-        row: &Row,
+        row: &entity::Conversation,
         addressee: Addressee,
     ) -> Result<Option<Vec<ChangedConversation>>, StoreError> {
-        let (slot, head) = (row[0].as_number(), Seq(row[2].as_number().unsigned_abs()));
-        let key = RowKey::try_from(row[1].as_bytes()).unwrap_or_default();
+        let (Slot(slot), key) = (row.slot.0, row.conversation.0);
+        let (slot, head) = (i64::from(slot), Seq(row.head.unsigned_abs()));
         let members = self.all_members(slot, &key).await?;
-        let relations = read::decode_relations(row[4].as_number() as i16);
+        let relations = read::decode_relations(row.relations);
         if !matches!(relations, Ok(None)) {
             let mut found = self.accounts_of_chat(slot, &key, addressee).await?;
             // These rows hide a conversation from the next owner of an ID.
@@ -186,12 +187,10 @@ impl Transaction {
         let text =
             "SELECT account, standing, sealed FROM tim_room_member WHERE slot = ? AND conversation = ?";
         let values = vec![(slot as i32).into(), key.to_vec().into()];
-        let rows = self
-            .rows(summary("SELECT", ROOM_MEMBER.name), text, values)
-            .await?;
+        let rows = self.rows(ROOM_MEMBER.select(), text, values).await?;
         Ok(rows
             .iter()
-            .filter_map(|row| self.database.keyed_member(key, row, 0).ok())
+            .filter_map(|row| self.database.member(key, self.database.decode(row).ok()?).ok())
             .collect())
     }
 
@@ -209,12 +208,12 @@ impl Transaction {
         let (mut named, mut after) = (BTreeSet::new(), 0_i64);
         for _ in 0..ENTRIES_MAX / ENTRIES_PER_QUERY {
             let values = vec![(slot as i32).into(), key.to_vec().into(), after.into()];
-            let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
+            let rows = self.rows(MESSAGE.select(), &text, values).await?;
             for row in &rows {
-                after = row
-                    .try_get_by_index(0)
-                    .map_err(|error| self.database.error(error))?;
-                if let Ok(entry) = self.database.entry(key, row, 0) {
+                after = self.database.decode(row)?;
+                if let Ok(stored) = self.database.decode(row)
+                    && let Ok(entry) = self.database.decrypt_entry(key, stored)
+                {
                     named.extend(addressee(&entry).into_iter().chain([entry.sender]));
                 }
             }

@@ -4,14 +4,16 @@ use tim_core::conversation::{Entry, Invitation, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
+use crate::entity::MESSAGE;
+use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::queries::Query;
 use crate::read;
 use crate::replication::rows::{BY_SEQ, signed};
-use crate::schema::{LANE, MESSAGE};
+use crate::schema::LANE;
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 impl Database {
     /// Returns up to `limit` open invitations that follow the invitee `after`, in an order that is fixed but has no meaning.
@@ -47,7 +49,7 @@ impl Transaction {
                 .bytes(&conversation)
                 .number(signed(invitee.invited_at.0));
         }
-        let query = Query::over(keys, summary("SELECT", MESSAGE.name), || {
+        let query = Query::over(keys, MESSAGE.select(), || {
             format!(
                 "SELECT k.place, {entry} FROM {keys} {join} tim_message m \
                  ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
@@ -57,8 +59,8 @@ impl Transaction {
             )
         });
         let mut entries: Vec<Option<Entry>> = vec![None; invitees.len()];
-        for row in self.rows_found(query).await? {
-            entries[self.database.index_of(&row)?] = Some(self.database.entry(&conversation, &row, 1)?);
+        for (index, stored) in self.fetch::<(usize, StoredEntry)>(query).await? {
+            entries[index] = Some(self.database.decrypt_entry(&conversation, stored)?);
         }
         let pairs = invitees.into_iter().zip(entries);
         Ok(pairs

@@ -6,15 +6,14 @@ use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
 use crate::admit::{Admitted, BY_CONVERSATION, BY_MEMBER, Wanted};
+use crate::entity::{ROOM, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::schema::{ROOM, ROOM_MEMBER};
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Rows that one query of a room's accounts reads.
 const PAGE_ROWS: usize = 5_000;
@@ -130,15 +129,8 @@ impl Transaction {
             // The empty key precedes all others.
             behind.map_or_else(Vec::new, |key| key.to_vec()).into(),
         ];
-        let what = summary("SELECT", ROOM_MEMBER.name);
-        let rows = self.rows(what, &text, values).await?;
-        rows.iter()
-            .map(|row| {
-                let key = read::key(row, 0).map_err(|error| self.database.error(error))?;
-                let member = self.database.member(&conversation, &key, row, 1)?;
-                Ok((key, member))
-            })
-            .collect()
+        let rows = self.query(ROOM_MEMBER.select(), &text, values).await?;
+        self.database.members(&conversation, rows)
     }
 
     /// Returns the runs of a room's entries that are invisible to `account` or, without one, hold no message. The
@@ -199,7 +191,7 @@ impl Transaction {
 
     fn member_rows(&self, keys: KeyRows) -> Option<Query> {
         let engine = self.engine();
-        Query::over(keys, summary("SELECT", ROOM_MEMBER.name), || {
+        Query::over(keys, ROOM_MEMBER.select(), || {
             format!(
                 "SELECT k.place, r.account, r.standing, r.sealed FROM {keys} {join} tim_room_member r \
                  ON r.slot = k.slot AND r.conversation = k.conversation AND r.account = k.account",
@@ -216,8 +208,8 @@ impl Transaction {
     ) -> Result<Vec<(usize, RoomMember)>, StoreError> {
         rows.iter()
             .map(|row| {
-                let place = read::place(row, 0).map_err(|error| self.database.error(error))?;
-                let member = self.database.keyed_member(&conversation_of(place), row, 1)?;
+                let (place, columns) = self.database.decode(row)?;
+                let member = self.database.member(&conversation_of(place), columns)?;
                 Ok((place, member))
             })
             .collect()
@@ -239,15 +231,8 @@ impl Transaction {
             keys = key_rows(engine, &BY_CONVERSATION),
             join = join(engine),
         );
-        let what = summary("SELECT", ROOM.name);
-        let rows = self.rows(what, &text, vec![keys.finish()]).await?;
-        rows.iter()
-            .map(|row| {
-                let error = |error| self.database.error(error);
-                let place = read::place(row, 0).map_err(error)?;
-                let sealed: Vec<u8> = row.try_get_by_index(1).map_err(error)?;
-                Ok((place, self.database.room(&conversation_of(place), sealed)?))
-            })
-            .collect()
+        let rows = self.query(ROOM.select(), &text, vec![keys.finish()]).await?;
+        let room = |(place, sealed)| Ok((place, self.database.room(&conversation_of(place), sealed)?));
+        rows.into_iter().map(room).collect()
     }
 }

@@ -8,10 +8,11 @@ use tim_core::placement::SLOT_COUNT;
 
 use super::{RotationStep, TABLE};
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::repartition::rows::{Behind, SlotRange};
-use crate::schema::{Kind, MOVING, Table};
+use crate::schema::{Kind, Table};
+use crate::sql::rows::{Behind, SlotRange};
 use crate::statement::{OnConflict, Row, piece};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -100,7 +101,7 @@ impl Transaction {
         if self.engine() != Engine::Sqlite {
             // Read again under locks, because a row may have been changed or deleted since.
             let keys: Vec<Row> = rows.iter().map(|row| table.key_of(row).to_vec()).collect();
-            rows = self.lock_in_order(table, keys).await?.into_values().collect();
+            rows = self.lock_in_order(table, keys).await?;
         }
         self.use_active_key(table, &mut rows);
         if let Some(row) = rows.iter().find(|row| self.has_other_key(table, row)) {
@@ -135,8 +136,7 @@ impl Transaction {
             let rest = rows.split_off(piece(engine, &rows));
             let (insert, values) =
                 table.write(OnConflict::Merge(""), engine, std::mem::replace(&mut rows, rest));
-            self.run(summary("INSERT", table.name), &(insert + &clause), values)
-                .await?;
+            self.run(table.insert(), &(insert + &clause), values).await?;
         }
         Ok(())
     }

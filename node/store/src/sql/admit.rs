@@ -5,12 +5,14 @@ use tim_core::conversation::FenceRefusal;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
+use crate::decode::FromColumns;
+use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::statement::{KeyColumn, KeyRows};
+use crate::schema::Table;
+use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -117,11 +119,41 @@ impl Transaction {
             })
             .await?;
         rows.retain(|row| {
-            read::place(row, 0).is_ok_and(|place| admitted.get(place).is_some_and(Result::is_ok))
+            let place = self.database.decode::<usize>(row);
+            place.is_ok_and(|place| admitted.get(place).is_some_and(Result::is_ok))
         });
         let answers = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| T::default()));
         Ok((rows, answers.collect()))
     }
+
+    /// [`Self::admit_each`] for the rows of a table `t` whose primary keys begin with the wanted slots and keys. Returns their
+    /// `columns`, each with its index in `wanted`. `more` is appended to the condition.
+    pub(crate) async fn admit_rows<T: Default, C: FromColumns, const N: usize>(
+        &mut self,
+        wanted: &[Wanted<N>],
+        table: &'static Table,
+        columns: &str,
+        more: &str,
+    ) -> Result<(Vec<(usize, C)>, Vec<Admitted<T>>), StoreError> {
+        let text = admit_rows_text(self.engine(), table, N, columns) + more;
+        let query = |_: &Self, keys| Query::over(keys, table.select(), || text);
+        let (rows, answers) = self.admit_each(wanted, query).await?;
+        Ok((self.database.decode_all(&rows)?, answers))
+    }
+}
+
+fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, columns: &str) -> String {
+    let mut keys = vec![KeyColumn::Number("place")];
+    let mut equal = Vec::new();
+    for column in &table.key()[..=n_keys] {
+        keys.push(column.as_key_column());
+        equal.push(format!("t.{0} = k.{0}", column.name));
+    }
+    let (keys, join, equal) = (key_rows(engine, &keys), join(engine), equal.join(" AND "));
+    format!(
+        "SELECT k.place, {columns} FROM {keys} {join} {} t ON {equal}",
+        table.name
+    )
 }

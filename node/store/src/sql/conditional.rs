@@ -5,21 +5,14 @@ use sea_orm::Value;
 use super::arrays;
 use super::lookup::target_row;
 use crate::error::StoreError;
-use crate::schema::{Column, Kind, Table};
+use crate::schema::{Column, Table};
 use crate::statement::Row;
-use crate::transaction::{Transaction, summary};
-
-/// The last column of a [`ConditionalUpdate`]: the caller's number for the row.
-pub(crate) const INDEX: Column = parameter("index", Kind::Int);
-
-pub(crate) const fn parameter(name: &'static str, kind: Kind) -> Column {
-    Column { name, kind }
-}
+use crate::transaction::Transaction;
 
 /// An `UPDATE` of a table `t` from parameter rows `k`.
 pub(crate) struct ConditionalUpdate {
     pub(crate) table: &'static Table,
-    /// The columns of `k`: the table's key, any others, and [`INDEX`].
+    /// The columns of `k`: the table's key, any others, and `index`, which is the caller's number for the row.
     pub(crate) columns: &'static [Column],
     pub(crate) assignments: &'static str,
     pub(crate) condition: &'static str,
@@ -62,14 +55,9 @@ impl Transaction {
         rows.sort_unstable();
         let mut values = arrays::values(update.columns, rows);
         values.extend(more);
-        for row in self
-            .rows(summary("UPDATE", update.table.name), text, values)
-            .await?
-        {
-            let indexes = row.try_get_by_index::<Vec<i32>>(0);
-            for index in indexes.map_err(|error| self.database.error(error))? {
-                is_updated[index.unsigned_abs() as usize] = true;
-            }
+        let updated: Option<Vec<i32>> = self.first(update.table.update(), text, values).await?;
+        for index in updated.unwrap_or_default() {
+            is_updated[index.unsigned_abs() as usize] = true;
         }
         Ok(is_updated)
     }

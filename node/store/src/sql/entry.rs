@@ -3,16 +3,16 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use sea_orm::{DbErr, QueryResult};
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, KnownEntry, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
 
+use crate::column::Sealed;
 use crate::contents::Fields;
+use crate::decode::{Length, from_columns, result_columns};
+use crate::entity::MESSAGE;
 use crate::error::StoreError;
 use crate::keys::RowKey;
-use crate::read;
-use crate::schema::MESSAGE;
 use crate::seal::{MAX_SEALED_BYTES, Place};
 use crate::store::{Database, MergeEdit, Store};
 
@@ -40,25 +40,28 @@ fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, 
     serializer.serialize_bytes(bytes)
 }
 
-/// The columns of [`read::ENTRY_COLUMNS`].
-pub(crate) struct StoredEntry {
-    pub(crate) seq: Seq,
-    pub(crate) key: RowKey,
-    pub(crate) code: i16,
-    pub(crate) timestamp_ns: i64,
-    pub(crate) sealed: Vec<u8>,
+result_columns! {
+    /// The columns of [`crate::read::ENTRY_COLUMNS`].
+    pub(crate) struct StoredEntry {
+        seq: Seq,
+        key: RowKey,
+        code: i16,
+        timestamp_ns: i64,
+        sealed: Sealed,
+    }
 }
 
-impl StoredEntry {
-    pub(crate) fn read(row: &QueryResult, column: usize) -> Result<Self, DbErr> {
-        Ok(Self {
-            seq: Seq(read::number(row, column)?),
-            key: read::key(row, column + 1)?,
-            code: row.try_get_by_index(column + 2)?,
-            timestamp_ns: row.try_get_by_index(column + 3)?,
-            sealed: row.try_get_by_index(column + 4)?,
-        })
-    }
+/// The columns of [`crate::page::SIZED_COLUMNS`].
+pub(crate) struct SizedEntry {
+    pub(crate) seq: Seq,
+    pub(crate) bytes: usize,
+    /// `None` if the entry is too large to have come with the query.
+    pub(crate) small: Option<StoredEntry>,
+}
+
+from_columns! {
+    SizedEntry: |(seq, key, code, timestamp_ns, sealed, Length(bytes))| as (Seq, RowKey, i16, i64, Option<Sealed>, Length) =>
+        SizedEntry { seq, bytes, small: sealed.map(|sealed| StoredEntry { seq, key, code, timestamp_ns, sealed }) };
 }
 
 /// A decrypted entry, with the hash that identifies its retries.
@@ -116,18 +119,7 @@ impl Database {
         }
     }
 
-    /// Reads an entry from the columns of [`read::ENTRY_COLUMNS`]. One from a newer version becomes a placeholder.
-    pub(crate) fn entry(
-        &self,
-        conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
-    ) -> Result<Entry, StoreError> {
-        let stored = StoredEntry::read(row, column).map_err(|error| self.error(error))?;
-        self.decrypt_entry(conversation, stored)
-    }
-
-    /// [`Self::entry`] for columns that are already decoded.
+    /// Decrypts an entry. One from a newer version becomes a placeholder.
     pub(crate) fn decrypt_entry(
         &self,
         conversation: &RowKey,
@@ -155,10 +147,9 @@ impl Database {
     pub(crate) fn hashed_entry(
         &self,
         conversation: &RowKey,
-        row: &QueryResult,
-        column: usize,
+        stored: StoredEntry,
     ) -> Result<(Entry, ContentHash), StoreError> {
-        let opened = self.opened(conversation, row, column)?;
+        let opened = self.open_entry(conversation, stored)?;
         opened
             .too_new
             .map_or(Ok((opened.entry, opened.content_hash)), Err)
@@ -181,11 +172,6 @@ impl Database {
             body,
             ..message.clone()
         })
-    }
-
-    fn opened(&self, conversation: &RowKey, row: &QueryResult, column: usize) -> Result<Opened, StoreError> {
-        let stored = StoredEntry::read(row, column).map_err(|error| self.error(error))?;
-        self.open_entry(conversation, stored)
     }
 
     fn open_entry(&self, conversation: &RowKey, stored: StoredEntry) -> Result<Opened, StoreError> {

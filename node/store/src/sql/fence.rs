@@ -10,7 +10,8 @@
 //! | MySQL, MariaDB | `LOCK IN SHARE MODE` on the row | `FOR UPDATE` on the row |
 //! | SQLite | writes: `BEGIN IMMEDIATE`; reads: one snapshot | `BEGIN IMMEDIATE` |
 
-use sea_orm::{DbErr, QueryResult};
+use crate::decode::{from_columns, result_columns};
+use sea_orm::DbErr;
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::Range;
@@ -149,11 +150,8 @@ impl Fence {
     }
 }
 
-/// The columns of `tim_fence`, in the order of [`read`].
+/// The columns of `tim_fence`, in the order of [`FenceColumns`].
 pub(crate) const COLUMNS: &str = "from_slot, to_slot, epoch, state, closing, moved_to, operation, moving_from, other, copying, term, closings";
-
-/// The number of [`COLUMNS`].
-const COLUMN_COUNT: usize = 12;
 
 pub(crate) const STATE_OPEN: i16 = 1;
 pub(crate) const STATE_CLOSING: i16 = 2;
@@ -193,27 +191,43 @@ fn name_of(name: Option<String>) -> Result<DatabaseName, DbErr> {
     DatabaseName::new(name.unwrap_or_default()).map_err(|_| damaged("a database name is missing"))
 }
 
-/// Reads a row of [`COLUMNS`].
-pub(crate) fn read(row: &QueryResult) -> Result<Fence, DbErr> {
-    let number = |place: usize| {
-        row.try_get_by_index::<i64>(place)
-            .map(|number| number.max(0) as u64)
-    };
-    let state = match row.try_get_by_index::<i16>(3)? {
+result_columns! {
+    /// A row of [`COLUMNS`].
+    struct FenceColumns {
+        from: i32,
+        to: i32,
+        epoch: i64,
+        state: i16,
+        closing: Option<i64>,
+        moved_to: Option<String>,
+        operation: Option<String>,
+        moving_from: Option<i32>,
+        other: Option<String>,
+        flags: i16,
+        term: i64,
+        closings: i64,
+    }
+}
+
+from_columns! { Fence: |row| as FenceColumns => decode(row)?; }
+
+fn decode(row: FenceColumns) -> Result<Fence, DbErr> {
+    let number = |number: i64| number.max(0) as u64;
+    let missing = || damaged("a number is missing");
+    let state = match row.state {
         STATE_OPEN => FenceState::Open,
-        STATE_CLOSING => FenceState::Closing(number(4)?),
-        STATE_MOVED => FenceState::Moved(name_of(row.try_get_by_index(5)?)?),
+        STATE_CLOSING => FenceState::Closing(number(row.closing.ok_or_else(missing)?)),
+        STATE_MOVED => FenceState::Moved(name_of(row.moved_to)?),
         STATE_INCOMING => FenceState::Incoming,
         _ => return Err(damaged("an unknown state")),
     };
-    let flags = row.try_get_by_index::<i16>(9)?;
-    let has = |bit: i16| flags & bit != 0;
-    let moving = match row.try_get_by_index::<Option<String>>(6)? {
+    let has = |bit: i16| row.flags & bit != 0;
+    let moving = match row.operation {
         None => None,
         Some(operation) => Some(Moving {
             operation,
-            from: slot_of(row.try_get_by_index(7)?)?,
-            other: name_of(row.try_get_by_index(8)?)?,
+            from: slot_of(row.moving_from.ok_or_else(missing)?)?,
+            other: name_of(row.other)?,
             kind: match (has(FLAG_MERGE), has(FLAG_MOVE)) {
                 (true, _) => Kind::Merge,
                 (false, true) => Kind::Move,
@@ -224,14 +238,14 @@ pub(crate) fn read(row: &QueryResult) -> Result<Fence, DbErr> {
         }),
     };
     Ok(Fence {
-        from: slot_of(row.try_get_by_index(0)?)?,
-        to: slot_of(row.try_get_by_index(1)?)?,
-        epoch: Epoch(number(2)?),
+        from: slot_of(row.from)?,
+        to: slot_of(row.to)?,
+        epoch: Epoch(number(row.epoch)),
         state,
         moving,
         copying: has(FLAG_COPYING),
-        term: Term(number(10)?),
-        closings: number(11)?,
+        term: Term(number(row.term)),
+        closings: number(row.closings),
     })
 }
 

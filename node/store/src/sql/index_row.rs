@@ -3,8 +3,9 @@
 use tim_core::conversation::Room;
 use tim_core::id::Slot;
 
+use crate::column::{Flag, KeyedId, RowSlot};
+use crate::entity;
 use crate::keys::RowKey;
-use crate::statement::{Cell, Row};
 
 /// What a list holds. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +27,7 @@ pub(crate) const VERSION_STEP: i64 = 1 << 12;
 pub(crate) struct IndexRow {
     pub(crate) slot: Slot,
     pub(crate) subject: RowKey,
-    pub(crate) kind: i64,
+    pub(crate) kind: i16,
     pub(crate) tenant: RowKey,
     pub(crate) is_pending: bool,
     pub(crate) version: i64,
@@ -44,42 +45,41 @@ impl IndexRow {
         (!before.is_some_and(is_same)).then_some(Self {
             slot,
             subject,
-            kind: if room.cancelled { 0 } else { Kind::Rooms as i64 },
+            kind: if room.cancelled { 0 } else { Kind::Rooms as i16 },
             tenant: RowKey::default(),
             is_pending: !room.cancelled,
             version: version.saturating_mul(VERSION_STEP),
         })
     }
 
-    pub(crate) fn decode(row: &[Cell]) -> Self {
-        let key = |cell: &Cell| RowKey::try_from(cell.as_bytes()).unwrap_or_default();
+    pub(crate) fn decode(row: &entity::Directory) -> Self {
         Self {
-            slot: Slot(row[0].as_number() as u32),
-            subject: key(&row[1]),
-            kind: row[2].as_number(),
-            tenant: key(&row[3]),
-            is_pending: row[4].as_number() > 0,
-            version: row[5].as_number(),
+            slot: row.slot.0,
+            subject: row.subject.0,
+            kind: row.kind,
+            tenant: row.tenant.0,
+            is_pending: row.pending.0,
+            version: row.version,
         }
     }
 
-    pub(crate) fn key(&self) -> Row {
-        vec![Cell::Number(self.slot.0.into()), Cell::bytes(&self.subject)]
+    pub(crate) fn key(&self) -> (Slot, RowKey) {
+        (self.slot, self.subject)
     }
 
-    pub(crate) fn encode(&self) -> Row {
-        let mut row = self.key();
-        row.extend([
-            Cell::Number(self.kind),
-            Cell::bytes(&self.tenant),
-            Cell::Number(self.is_pending.into()),
-            Cell::Number(self.version),
-        ]);
-        row
+    pub(crate) fn encode(&self) -> entity::Directory {
+        entity::Directory {
+            slot: RowSlot(self.slot),
+            subject: KeyedId(self.subject),
+            kind: self.kind,
+            tenant: KeyedId(self.tenant),
+            pending: Flag(self.is_pending),
+            version: self.version,
+        }
     }
 
     /// Until its tenant is looked up, a room stays in the list that it is in.
     pub(crate) fn keeps_tenant(&self) -> bool {
-        self.is_pending && self.kind == Kind::Rooms as i64
+        self.is_pending && self.kind == Kind::Rooms as i16
     }
 }

@@ -5,11 +5,8 @@ mod writes;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use sea_orm::{DbErr, QueryResult};
-
 use crate::error::StoreError;
 use crate::keys::KeyTag;
-use crate::read;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -41,11 +38,12 @@ impl KeyState {
 }
 
 impl Database {
-    /// Checks the columns of [`FENCE_COLUMNS`], which begin at `column`. Returns the required and the active generation.
-    pub(crate) fn adopt_key(&self, row: &QueryResult, column: usize) -> Result<(u32, u32), StoreError> {
-        let number = |column| row.try_get_by_index::<Option<i64>>(column);
-        let error = |error: DbErr| self.error(error);
-        let (required, active) = (number(column).map_err(error)?, number(column + 1).map_err(error)?);
+    /// Checks the values of [`FENCE_COLUMNS`]. Returns the required and the active generation.
+    pub(crate) fn adopt_key(
+        &self,
+        required: Option<i64>,
+        active: Option<i64>,
+    ) -> Result<(u32, u32), StoreError> {
         let required = required.map(|tag| KeyTag(tag as u64));
         if let Some(tag) = required.filter(|tag| self.keys().seal.tag(tag.generation()) != Some(*tag)) {
             return Err(self.missing_key(tag.generation()));
@@ -100,20 +98,15 @@ impl Transaction {
     /// Reads and adopts the state. Fails if this node lacks the required key, or has retired one that rows may still have.
     pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
         let text = "SELECT required, active, completed FROM tim_storage_key WHERE id = 1";
-        let rows = self.rows(summary("SELECT", TABLE), text, Vec::new()).await?;
-        self.adopt_key_state(rows.first(), 0)
+        self.adopt_key_state(self.first(summary("SELECT", TABLE), text, Vec::new()).await?)
     }
 
-    /// [`Self::check_key_state`] for its three columns, which begin at `column`.
-    pub(crate) fn adopt_key_state(
-        &self,
-        row: Option<&QueryResult>,
-        column: usize,
-    ) -> Result<KeyState, StoreError> {
+    /// [`Self::check_key_state`] for its three columns.
+    pub(crate) fn adopt_key_state(&self, row: Option<(i64, i64, u64)>) -> Result<KeyState, StoreError> {
         let (database, mut state) = (&self.database, KeyState::INITIAL);
-        if let Some(row) = row {
-            (state.required, state.active) = database.adopt_key(row, column)?;
-            state.completed = read::number(row, column + 2).map_err(|error| database.error(error))? as u32;
+        if let Some((required, active, completed)) = row {
+            (state.required, state.active) = database.adopt_key(Some(required), Some(active))?;
+            state.completed = completed as u32;
         }
         if state.completed <= database.keys().seal.retired {
             return Err(database.missing_key(state.completed));

@@ -1,8 +1,8 @@
 //! Derives a transaction's record for the [journal](tim_core::journal).
 //!
 //! No operation has to remember this. A transaction changes served rows only in slots whose fence it has taken, and every statement
-//! names its table. By default, its marks are all those slots, with the kinds of change that the written tables stand for.
-//! Frequent operations are more exact.
+//! belongs to an [entity](crate::entity). By default, its marks are all those slots, with the kinds of change that the written
+//! entities declare. Frequent operations are more exact.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
@@ -11,10 +11,6 @@ use tim_core::journal::{Kind, Mark, Record, Target};
 use tim_core::placement;
 
 use crate::fence::Fence;
-use crate::schema::{
-    ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ANNOTATION, ATTACHMENT, CONVERSATION, GRANT,
-    MAILBOX, MAILBOX_ENTRY, MEMBER_STATE, MESSAGE, PUSH, REPORT, ROOM, ROOM_MEMBER, TRIMMED,
-};
 use crate::transaction::Summary;
 
 const KINDS: [Kind; 5] = [
@@ -28,33 +24,22 @@ const KINDS: [Kind; 5] = [
 /// The kinds of change to a conversation.
 pub(crate) const CONVERSATION_KINDS: &[Kind] = &[Kind::Activity, Kind::Membership, Kind::Entries];
 
-fn kinds_of(Summary { operation, table }: Summary) -> &'static [Kind] {
-    match table {
-        _ if operation == "SELECT" => &[],
-        _ if [MEMBER_STATE.name, TRIMMED.name].contains(&table) => &[Kind::Activity],
-        _ if [CONVERSATION.name, ROOM.name, ROOM_MEMBER.name].contains(&table) => {
-            &[Kind::Activity, Kind::Membership]
-        }
-        _ if table == ACCOUNT_CONVERSATION.name => &[Kind::Membership],
-        _ if table == MESSAGE.name && operation == "INSERT" => &[Kind::Entries],
-        _ if [ACCOUNT.name, ACCOUNT_BLOCK.name].contains(&table) => &[Kind::Account],
-        _ if [MAILBOX.name, MAILBOX_ENTRY.name].contains(&table) => &[Kind::Mailbox],
-        _ => &[],
-    }
+/// What a write to a table means for the nodes' caches.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Invalidates {
+    Nothing,
+    /// Nothing either, but an insert or update counts for [`Written::has_user_data`]. Nodes delete such rows by themselves.
+    UncachedUserData,
+    /// These kinds after an insert or upsert.
+    OnInsert(&'static [Kind]),
+    Always(&'static [Kind]),
 }
 
-/// Returns whether a statement stores users' data that has no kind. Nodes delete such rows by themselves.
-fn stores_unmarked_data(Summary { operation, table }: Summary) -> bool {
-    !matches!(operation, "SELECT" | "DELETE")
-        && [
-            ACCOUNT_KEYS.name,
-            ANNOTATION.name,
-            ATTACHMENT.name,
-            GRANT.name,
-            PUSH.name,
-            REPORT.name,
-        ]
-        .contains(&table)
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Write {
+    Insert,
+    Update,
+    Delete,
 }
 
 fn bits(kinds: &[Kind]) -> u8 {
@@ -103,9 +88,26 @@ impl Written {
 
     /// Records a statement that may have changed rows.
     pub(crate) fn statement(&self, summary: Summary) {
-        self.has_unmarked_data
-            .fetch_or(stores_unmarked_data(summary), Ordering::Relaxed);
-        self.kinds.fetch_or(bits(kinds_of(summary)), Ordering::Relaxed);
+        let Some((table, write)) = summary.write else {
+            #[cfg(feature = "explain")]
+            assert!(
+                summary.operation == "SELECT"
+                    || crate::entity::MOVING
+                        .iter()
+                        .all(|table| table.name != summary.table),
+                "a write to an entity must take its summary from the `Table`: {summary:?}"
+            );
+            return;
+        };
+        match (table.invalidates, write) {
+            (Invalidates::Always(kinds), _) | (Invalidates::OnInsert(kinds), Write::Insert) => {
+                self.kinds.fetch_or(bits(kinds), Ordering::Relaxed);
+            }
+            (Invalidates::UncachedUserData, Write::Insert | Write::Update) => {
+                self.has_unmarked_data.store(true, Ordering::Relaxed);
+            }
+            _ => {}
+        }
     }
 
     /// Stops deriving marks of some kinds. The caller adds all the transaction's changes of those kinds to the result.
@@ -142,21 +144,22 @@ impl Written {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::entity::{ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ATTACHMENT, GRANT, PUSH};
 
     #[test]
     fn uploads_and_keys_are_user_data_but_housekeeping_is_not() {
-        for (operation, table, expected) in [
-            ("INSERT", ATTACHMENT.name, true),
-            ("INSERT", ACCOUNT_KEYS.name, true),
-            ("INSERT", GRANT.name, true),
-            ("INSERT", PUSH.name, true),
-            ("SELECT", ATTACHMENT.name, false),
-            ("DELETE", PUSH.name, false),
-            ("INSERT", ACCOUNT_CONVERSATION.name, false),
+        for (summary, expected) in [
+            (ATTACHMENT.insert(), true),
+            (ACCOUNT_KEYS.insert(), true),
+            (GRANT.insert(), true),
+            (PUSH.insert(), true),
+            (ATTACHMENT.select(), false),
+            (PUSH.delete(), false),
+            (ACCOUNT_CONVERSATION.insert(), false),
         ] {
             let written = Written::default();
-            written.statement(Summary { operation, table });
-            assert_eq!(written.has_user_data(), expected, "{operation} {table}");
+            written.statement(summary);
+            assert_eq!(written.has_user_data(), expected, "{summary:?}");
         }
     }
 }

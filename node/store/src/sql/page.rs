@@ -4,16 +4,18 @@
 //! returns the small entries, which completes most pages, and only the lengths of the large ones. A second query reads
 //! those that fit, after reserving their size with [`Transaction::reserve`].
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::Value;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Seq};
 use tim_core::placement;
 
-use crate::entry::StoredEntry;
+use crate::decode::Length;
+use crate::entity::MESSAGE;
+use crate::entry::{SizedEntry, StoredEntry};
 use crate::error::StoreError;
-use crate::read::{ENTRY_COLUMN_COUNT, ENTRY_COLUMNS, number};
-use crate::schema::{LANE, MESSAGE};
-use crate::transaction::{Transaction, summary};
+use crate::read::ENTRY_COLUMNS;
+use crate::schema::LANE;
+use crate::transaction::Transaction;
 
 /// The cap on the entries that one call returns.
 pub(crate) const MAX_ENTRIES: u32 = 500;
@@ -24,7 +26,6 @@ pub(crate) const SMALL_BYTES: usize = 8 << 10;
 /// [`ENTRY_COLUMNS`] without the content of a large entry, and its length. A query for many entries selects these.
 pub(crate) const SIZED_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, \
      CASE WHEN LENGTH(m.sealed) <= 8192 THEN m.sealed END, LENGTH(m.sealed)";
-pub(crate) const SIZED_COLUMN_COUNT: usize = ENTRY_COLUMN_COUNT + 1;
 
 const _: () = assert!(SMALL_BYTES == 8192);
 
@@ -113,27 +114,18 @@ impl Transaction {
         let key = self.database.keys().conversation(conversation);
         let text = format!("SELECT {SIZED_COLUMNS} {}", piece.reading.rows_of_piece());
         let values = self.piece_values(conversation, piece, allowance.entries);
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        let lengths: Vec<usize> = rows
-            .iter()
-            .map(|row| self.size(row, ENTRY_COLUMN_COUNT))
-            .collect::<Result<_, _>>()?;
-        let (count, bytes) = allowance.take(lengths.iter().copied());
-        let small = lengths[..count]
-            .iter()
-            .take_while(|length| **length <= SMALL_BYTES)
-            .count();
+        let mut rows: Vec<SizedEntry> = self.query(MESSAGE.select(), &text, values).await?;
+        let (count, bytes) = allowance.take(rows.iter().map(|row| row.bytes));
         let mut entries = Vec::with_capacity(count);
-        for row in &rows[..small] {
-            entries.push(self.database.entry(&key, row, 0)?);
+        for small in rows[..count].iter_mut().map_while(|row| row.small.take()) {
+            entries.push(self.database.decrypt_entry(&key, small)?);
         }
-        if small < count {
-            let place = |row| number(row, 0).map_err(|error| self.database.error(error));
-            let ends = [place(&rows[small])?, place(&rows[count - 1])?];
-            let large_bytes: usize = lengths[small..count].iter().sum();
-            let large = self.whole_rows(conversation, piece.reading, ends, large_bytes);
-            for row in large.await? {
-                entries.push(self.database.entry(&key, &row, 0)?);
+        let rest = &rows[entries.len()..count];
+        if let (Some(first), Some(last)) = (rest.first(), rest.last()) {
+            let rest_bytes = rest.iter().map(|row| row.bytes).sum();
+            let large = self.whole_rows(conversation, piece.reading, [first.seq, last.seq], rest_bytes);
+            for stored in large.await? {
+                entries.push(self.database.decrypt_entry(&key, stored)?);
             }
         }
         Ok(Page {
@@ -147,19 +139,13 @@ impl Transaction {
     pub(crate) async fn stored_entry(
         &self,
         conversation: &ConversationId,
-        row: &QueryResult,
-        column: usize,
+        sized: SizedEntry,
     ) -> Result<Option<StoredEntry>, StoreError> {
-        let bytes = self.size(row, column + ENTRY_COLUMN_COUNT)?;
-        let stored = if bytes <= SMALL_BYTES {
-            StoredEntry::read(row, column).map(Some)
-        } else {
-            let seq = number(row, column).map_err(|error| self.database.error(error))?;
-            let rows = self.whole_rows(conversation, Reading::Delivery, [seq; 2], bytes);
-            let row = rows.await?.pop();
-            row.map(|row| StoredEntry::read(&row, 0)).transpose()
-        };
-        stored.map_err(|error| self.database.error(error))
+        if sized.small.is_some() {
+            return Ok(sized.small);
+        }
+        let rows = self.whole_rows(conversation, Reading::Delivery, [sized.seq; 2], sized.bytes);
+        Ok(rows.await?.pop())
     }
 
     /// Returns the stored size of the entry at a position, if it is a message.
@@ -175,8 +161,8 @@ impl Transaction {
         };
         let text = format!("SELECT LENGTH(m.sealed) {}", piece.reading.rows_of_piece());
         let values = self.piece_values(conversation, piece, 1);
-        let rows = self.rows(summary("SELECT", MESSAGE.name), &text, values).await?;
-        rows.first().map(|row| self.size(row, 0)).transpose()
+        let length = self.first(MESSAGE.select(), &text, values).await?;
+        Ok(length.map(|Length(bytes)| bytes))
     }
 
     /// Reads the entries between two positions, inclusive. `bytes` is their total size.
@@ -184,9 +170,9 @@ impl Transaction {
         &self,
         conversation: &ConversationId,
         reading: Reading,
-        [one, other]: [u64; 2],
+        [Seq(one), Seq(other)]: [Seq; 2],
         bytes: usize,
-    ) -> Result<Vec<QueryResult>, StoreError> {
+    ) -> Result<Vec<StoredEntry>, StoreError> {
         self.reserve(bytes).await?;
         let piece = Piece {
             reading,
@@ -195,19 +181,7 @@ impl Transaction {
         };
         let text = format!("SELECT {ENTRY_COLUMNS} {}", reading.rows_of_piece());
         let values = self.piece_values(conversation, piece, MAX_ENTRIES);
-        self.rows(summary("SELECT", MESSAGE.name), &text, values).await
-    }
-
-    /// [`Self::length`] as a size in memory.
-    pub(crate) fn size(&self, row: &QueryResult, column: usize) -> Result<usize, StoreError> {
-        Ok(usize::try_from(self.length(row, column)?).unwrap_or(usize::MAX))
-    }
-
-    /// Decodes a `LENGTH` column, whose integer width differs between engines.
-    pub(crate) fn length(&self, row: &QueryResult, column: usize) -> Result<i64, StoreError> {
-        let wide = row.try_get_by_index::<i64>(column);
-        let length = wide.or_else(|_| row.try_get_by_index::<i32>(column).map(i64::from));
-        length.map_err(|error| self.database.error(error))
+        self.query(MESSAGE.select(), &text, values).await
     }
 
     /// Returns the parameters of `slot = ? AND conversation = ?`.

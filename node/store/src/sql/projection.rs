@@ -5,6 +5,7 @@
 
 use sea_orm::{DbErr, QueryResult};
 
+use crate::decode::FromColumns as _;
 use crate::dsn::Engine;
 use crate::keys::RowKey;
 use crate::schema::KEY_BYTES;
@@ -71,7 +72,7 @@ impl<const N: usize> Projection<N> {
             field.0 = match column {
                 Selected::Big(_) => row.try_get_by_index::<i64>(index)?.into(),
                 Selected::Small(_) => row.try_get_by_index::<i16>(index)?.into(),
-                Selected::Key(_) => i128::from_be_bytes(crate::read::key(row, index)?),
+                Selected::Key(_) => i128::from_be_bytes(RowKey::from_columns(row, index)?),
             };
         }
         Ok(fields)

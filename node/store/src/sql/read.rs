@@ -1,17 +1,14 @@
-//! Decodes result columns.
+//! The columns of entries and conversations, which many queries select.
 
-use sea_orm::{DbErr, QueryResult};
+use sea_orm::DbErr;
 use tim_core::conversation::{ConversationState, EntryKind, Relations};
 use tim_core::id::{Seq, Version};
 
-use crate::keys::RowKey;
+use crate::decode::{from_columns, result_columns};
 use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 
 /// The columns of an entry, in the order that [`crate::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
-
-/// The number of [`ENTRY_COLUMNS`].
-pub(crate) const ENTRY_COLUMN_COUNT: usize = 5;
 
 /// Returns the codes of some kinds of entries as an SQL list.
 pub(crate) fn kinds(is_wanted: fn(EntryKind) -> bool) -> String {
@@ -23,60 +20,50 @@ fn damaged(what: &'static str) -> DbErr {
     DbErr::Type(what.to_owned())
 }
 
-/// Decodes a non-negative number.
-pub(crate) fn number(row: &QueryResult, column: usize) -> Result<u64, DbErr> {
-    u64::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a number is negative"))
+result_columns! {
+    /// The `head`, `version`, `last_timestamp_ns` and `relations` of a conversation's row.
+    pub(crate) struct StoredState {
+        head: Seq,
+        version: u64,
+        last_timestamp_ns: i64,
+        relations: StoredRelations,
+    }
 }
 
-/// Decodes the `place` column of a key row, which is its index in the call.
-pub(crate) fn place(row: &QueryResult, column: usize) -> Result<usize, DbErr> {
-    usize::try_from(row.try_get_by_index::<i64>(column)?).map_err(|_| damaged("a position is negative"))
+impl StoredState {
+    /// Returns the state without the parts that other tables hold.
+    pub(crate) fn state(&self) -> ConversationState {
+        ConversationState {
+            head: self.head,
+            version: Version(self.version),
+            last_timestamp_ns: self.last_timestamp_ns,
+            relations: self.relations.direct.unwrap_or_default(),
+            room: None,
+            replica: None,
+            key_epoch: 0,
+        }
+    }
 }
 
-/// Decodes a `SMALLINT` that holds one byte.
-pub(crate) fn small(row: &QueryResult, column: usize) -> Result<i8, DbErr> {
-    i8::try_from(row.try_get_by_index::<i16>(column)?)
-        .map_err(|_| damaged("a number does not fit in one byte"))
+/// The `relations` column.
+pub(crate) struct StoredRelations {
+    pub(crate) direct: Option<Relations>,
+    pub(crate) is_replicated: bool,
+    pub(crate) is_encrypted: bool,
 }
 
-/// Decodes a keyed ID.
-pub(crate) fn key(row: &QueryResult, column: usize) -> Result<RowKey, DbErr> {
-    RowKey::try_from(row.try_get_by_index::<Vec<u8>>(column)?)
-        .map_err(|_| damaged("a key has the wrong length"))
+impl StoredRelations {
+    pub(crate) fn is_room(&self) -> bool {
+        self.direct.is_none()
+    }
 }
 
-/// Decodes head, version, timestamp and relations, from `column` on. Also returns whether it is a room, whose state is
-/// in another table.
-pub(crate) fn conversation_state(
-    row: &QueryResult,
-    column: usize,
-) -> Result<(ConversationState, bool), DbErr> {
-    let relations = relations(row, column + 3)?;
-    let state = ConversationState {
-        head: Seq(number(row, column)?),
-        version: Version(number(row, column + 1)?),
-        last_timestamp_ns: row.try_get_by_index::<i64>(column + 2)?,
-        relations: relations.unwrap_or_default(),
-        room: None,
-        replica: None,
-        key_epoch: 0,
+from_columns! {
+    StoredRelations: |bits| as i16 => StoredRelations {
+        direct: decode_relations(bits)?,
+        is_replicated: bits & REPLICATED != 0,
+        is_encrypted: bits & ENCRYPTED != 0,
     };
-    Ok((state, relations.is_none()))
-}
-
-/// Decodes the relations of a direct conversation; `None` for a room.
-pub(crate) fn relations(row: &QueryResult, column: usize) -> Result<Option<Relations>, DbErr> {
-    decode_relations(row.try_get_by_index(column)?)
-}
-
-/// Returns whether the `relations` column marks the conversation as replicated.
-pub(crate) fn is_replicated(row: &QueryResult, column: usize) -> Result<bool, DbErr> {
-    Ok(row.try_get_by_index::<i16>(column)? & REPLICATED != 0)
-}
-
-/// Returns whether the `relations` column marks the conversation as end-to-end encrypted.
-pub(crate) fn is_encrypted(row: &QueryResult, column: usize) -> Result<bool, DbErr> {
-    Ok(row.try_get_by_index::<i16>(column)? & ENCRYPTED != 0)
 }
 
 /// Returns the flags that the `relations` column has for a state.
@@ -89,7 +76,7 @@ pub(crate) fn flags(state: &ConversationState) -> i16 {
     replicated | if state.key_epoch == 0 { 0 } else { ENCRYPTED }
 }
 
-/// [`relations`] of a stored value.
+/// Decodes the relations of a direct conversation; `None` for a room.
 pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
     let stored = stored & !(REPLICATED | ENCRYPTED | SIGNED);
     if stored == ROOM_RELATIONS {

@@ -267,7 +267,7 @@ impl Generation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::{ACCOUNT, MESSAGE};
+    use crate::entity::{ACCOUNT, MESSAGE};
     use proptest::prelude::*;
 
     fn keys(bytes: &[u8]) -> SealKeys {

@@ -1,8 +1,7 @@
 //! Builds SQL in three dialects: parameters, lookups by many keys, and multi-row writes.
 //!
-//! The hot path does not use the ORM's entities. It has few statements, each for many rows, and their texts are stable,
-//! so each connection prepares them once. Two techniques keep the number of statements independent of the number of
-//! rows:
+//! The hot path has few statements, each for many rows, and their texts are stable, so each connection prepares them once.
+//! Two techniques keep the number of statements independent of the number of rows:
 //!
 //! - **Key rows** ([`KeyRows`]): a statement takes many keys as one JSON text, which the engine unpacks into a table
 //!   and joins to the real one.
@@ -340,8 +339,8 @@ impl Table {
                     self.column_list()
                 )
             }
-            OnConflict::New => self.insert(&sources),
-            OnConflict::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
+            OnConflict::New => self.insert_text(&sources),
+            OnConflict::Merge(clause) => format!("{} {clause}", self.insert_text(&sources)),
         };
         match engine {
             Engine::Postgres => (text, arrays::values(self.columns, rows)),
@@ -358,8 +357,8 @@ impl Table {
         let text = match on_conflict {
             OnConflict::Upsert => self.upsert(Engine::Sqlite, &sources),
             OnConflict::Absent => self.insert_absent(Engine::Sqlite, &sources),
-            OnConflict::New => self.insert(&sources),
-            OnConflict::Merge(clause) => format!("{} {clause}", self.insert(&sources)),
+            OnConflict::New => self.insert_text(&sources),
+            OnConflict::Merge(clause) => format!("{} {clause}", self.insert_text(&sources)),
         };
         (text, values)
     }
@@ -370,12 +369,12 @@ impl Table {
         format!("VALUES {}", vec![row.as_str(); rows].join(","))
     }
 
-    fn insert(&self, sources: &str) -> String {
+    fn insert_text(&self, sources: &str) -> String {
         format!("INSERT INTO {} ({}) {sources}", self.name, self.column_list())
     }
 
     fn upsert(&self, engine: Engine, sources: &str) -> String {
-        let mut text = self.insert(sources);
+        let mut text = self.insert_text(sources);
         let others = &self.columns[self.key_columns..];
         if engine == Engine::MySql {
             // Assignments run from left to right, so the version, which all others read, is set last. Both MariaDB and

@@ -4,24 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use sea_orm::{DbErr, QueryResult, Value};
+use sea_orm::Value;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::rewind::{Cause, Ledger, Mark, Repair, Rewind, Server, Summary, Timeline};
 use tokio::sync::watch;
 
 use crate::connection::Lineage;
+use crate::decode::{from_columns, result_columns};
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::read;
 use crate::store::{Database, Store};
 use crate::transaction::{Transaction, summary};
 
 pub(crate) const TABLE: &str = "tim_timeline";
 const COLUMNS: &str = "server, synchronous, mark, marked_ms, rewind_epoch, rewind_cause, intact_ms, \
                        repaired_epoch, repair_since_ms, repair_slot";
-/// The number of [`COLUMNS`], plus the two of the server and the two of `tim_rewind`.
-pub(crate) const COLUMN_COUNT: usize = 14;
 
 /// Returns the SQL expression for [`Server::id`].
 fn server_id(engine: Engine) -> &'static str {
@@ -264,11 +262,8 @@ impl Transaction {
     }
 
     /// Checks the column of [`mark_column`].
-    pub(crate) fn check_mark(&self, row: &QueryResult, column: usize) -> Result<(), StoreError> {
+    pub(crate) fn check_mark(&self, mark: Option<i64>) -> Result<(), StoreError> {
         let database = &self.database;
-        let mark: Option<i64> = row
-            .try_get_by_index(column)
-            .map_err(|error| database.error(error))?;
         let mark = mark
             .map(|mark| Mark(mark.unsigned_abs()))
             .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed));
@@ -292,8 +287,8 @@ impl Transaction {
     /// [`Self::check_mark`] for a transaction that reads fences without taking them.
     pub(crate) async fn check_timeline(&self) -> Result<(), StoreError> {
         let text = format!("SELECT {}", mark_column(self.engine()));
-        let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        rows.first().map_or(Ok(()), |row| self.check_mark(row, 0))
+        let mark = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        mark.map_or(Ok(()), |mark| self.check_mark(mark))
     }
 
     /// Fails unless the database is intact, and the repair after the latest rewind is complete.
@@ -327,11 +322,11 @@ impl Transaction {
             "SELECT {} FROM tim_timeline WHERE id = 1",
             self.timeline_columns()
         );
-        let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        rows.first().map(|row| self.decode_timeline(row)).transpose()
+        let row = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        Ok(row.map(|row| self.decode_timeline(row)))
     }
 
-    /// Returns the [`COLUMN_COUNT`] columns that a row for [`Self::decode_timeline`] begins with.
+    /// Returns the SQL that selects [`TimelineColumns`].
     pub(crate) fn timeline_columns(&self) -> String {
         let records = match self.engine() {
             Engine::MySql => "CAST(records AS CHAR)",
@@ -344,11 +339,28 @@ impl Transaction {
         )
     }
 
-    pub(crate) fn decode_timeline(&self, row: &QueryResult) -> Result<(Timeline, Server), StoreError> {
-        let error = |error| self.database.error(error);
-        let mut timeline = decode(row).map_err(error)?;
+    pub(crate) fn decode_timeline(&self, row: TimelineColumns) -> (Timeline, Server) {
+        let mark = Mark(row.mark);
+        let mut timeline = Timeline {
+            server: row.recorded_server,
+            mark,
+            marked_ms: row.marked_ms,
+            rewind: Cause::from_code(row.rewind_cause as i16).map(|cause| Rewind {
+                epoch: row.rewind_epoch,
+                cause,
+                intact_ms: row.intact_ms,
+            }),
+            repair: Repair {
+                epoch: mark.epoch(),
+                completed: row.repair_completed,
+                since_ms: row.repair_since_ms,
+                scanned: Slot(row.repair_scanned as u32),
+            },
+            ledger: Ledger::parse(&row.ledger.unwrap_or_default()),
+            switchover_until_ms: row.switchover_until_ms.unwrap_or_default(),
+        };
         timeline.record_own_rewind(self.database.name());
-        Ok((timeline, decode_server(row, 0).map_err(error)?))
+        (timeline, row.current_server)
     }
 
     fn server_columns(&self) -> String {
@@ -366,11 +378,8 @@ impl Transaction {
 
     async fn insert_timeline(&self) -> Result<(), StoreError> {
         let text = format!("SELECT {}", self.server_columns());
-        let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        let server = rows.first().map(|row| decode_server(row, 0)).transpose();
-        let server = server
-            .map_err(|error| self.database.error(error))?
-            .unwrap_or_default();
+        let server = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        let server: Server = server.unwrap_or_default();
         let conflict = match self.engine() {
             Engine::MySql => "ON DUPLICATE KEY UPDATE id = id",
             Engine::Sqlite | Engine::Postgres => "ON CONFLICT DO NOTHING",
@@ -432,33 +441,21 @@ fn encode(row: &Timeline) -> Vec<Value> {
         .collect()
 }
 
-fn decode_server(row: &QueryResult, column: usize) -> Result<Server, DbErr> {
-    Ok(Server {
-        id: row.try_get_by_index(column)?,
-        is_synchronous: read::number(row, column + 1)? != 0,
-    })
-}
+from_columns! { Server: |(id, synchronous)| as (String, u64) => Server { id, is_synchronous: synchronous != 0 }; }
 
-/// Decodes [`COLUMNS`], which follow the two of the server.
-fn decode(row: &QueryResult) -> Result<Timeline, DbErr> {
-    let (mark, epoch) = (Mark(read::number(row, 4)?), read::number(row, 6)?);
-    let intact_ms = row.try_get_by_index(8)?;
-    Ok(Timeline {
-        server: decode_server(row, 2)?,
-        mark,
-        marked_ms: row.try_get_by_index(5)?,
-        rewind: Cause::from_code(read::number(row, 7)? as i16).map(|cause| Rewind {
-            epoch,
-            cause,
-            intact_ms,
-        }),
-        repair: Repair {
-            epoch: mark.epoch(),
-            completed: read::number(row, 9)?,
-            since_ms: row.try_get_by_index(10)?,
-            scanned: Slot(read::number(row, 11)? as u32),
-        },
-        ledger: Ledger::parse(&row.try_get_by_index::<Option<String>>(12)?.unwrap_or_default()),
-        switchover_until_ms: row.try_get_by_index::<Option<i64>>(13)?.unwrap_or_default(),
-    })
+result_columns! {
+    pub(crate) struct TimelineColumns {
+        current_server: Server,
+        recorded_server: Server,
+        mark: u64,
+        marked_ms: i64,
+        rewind_epoch: u64,
+        rewind_cause: u64,
+        intact_ms: i64,
+        repair_completed: u64,
+        repair_since_ms: i64,
+        repair_scanned: u64,
+        ledger: Option<String>,
+        switchover_until_ms: Option<i64>,
+    }
 }

@@ -7,9 +7,12 @@
 mod backoff;
 mod deferred;
 mod journal;
+mod select;
 mod sqlite;
 mod unlocked;
+mod write;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
@@ -29,20 +32,53 @@ use crate::error::{DriverError, StoreError};
 use crate::fence::{Access, Fence};
 use crate::schema::{CHANGE, Table};
 use crate::sql::large_reads::LargeReads;
-use crate::sql::marks::Written;
+use crate::sql::marks::{Write, Written};
 use crate::sql::queue::Permit;
 use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::store::Database;
 
-/// A statement's name in spans: `db.query.summary` of the OpenTelemetry conventions.
+/// What a statement does. The two names form `db.query.summary` of the OpenTelemetry conventions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Summary {
     pub(crate) operation: &'static str,
     pub(crate) table: &'static str,
+    /// The write from which the journal's marks are derived.
+    pub(super) write: Option<(&'static Table, Write)>,
 }
 
+/// Names a statement that writes to no [`Table`], such as one on the fences. It invalidates nothing.
 pub(crate) const fn summary(operation: &'static str, table: &'static str) -> Summary {
-    Summary { operation, table }
+    Summary {
+        operation,
+        table,
+        write: None,
+    }
+}
+
+impl Table {
+    pub(crate) fn select(&self) -> Summary {
+        summary("SELECT", self.name)
+    }
+
+    pub(crate) fn insert(&'static self) -> Summary {
+        self.writing("INSERT", Write::Insert)
+    }
+
+    pub(crate) fn update(&'static self) -> Summary {
+        self.writing("UPDATE", Write::Update)
+    }
+
+    pub(crate) fn delete(&'static self) -> Summary {
+        self.writing("DELETE", Write::Delete)
+    }
+
+    fn writing(&'static self, operation: &'static str, write: Write) -> Summary {
+        Summary {
+            operation,
+            table: self.name,
+            write: Some((self, write)),
+        }
+    }
 }
 
 /// The connection of a transaction.
@@ -64,7 +100,8 @@ pub(crate) struct Transaction {
     pub(crate) active_key: u32,
     /// The database's highest known mark before the transaction began. A lower one shows a rewind.
     pub(crate) mark: Mark,
-    changes: Vec<Row>,
+    /// The highest written version by key of the change table, in the ranges that are being copied.
+    changes: BTreeMap<Row, i64>,
     pub(crate) written: Written,
     pub(crate) large_reads: LargeReads,
     /// Its statements run outside a transaction; see [`Database::read`].
@@ -203,48 +240,6 @@ impl Transaction {
         }
     }
 
-    /// Writes rows, keeping existing ones with the same or a higher version. Records the changes in a range that is
-    /// being copied.
-    pub(crate) async fn upsert(&mut self, table: &'static Table, rows: Vec<Row>) -> Result<(), StoreError> {
-        self.note_changes(table, &rows);
-        self.write(table, rows, OnConflict::Upsert).await?;
-        Ok(())
-    }
-
-    /// Inserts rows that this transaction has found absent under its locks.
-    ///
-    /// # Errors
-    /// [`StoreError::Contention`], or the engine's error, if one exists anyway.
-    pub(crate) async fn insert_new(
-        &mut self,
-        table: &'static Table,
-        rows: Vec<Row>,
-    ) -> Result<(), StoreError> {
-        let expected = rows.len() as u64;
-        if let Inner::Sqlite(_) = &self.inner {
-            self.note_changes(table, &rows);
-            self.write(table, rows, OnConflict::New).await?;
-        } else if self.insert_absent(table, rows).await? != expected {
-            // A constraint violation would abort a server's transaction with an engine error. Contention makes the
-            // caller retry.
-            return Err(StoreError::Contention {
-                database: self.database.name().clone(),
-                attempts: 1,
-            });
-        }
-        Ok(())
-    }
-
-    /// Inserts the rows that do not exist yet, and returns their number.
-    pub(crate) async fn insert_absent(
-        &mut self,
-        table: &'static Table,
-        rows: Vec<Row>,
-    ) -> Result<u64, StoreError> {
-        self.note_changes(table, &rows);
-        self.write(table, rows, OnConflict::Absent).await
-    }
-
     /// Writes rows without change records: the copies of a repartition, and the records themselves.
     pub(crate) async fn upsert_unrecorded(
         &self,
@@ -256,13 +251,15 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes rows. Returns the number of affected rows, which is complete only if [`OnConflict::counts`].
+    /// Writes rows of any table, and records the changes. Returns the number of affected rows, which is complete only if
+    /// [`OnConflict::counts`].
     pub(crate) async fn write(
-        &self,
+        &mut self,
         table: &'static Table,
         mut rows: Vec<Row>,
         on_conflict: OnConflict,
     ) -> Result<u64, StoreError> {
+        self.note_changes(table, &rows);
         self.use_active_key(table, &mut rows);
         self.write_verbatim(table, rows, on_conflict).await
     }
@@ -281,7 +278,7 @@ impl Transaction {
             let piece = piece(self.engine(), &rows);
             let rest = rows.split_off(piece);
             let (text, values) = table.write(on_conflict, self.engine(), std::mem::replace(&mut rows, rest));
-            let summary = summary("INSERT", table.name);
+            let summary = table.insert();
             // Large writes are not deferred, so that they do not stay in memory until the commit.
             if on_conflict.counts() || piece > MAX_FEW_ROWS {
                 touched += self.run(summary, &text, values).await?;
@@ -292,28 +289,27 @@ impl Transaction {
         Ok(touched)
     }
 
-    /// Records the change of a row that a custom statement has written. `row` holds at least the key.
-    pub(crate) fn note_change(&mut self, table: &'static Table, row: &[Cell], version: i64) {
-        let mut noted = row.to_vec();
-        noted.push(Cell::Number(version));
-        self.note_changes(table, &[noted]);
+    fn is_copying(&self) -> bool {
+        self.fences.iter().any(|fence| fence.copying)
     }
 
-    pub(crate) fn note_changes(&mut self, table: &'static Table, rows: &[Row]) {
-        if !self.fences.iter().any(|fence| fence.copying) {
+    fn is_copied(&self, row: &[Cell]) -> bool {
+        let slot = u32::try_from(row.first().map_or(0, Cell::as_number));
+        slot.is_ok_and(|slot| self.fences.iter().any(|fence| fence.notes_changes(Slot(slot))))
+    }
+
+    fn note_changes(&mut self, table: &'static Table, rows: &[Row]) {
+        if !self.is_copying() {
             return;
         }
         for row in rows {
-            let slot = row.first().map_or(0, Cell::as_number);
-            let noted = u32::try_from(slot)
-                .is_ok_and(|slot| self.fences.iter().any(|fence| fence.notes_changes(Slot(slot))));
-            if noted {
-                self.changes.push(vec![
-                    Cell::Number(slot),
-                    Cell::Number(i64::from(table.code)),
-                    Cell::Bytes(table.row_key(row)),
-                    row.last().cloned().unwrap_or(Cell::Nothing),
-                ]);
+            if let [slot, .., Cell::Number(version)] = &row[..]
+                && self.is_copied(row)
+            {
+                let code = Cell::Number(table.code.into());
+                let key = vec![slot.clone(), code, Cell::Bytes(table.row_key(row))];
+                let highest = self.changes.entry(key).or_insert(*version);
+                *highest = (*highest).max(*version);
             }
         }
     }
@@ -326,23 +322,8 @@ impl Transaction {
     pub(crate) async fn commit(mut self) -> Result<(), StoreError> {
         let changes = std::mem::take(&mut self.changes);
         if !changes.is_empty() {
-            // A row may have been written twice, and the engines reject a duplicate key within one upsert.
-            let mut changes = changes;
-            changes.sort_by(|one, other| {
-                (
-                    one[0].as_number(),
-                    one[1].as_number(),
-                    one[2].as_bytes(),
-                    -one[3].as_number(),
-                )
-                    .cmp(&(
-                        other[0].as_number(),
-                        other[1].as_number(),
-                        other[2].as_bytes(),
-                        -other[3].as_number(),
-                    ))
-            });
-            changes.dedup_by(|later, first| later[..3] == first[..3]);
+            let record = |(key, version)| [key, vec![Cell::Number(version)]].concat();
+            let changes = changes.into_iter().map(record).collect();
             self.upsert_unrecorded(&CHANGE, changes).await?;
         }
         if self.written.has_slots() {
@@ -474,7 +455,7 @@ impl Database {
             database: self.clone(),
             fences: Vec::new(),
             active_key: self.inner.active_key.load(Ordering::Relaxed),
-            changes: Vec::new(),
+            changes: BTreeMap::new(),
             written: Written::default(),
             large_reads: LargeReads::new(access),
             is_unlocked: false,

@@ -11,6 +11,7 @@ on_every_engine!(
     one_of_concurrent_registrations_succeeds,
     concurrent_account_changes_are_both_kept,
     token_is_redeemed_exactly_once,
+    redeeming_a_replaced_token_raises_its_version,
     unknown_or_expired_token_is_refused,
     expired_tokens_are_swept,
     concurrent_changes_of_a_token_see_each_other,
@@ -151,6 +152,28 @@ async fn token_is_redeemed_exactly_once(engine: Engine) {
     let first = taken.into_iter().filter(|taken| *taken.as_ref().unwrap());
     assert_eq!(first.count(), 1);
     assert_eq!(nodes[1].find_token(EPOCH, b"secret", 999).await.unwrap(), None);
+}
+
+/// With a lower version, a repartition's target would keep its unused copy.
+async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let replace_and_take = async || {
+        for _ in 0..3 {
+            let replaced = database.replace_token(EPOCH, b"secret", b"alice", 1_000);
+            replaced.await.unwrap();
+        }
+        assert!(database.take_token(EPOCH, b"secret", 0).await.unwrap());
+        assert!(!database.take_token(EPOCH, b"secret", 0).await.unwrap());
+    };
+    replace_and_take().await;
+    assert_eq!(fresh.sum("version", "tim_token").await, "4");
+
+    let begin_copy = "UPDATE tim_fence SET copying = 1, operation = 'split', other = 'd1', moving_from = 0";
+    fresh.sql(begin_copy).await;
+    replace_and_take().await;
+    assert_eq!(fresh.sum("version", "tim_token").await, "8");
+    assert_eq!(fresh.sum("version", "tim_change").await, "8");
 }
 
 async fn unknown_or_expired_token_is_refused(engine: Engine) {

@@ -10,11 +10,12 @@ use tim_core::id::Slot;
 
 use super::{Event, Outcome, Pace, Runner};
 use crate::dsn::Engine;
+use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
-use crate::schema::{MOVING, Table};
+use crate::schema::Table;
 use crate::statement::{Row, read_row};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The batch size adapts so that a transaction takes about this long.
 const BATCH_DURATION: Duration = Duration::from_millis(100);
@@ -123,9 +124,7 @@ impl Runner<'_> {
             "UPDATE {} SET {} WHERE {range} AND ({}) IS TRUE",
             batch.table.name, batch.set, batch.condition
         );
-        let updated = transaction
-            .run(summary("UPDATE", batch.table.name), &text, values)
-            .await?;
+        let updated = transaction.run(batch.table.update(), &text, values).await?;
         transaction
             .save_key(self.step, batch.table, last.as_ref())
             .await?;
@@ -157,7 +156,7 @@ impl Transaction {
             table.name,
             key_list(table)
         );
-        let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
+        let rows = self.rows(table.select(), &text, values).await?;
         let row = rows.first().map(|row| read_row(table, row)).transpose();
         let row = row.map_err(|error| self.database.error(error))?;
         Ok(row.map(|row| row[..table.key_columns].to_vec()))

@@ -183,10 +183,7 @@ impl Runner<'_> {
         let Some(row) = rows.first() else {
             return Ok(State::Missing);
         };
-        let is_valid = transaction.engine() != Engine::Postgres
-            || row
-                .try_get_by_index::<bool>(0)
-                .map_err(|error| self.database.error(error))?;
+        let is_valid = transaction.engine() != Engine::Postgres || self.database.decode::<bool>(row)?;
         Ok(if is_valid { State::Valid } else { State::Invalid })
     }
 }

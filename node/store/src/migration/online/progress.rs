@@ -7,7 +7,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::Table;
-use crate::statement::{Cell, Row};
+use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
@@ -119,13 +119,9 @@ impl Transaction {
         let Some(row) = rows.first() else {
             return Ok(None);
         };
-        let error = |error| self.database.error(error);
-        let slot = Cell::Number(row.try_get_by_index(0).map_err(error)?);
-        let rest: Vec<u8> = row.try_get_by_index(1).map_err(error)?;
-        let rest = table
-            .parse_row_key(&rest)
-            .ok_or_else(|| self.database.damaged(TABLE))?;
-        Ok(Some([slot].into_iter().chain(rest).collect()))
+        let (slot, rest): (i64, Vec<u8>) = self.database.decode(row)?;
+        let key = table.parse_key(slot, &rest);
+        key.map(Some).ok_or_else(|| self.database.damaged(TABLE))
     }
 
     /// Records that a backfill has passed `key`, or with `None` the whole table.
@@ -152,15 +148,11 @@ impl Transaction {
             return Ok(Vec::new());
         }
         let text = format!("SELECT name, done FROM {TABLE} WHERE last_slot IS NOT NULL");
-        let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        rows.iter()
-            .map(|row| {
-                Ok(Backfill {
-                    name: row.try_get_by_index(0)?,
-                    done: row.try_get_by_index::<i16>(1)? == 1,
-                })
-            })
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
+        let rows = self.query(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        let backfill = |(name, done): (String, i16)| Backfill {
+            name,
+            done: done == 1,
+        };
+        Ok(rows.into_iter().map(backfill).collect())
     }
 }

@@ -4,21 +4,21 @@ use std::collections::{BTreeSet, HashMap};
 
 use tim_core::border::sweep::Digest;
 use tim_core::conversation::CursorPosition;
-use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq, Slot};
+use tim_core::placement;
 
 use super::DigestPage;
+use crate::entity::{self, EVENT, MEMBER, REPLICA};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::read;
-use crate::repartition::rows::SlotRange;
 use crate::replication::rows::{BY_SEQ, RECORD_COLUMNS, signed};
 use crate::replication::{CursorId, Subject};
-use crate::schema::{EVENT, MEMBER, REPLICA, ROOM_MEMBER};
+use crate::sql::rows::SlotRange;
 use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// A cursor whose account is known only by its key.
 #[derive(Debug, Clone, Copy)]
@@ -69,35 +69,27 @@ impl Transaction {
         page: &mut DigestPage,
         range: SlotRange,
     ) -> Result<(), StoreError> {
-        let error = |error| self.database.error(error);
         let mut logs = HashMap::new();
         let text = "SELECT conversation, sealed, version FROM tim_replica WHERE slot >= ? AND slot < ?";
-        for row in self
-            .rows(summary("SELECT", REPLICA.name), text, range.values())
-            .await?
-        {
-            let key = read::key(&row, 0).map_err(error)?;
-            let stored = self.database.replica_at(&key, &row, 1)?;
+        for (key, sealed, version) in self.query(REPLICA.select(), text, range.values()).await? {
+            let stored = self.database.stored_replica(&key, sealed, version)?;
             logs.insert(key, (stored.conversation, stored.replica.base));
         }
         let (mut cursors, mut places) = (Vec::new(), BTreeSet::new());
         let text = "SELECT slot, conversation, account, class, position FROM tim_member \
                     WHERE slot >= ? AND slot < ? ORDER BY slot";
-        for row in self
-            .rows(summary("SELECT", MEMBER.name), text, range.values())
-            .await?
-        {
+        let rows: Vec<(Slot, RowKey, RowKey, i8, Seq)> =
+            self.query(MEMBER.select(), text, range.values()).await?;
+        for (slot, key, account, class, seq) in rows {
             page.n_members += 1;
-            let (slot, key) = (self.slot_in(&row)?, read::key(&row, 1).map_err(error)?);
             let Some(&(conversation, base)) = logs.get(&key) else {
                 continue;
             };
             let cursor = KeyedCursor {
                 conversation,
-                account: read::key(&row, 2).map_err(error)?,
-                class: DeviceClass(row.try_get_by_index::<i16>(3).map_err(error)? as i8),
+                account,
+                class: DeviceClass(class),
             };
-            let seq = Seq(read::number(&row, 4).map_err(error)?);
             places.extend((seq > base).then_some((slot, key, seq)));
             cursors.push((cursor, (slot, key, seq), base));
         }
@@ -107,7 +99,7 @@ impl Transaction {
             let row = keys.row().number(index as i64).number(i64::from(slot.0));
             row.bytes(key).number(signed(seq.0));
         }
-        let query = Query::over(keys, summary("SELECT", EVENT.name), || {
+        let query = Query::over(keys, EVENT.select(), || {
             format!(
                 "SELECT k.place, {RECORD_COLUMNS} FROM {keys} {join} tim_event e \
                  ON e.slot = k.slot AND e.conversation = k.conversation AND e.seq = k.seq",
@@ -116,9 +108,9 @@ impl Transaction {
             )
         });
         let mut heads = HashMap::new();
-        for row in self.rows_found(query).await? {
-            let place = places[self.database.index_of(&row)?];
-            let record = self.database.event_record(&place.1, &row, 1);
+        for (index, record) in self.fetch::<(usize, _)>(query).await? {
+            let place = places[index];
+            let record = self.database.event_record(&place.1, record);
             heads.extend(record.ok().map(|record| (place, record.heads)));
         }
         for (cursor, place @ (slot, key, seq), base) in cursors {
@@ -136,26 +128,18 @@ impl Transaction {
     async fn account_of(&self, cursor: &KeyedCursor) -> Result<Option<AccountId>, StoreError> {
         let (database, id) = (&self.database, &cursor.conversation);
         let key = database.keys().conversation(id);
-        let text = "SELECT standing, sealed FROM tim_room_member WHERE slot = ? AND conversation = ? AND account = ?";
-        let mut values = self.conversation_key(id);
-        values.push(cursor.account.to_vec().into());
-        let rows = self
-            .rows(summary("SELECT", ROOM_MEMBER.name), text, values)
-            .await?;
-        if let Some(row) = rows.first() {
-            let member = database.member(&key, &cursor.account, row, 0);
+        let member = (placement::slot(&id.0), key, cursor.account);
+        if let Some(row) = self.find::<entity::RoomMember>(member).await? {
+            let member = database.member(&key, (cursor.account, row.standing, row.sealed));
             return Ok(member.ok().map(|member| member.account));
         }
         let text = format!(
             "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? ORDER BY e.seq DESC LIMIT 1"
         );
         let rows = self
-            .rows(summary("SELECT", EVENT.name), &text, self.conversation_key(id))
+            .rows(EVENT.select(), &text, self.conversation_key(id))
             .await?;
-        let Some(record) = rows
-            .first()
-            .and_then(|row| database.event_record(&key, row, 0).ok())
-        else {
+        let Some(record) = rows.first().and_then(|row| database.readable_record(&key, row)) else {
             return Ok(None);
         };
         let is_wanted = |account: &AccountId| database.keys().account(account) == cursor.account;

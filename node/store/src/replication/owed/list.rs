@@ -3,17 +3,17 @@
 use std::fmt::Write as _;
 
 use sea_orm::{QueryResult, Value};
-use tim_core::id::{DataCenterNumber, Seq, Slot};
+use tim_core::id::{DataCenterNumber, Slot};
 
 use super::{CLEARED, Owed, OwedKey, OwedKind, OwedPeer, OwedPosition};
+use crate::column::KeyedId;
+use crate::entity::OWED;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
 use crate::replication::rows::place;
-use crate::schema::OWED;
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// The most rows in one listing.
 pub const MAX_OWED_LISTED: u32 = 1_024;
@@ -79,17 +79,14 @@ impl Database {
     }
 
     fn listed_row(&self, peer: RowKey, row: &QueryResult) -> Result<Owed, StoreError> {
-        let error = |error| self.error(error);
-        let slot = Slot(row.try_get_by_index::<i32>(0).map_err(error)?.unsigned_abs());
-        let subject = read::key(row, 1).map_err(error)?;
-        let sealed = row.try_get_by_index(5).map_err(error)?;
+        let (slot, KeyedId(subject), first, last, since_ns, sealed, version) = self.decode(row)?;
         Ok(Owed {
             subject: self.decrypt(place(&OWED, &[&subject, &peer]), sealed)?,
-            first: Seq(read::number(row, 2).map_err(error)?),
-            last: Seq(read::number(row, 3).map_err(error)?),
-            since_ns: row.try_get_by_index(4).map_err(error)?,
+            first,
+            last,
+            since_ns,
             key: OwedKey { slot, subject, peer },
-            version: row.try_get_by_index(6).map_err(error)?,
+            version,
         })
     }
 }
@@ -121,7 +118,7 @@ impl Transaction {
             query.limit.min(MAX_OWED_LISTED)
         );
         self.order_by_index().await?;
-        let rows = self.rows(summary("SELECT", OWED.name), &text, values).await?;
+        let rows = self.rows(OWED.select(), &text, values).await?;
         let report = |error: &StoreError| {
             tracing::warn!(
                 code = error.cause().code,
@@ -145,10 +142,9 @@ impl Transaction {
         for kind in OwedKind::ALL {
             let mut values: Vec<Value> = vec![peer.to_vec().into(), (kind as i16).into()];
             values.extend(ranges.iter().cloned());
-            for row in self.rows(summary("SELECT", OWED.name), &text, values).await? {
-                let error = |error| self.database.error(error);
-                let oldest_ns: Option<i64> = row.try_get_by_index(1).map_err(error)?;
-                backlog.rows += read::number(&row, 0).map_err(error)?;
+            let counted: Option<(u64, Option<i64>)> = self.first(OWED.select(), &text, values).await?;
+            if let Some((rows, oldest_ns)) = counted {
+                backlog.rows += rows;
                 backlog.oldest_ns = backlog.oldest_ns.into_iter().chain(oldest_ns).min();
             }
         }
@@ -165,8 +161,6 @@ impl Transaction {
             "SELECT MIN(first_seq) FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
         );
         let values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
-        let rows = self.rows(summary("SELECT", OWED.name), &text, values).await?;
-        let first = rows.first().map_or(Ok(None), |row| row.try_get_by_index(0));
-        first.map_err(|error| self.database.error(error))
+        Ok(self.first(OWED.select(), &text, values).await?.unwrap_or(None))
     }
 }

@@ -5,21 +5,20 @@ use std::collections::BTreeMap;
 use tim_core::id::{DataCenterNumber, Seq, Slot};
 use tim_federation::Address;
 
-use super::clear::{FIRST, LAST};
 use super::{OwedKey, OwedPeer, Subject, wall_ns};
 use crate::admit::BY_CONVERSATION;
+use crate::column::{KeyedId, RowSlot};
 use crate::dsn::Engine;
+use crate::entity::{self, CONVERSATION, OWED};
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
 use crate::member_state::MemberStateId;
 use crate::queries::Query;
-use crate::read;
 use crate::replication::CursorId;
 use crate::replication::rows::{place, signed};
-use crate::schema::{CONVERSATION, OWED};
-use crate::statement::{Cell, KeyRows, OnConflict, Row, join, key_rows};
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Widens an owed row, or replaces a cleared one.
 const WIDEN: &str = "ON CONFLICT (slot, subject, peer) DO UPDATE SET \
@@ -49,7 +48,7 @@ pub enum Resend {
 /// The rows that a transaction marks.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
-    rows: BTreeMap<OwedKey, Row>,
+    rows: BTreeMap<OwedKey, entity::Owed>,
 }
 
 impl Marks {
@@ -71,26 +70,26 @@ impl Marks {
                 }
                 _ => database.encrypt(place(&OWED, &[&key, &peer]), subject)?,
             };
-            let row = vec![
-                Cell::Number(i64::from(slot.0)),
-                Cell::bytes(&key),
-                Cell::bytes(&peer),
-                Cell::Number(subject.kind() as i64),
-                Cell::Number(signed(first.0)),
-                Cell::Number(signed(last.0)),
-                Cell::Number(now_ns),
-                Cell::Bytes(sealed),
+            let row = entity::Owed {
+                slot: RowSlot(slot),
+                subject: KeyedId(key),
+                peer: KeyedId(peer),
+                kind: subject.kind() as i16,
+                first_seq: signed(first.0),
+                last_seq: signed(last.0),
+                since_ns: now_ns,
+                sealed,
                 // A row that is deleted and marked again must not repeat a version that a sender has read.
-                Cell::Number(now_ns),
-            ];
+                version: now_ns,
+            };
             let key = OwedKey {
                 slot,
                 subject: key,
                 peer,
             };
             let row = self.rows.entry(key).or_insert(row);
-            row[FIRST] = Cell::Number(row[FIRST].as_number().min(signed(first.0)));
-            row[LAST] = Cell::Number(row[LAST].as_number().max(signed(last.0)));
+            row.first_seq = row.first_seq.min(signed(first.0));
+            row.last_seq = row.last_seq.max(signed(last.0));
         }
         Ok(())
     }
@@ -159,22 +158,11 @@ impl Transaction {
     }
 
     pub(crate) async fn write_marks(&mut self, marks: Marks) -> Result<(), StoreError> {
-        let is_copied = |key: &OwedKey| self.fences.iter().any(|fence| fence.notes_changes(key.slot));
-        let copied: Vec<OwedKey> = marks.rows.keys().copied().filter(is_copied).collect();
         let clause = match self.engine() {
             Engine::MySql => WIDEN_MYSQL,
             Engine::Sqlite | Engine::Postgres => WIDEN,
         };
-        self.write(
-            &OWED,
-            marks.rows.into_values().collect(),
-            OnConflict::Merge(clause),
-        )
-        .await?;
-        // A change record needs the row's new version, which the database has computed.
-        let written: Vec<Row> = self.lock_owed(&copied).await?.into_values().collect();
-        self.note_changes(&OWED, &written);
-        Ok(())
+        self.merge(marks.rows.into_values().collect(), clause).await
     }
 
     /// Returns the held fence of a slot, if it accepts writes.
@@ -194,7 +182,7 @@ impl Transaction {
                     .bytes(&self.database.keys().conversation(conversation));
             }
         }
-        let query = Query::over(keys, summary("SELECT", CONVERSATION.name), || {
+        let query = Query::over(keys, CONVERSATION.select(), || {
             format!(
                 "SELECT k.place, c.head FROM {keys} {join} tim_conversation c \
                  ON c.slot = k.slot AND c.conversation = k.conversation",
@@ -203,9 +191,8 @@ impl Transaction {
             )
         });
         let mut heads = vec![Seq(0); subjects.len()];
-        for row in self.rows_found(query).await? {
-            let head = read::number(&row, 1).map_err(|error| self.database.error(error))?;
-            heads[self.database.index_of(&row)?] = Seq(head);
+        for (index, head) in self.fetch::<(usize, Seq)>(query).await? {
+            heads[index] = head;
         }
         Ok(heads)
     }

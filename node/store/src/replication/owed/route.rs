@@ -5,18 +5,16 @@ use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 use tim_federation::ClusterId;
 
-use super::clear::{FIRST, LAST, SINCE, VERSION, clear};
+use super::clear::clear;
 use super::list::COUNTED_MAX;
 use super::{Backlog, CLEARED, Marks, Owed, OwedKey, OwedPeer, ROUTER, Subject, wall_ns};
+use crate::column::Sealed;
+use crate::entity::{self, OWED, REPLICA};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::read;
 use crate::replication::rows::{place, signed};
-use crate::schema::{OWED, REPLICA};
-use crate::statement::{Cell, Row};
 use crate::store::Database;
-use crate::transaction::summary;
 
 /// A listed row of [`OwedPeer::Router`], and the clusters that it is owed to.
 #[derive(Debug, Clone)]
@@ -32,7 +30,8 @@ impl Database {
     pub async fn route_owed(&self, routed: &[Routed]) -> Result<(), StoreError> {
         let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
         let now_ns = wall_ns();
-        let advance = &move |row: &mut Row, index: usize| advance_routed(row, &routed[index].row, now_ns);
+        let advance =
+            &move |row: &mut entity::Owed, index: usize| advance_routed(row, &routed[index].row, now_ns);
         self.transact(Access::Write, async |transaction| {
             transaction.change_owed(keys, advance).await?;
             let mut marks = Marks::default();
@@ -63,13 +62,13 @@ impl Database {
                 .transact(Access::Read, async |transaction| {
                     transaction.order_by_index().await?;
                     let values = vec![after.to_vec().into()];
-                    transaction.rows(summary("SELECT", OWED.name), text, values).await
+                    transaction.rows(OWED.select(), text, values).await
                 })
                 .await?;
             let Some(row) = rows.first() else {
                 return Ok(clusters);
             };
-            after = read::key(row, 1).map_err(|error| self.error(error))?;
+            (_, after) = self.decode::<(Vec<u8>, RowKey)>(row)?;
             match self.recipient(row) {
                 Ok(OwedPeer::Cluster(cluster)) => clusters.push(cluster),
                 Ok(_) => {}
@@ -101,7 +100,7 @@ impl Database {
                     .admit_one(&conversation.0, epoch, Access::Read)
                     .await?;
                 let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
-                transaction.rows(summary("SELECT", OWED.name), text, values).await
+                transaction.rows(OWED.select(), text, values).await
             })
             .await?;
         rows.iter().map(|row| self.recipient(row)).collect()
@@ -117,18 +116,11 @@ impl Database {
                      WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
                     transaction.and_served(&mut values).await?
                 );
-                transaction
-                    .rows(summary("SELECT", OWED.name), &text, values)
-                    .await
+                transaction.rows(OWED.select(), &text, values).await
             })
             .await?;
-        let Some(row) = rows.first() else {
-            return Ok(Backlog::default());
-        };
-        Ok(Backlog {
-            rows: read::number(row, 0).map_err(|error| self.error(error))?,
-            oldest_ns: row.try_get_by_index(1).map_err(|error| self.error(error))?,
-        })
+        let (rows, oldest_ns) = self.decode_all(&rows)?.pop().unwrap_or_default();
+        Ok(Backlog { rows, oldest_ns })
     }
 
     /// Lists the replicated conversations in the served ranges, in key order after `after`. Damaged rows are left out, and the
@@ -148,40 +140,32 @@ impl Database {
                          WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",
                         transaction.and_served(&mut values).await?
                     );
-                    transaction.rows(summary("SELECT", REPLICA.name), &text, values).await
+                    transaction.rows(REPLICA.select(), &text, values).await
 })
             .await?;
-        let decode = |row: &QueryResult| self.replica_at(&read::key(row, 0).ok()?, row, 1).ok();
-        Ok(rows
-            .iter()
-            .filter_map(decode)
-            .map(|stored| stored.conversation)
-            .collect())
+        Ok(self.readable_conversations(&rows))
     }
 
     /// Decodes the columns `subject`, `peer` and `sealed` of a row of the router or a cluster.
     fn recipient(&self, row: &QueryResult) -> Result<OwedPeer, StoreError> {
-        let error = |error| self.error(error);
-        let subject: RowKey = read::key(row, 0).map_err(error)?;
-        let peer: RowKey = read::key(row, 1).map_err(error)?;
+        let (subject, peer, sealed): (RowKey, RowKey, Sealed) = self.decode(row)?;
         if peer == ROUTER {
             return Ok(OwedPeer::Router);
         }
-        let sealed = row.try_get_by_index(2).map_err(error)?;
         let (_, cluster): (Subject, ClusterId) = self.decrypt(place(&OWED, &[&subject, &peer]), sealed)?;
         Ok(OwedPeer::Cluster(cluster))
     }
 }
 
 /// Removes from a locked row what it held when it was listed.
-fn advance_routed(row: &mut Row, listed: &Owed, now_ns: i64) {
-    if row[VERSION].as_number() == listed.version {
+fn advance_routed(row: &mut entity::Owed, listed: &Owed, now_ns: i64) {
+    if row.version == listed.version {
         return clear(row);
     }
-    row[SINCE] = Cell::Number(now_ns);
+    row.since_ns = now_ns;
     let (first, last) = (signed(listed.first.0), signed(listed.last.0));
-    let has_grown = row[FIRST].as_number() == first && row[LAST].as_number() > last;
+    let has_grown = row.first_seq == first && row.last_seq > last;
     if has_grown && matches!(listed.subject, Subject::Conversation(_)) {
-        row[FIRST] = Cell::Number(last + 1);
+        row.first_seq = last + 1;
     }
 }

@@ -7,14 +7,16 @@ use super::{
     CONVERSATION_TABLES, Page, Part, Position, Stage, Within, convert_sealed, key_of, slot_cell, slot_of,
 };
 use crate::connection::Isolation;
+use crate::entity::{
+    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM,
+    ROOM_MEMBER, TRIMMED,
+};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::repartition::rows::{Behind, Piece, SlotRange};
-use crate::schema::{
-    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, LANE, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM,
-    ROOM_MEMBER, TRIMMED, Table,
-};
+use crate::model::Cells as _;
+use crate::schema::{LANE, Table};
+use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -256,14 +258,16 @@ impl Transaction {
 
     /// Edits after the copied head arrive later as events, and get a different `seq` at the receiver.
     fn without_edits_after(&self, row: &Row, head: i64) -> Result<Row, StoreError> {
-        let mut row = self.database.decode_annotation_row(row)?;
+        let mut row = self
+            .database
+            .decode_annotation_row(self.database.model(row.clone())?)?;
         row.annotations
             .edits
             .retain(|_, seq| seq.0 <= head.unsigned_abs());
         // The copy will store a later reaction at another position.
         let reactions = &mut row.annotations.reactions;
         reactions.retain(|_, reaction| reaction.seq.is_none_or(|seq| seq.0 <= head.unsigned_abs()));
-        self.database.encode_annotation_row(&row)
+        Ok(self.database.encode_annotation_row(&row)?.into_cells())
     }
 
     async fn trimmed(&self, key: Key) -> Result<i64, StoreError> {

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use tim_core::id::{Epoch, Slot};
 
 use super::{CONVERSATION_TABLES, Checkpoint, CopyToken, Page, convert_sealed, slot_of};
+use crate::entity::{self, ACCOUNT_CONVERSATION, CONVERSATION};
 use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::roster;
-use crate::schema::{ACCOUNT_CONVERSATION, CONVERSATION, Table};
-use crate::statement::{Cell, Row};
+use crate::schema::Table;
+use crate::statement::{Cell, OnConflict, Row};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -40,7 +41,7 @@ impl Database {
                 let rows = rows.iter().filter(|row| !complete.contains(&row[..2]));
                 let rows: Vec<Row> = rows.cloned().collect();
                 let indexed = self.index_rows_of(table, &rows)?;
-                transaction.upsert(table, rows).await?;
+                transaction.write(table, rows, OnConflict::Upsert).await?;
                 transaction.write_index(&indexed).await?;
             }
             transaction.save_position(&page.next).await?;
@@ -77,10 +78,12 @@ impl Database {
             .tables()
             .filter(|(table, _)| table.code == ACCOUNT_CONVERSATION.code);
         let rows = lists.flat_map(|(_, rows)| rows);
-        let rows = rows.filter(|row| row[3] == Cell::Number(roster::CONVERSATION));
-        let rows = &self.encrypt_rows(&ACCOUNT_CONVERSATION, rows)?;
+        let mut rows: Vec<entity::AccountConversation> =
+            self.models(self.encrypt_rows(&ACCOUNT_CONVERSATION, rows)?)?;
+        rows.retain(|row| row.listed == roster::CONVERSATION);
+        let rows = &rows;
         self.transact(Access::Write, async |transaction| {
-            let slots: Vec<Slot> = rows.iter().map(|row| slot_of(row)).collect();
+            let slots: Vec<Slot> = rows.iter().map(|row| row.slot.0).collect();
             transaction.admit_all(&slots, epoch, Access::Write).await?;
             let deleted = transaction.deleted_among(rows, &vec![Ok(()); rows.len()]).await?;
             let kept = rows
@@ -88,7 +91,7 @@ impl Database {
                 .enumerate()
                 .filter(|(index, _)| !deleted.contains(index));
             let kept = kept.map(|(_, row)| row.clone()).collect();
-            transaction.insert_absent(&ACCOUNT_CONVERSATION, kept).await
+            transaction.insert_absent(kept).await
         })
         .await
     }

@@ -7,7 +7,8 @@ use sea_orm::{QueryResult, Value};
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot};
 
-use super::{ADVISORY_NAMESPACE, Access, COLUMN_COUNT, COLUMNS, Fence, read};
+use super::{ADVISORY_NAMESPACE, Access, COLUMNS, Fence};
+use crate::decode::Skip;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::queries::Query;
@@ -62,11 +63,11 @@ impl Transaction {
     /// Records fences that were read under their locks as held.
     pub(crate) fn hold(&mut self, rows: &[QueryResult]) -> Result<(), StoreError> {
         if let Some(row) = rows.first() {
-            self.check_mark(row, COLUMN_COUNT + 2)?;
-            (_, self.active_key) = self.database.adopt_key(row, COLUMN_COUNT)?;
+            let (_, required, active, mark): (Skip<Fence>, _, _, _) = self.database.decode(row)?;
+            self.check_mark(mark)?;
+            (_, self.active_key) = self.database.adopt_key(required, active)?;
         }
-        let fences: Result<Vec<Fence>, _> = rows.iter().map(read).collect();
-        let fences = fences.map_err(|error| self.database.error(error))?;
+        let fences: Vec<Fence> = self.database.decode_all(rows)?;
         self.database.cache_fences(&fences);
         self.fences.extend(fences);
         Ok(())
@@ -140,18 +141,14 @@ impl Transaction {
         let rows = self
             .rows(summary("SELECT", FENCE), &text, vec![Value::from(from.0 as i32)])
             .await?;
-        rows.first()
-            .map(|row| read(row).map_err(|error| self.database.error(error)))
-            .transpose()
+        rows.first().map(|row| self.database.decode(row)).transpose()
     }
 
     /// Reads all fences of the database without taking them.
     pub(crate) async fn all_fences(&self) -> Result<Vec<Fence>, StoreError> {
         let text = format!("SELECT {COLUMNS} FROM tim_fence ORDER BY from_slot");
         let rows = self.rows(summary("SELECT", FENCE), &text, Vec::new()).await?;
-        rows.iter()
-            .map(|row| read(row).map_err(|error| self.database.error(error)))
-            .collect()
+        rows.iter().map(|row| self.database.decode(row)).collect()
     }
 
     /// [`Self::all_fences`] with [`Self::check_timeline`], in one statement if there is a fence.
@@ -162,11 +159,10 @@ impl Transaction {
         );
         let rows = self.rows(summary("SELECT", FENCE), &text, Vec::new()).await?;
         match rows.first() {
-            Some(row) => self.check_mark(row, COLUMN_COUNT)?,
+            Some(row) => self.check_mark(self.database.decode::<(Skip<Fence>, _)>(row)?.1)?,
             None => self.check_timeline().await?,
         }
-        let fences: Result<Vec<Fence>, _> = rows.iter().map(read).collect();
-        fences.map_err(|error| self.database.error(error))
+        self.database.decode_all(&rows)
     }
 
     /// Writes a fence that is held exclusively, or is new. Fences are few, so they are not batched.

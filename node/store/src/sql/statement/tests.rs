@@ -1,5 +1,5 @@
 use super::*;
-use crate::schema::{CONVERSATION, MEMBER, MESSAGE, MOVING, TRIMMED};
+use crate::entity::{CONVERSATION, MEMBER, MESSAGE, MOVING, TRIMMED};
 use proptest::prelude::*;
 
 #[test]

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Transaction, summary};
+use super::Transaction;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::schema::JOURNAL;
@@ -33,12 +33,8 @@ impl Transaction {
                 Engine::MySql => "@@auto_increment_increment, X'",
                 Engine::Sqlite => {
                     let values = vec![tag.cast_signed().into(), sealed.into()];
-                    self.run_later(
-                        summary("INSERT", JOURNAL.name),
-                        &format!("{INSERT} (?, 1, ?)"),
-                        values,
-                    )
-                    .await?;
+                    self.run_later(JOURNAL.insert(), &format!("{INSERT} (?, 1, ?)"), values)
+                        .await?;
                     continue;
                 }
             };

@@ -2,9 +2,10 @@
 
 use sea_orm::QueryResult;
 
+use crate::entity::ACCOUNT;
 use crate::error::StoreError;
 use crate::keys::RowKey;
-use crate::schema::{ACCOUNT, KEY_BYTES, Kind, Table};
+use crate::schema::{KEY_BYTES, Kind, Table};
 use crate::seal::{Place, SealKeys, Unsealable};
 use crate::statement::{Cell, Row, read_cell, read_row};
 use crate::store::Database;
@@ -36,7 +37,7 @@ impl Database {
     }
 
     /// Checks the authentication tag of every encrypted cell.
-    pub(super) fn authenticate(&self, table: &'static Table, rows: &[Row]) -> Result<(), StoreError> {
+    pub(crate) fn authenticate(&self, table: &'static Table, rows: &[Row]) -> Result<(), StoreError> {
         for row in rows {
             authenticate_row(&self.keys().seal, table, row)
                 .map_err(|reason| self.corrupt_row(table, row, reason))?;

@@ -1,23 +1,21 @@
 //! Reads a range's rows in key order, a bounded piece at a time.
 
-use std::collections::BTreeMap;
-
 use sea_orm::Value;
 use tim_core::id::Slot;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::read;
+use crate::model::Model;
 use crate::schema::{Column, Kind, Table};
 use crate::sql::lookup::target_row;
 use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
-use crate::transaction::{Transaction, summary};
+use crate::transaction::Transaction;
 
 /// Most rows in one piece.
-pub(super) const MAX_PIECE_ROWS: usize = 1_024;
+pub(crate) const MAX_PIECE_ROWS: usize = 1_024;
 
 /// The most encrypted bytes in one piece. A single larger row gets a piece of its own.
-pub(super) const MAX_PIECE_BYTES: u64 = 4 << 20;
+pub(crate) const MAX_PIECE_BYTES: u64 = 4 << 20;
 
 /// Slots `[from, until)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,10 +35,16 @@ impl SlotRange {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Behind(pub(crate) Option<Row>);
 
+impl Behind {
+    pub(crate) fn key<M: Model>(key: Option<M::Key>) -> Self {
+        Self(key.map(M::key_cells))
+    }
+}
+
 /// Rows in key order.
 #[derive(Debug, Default)]
-pub(crate) struct Piece {
-    pub(crate) rows: Vec<Row>,
+pub(crate) struct Piece<R = Row> {
+    pub(crate) rows: Vec<R>,
     /// No row followed them when they were read.
     pub(crate) last: bool,
 }
@@ -80,7 +84,7 @@ impl Transaction {
             table.column_list(),
             table.name
         );
-        let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
+        let rows = self.rows(table.select(), &text, values).await?;
         let rows = self.database.decode_rows(table, &rows)?;
         Ok(Piece {
             last: rows.len() < limit,
@@ -105,15 +109,15 @@ impl Transaction {
             self.as_integer(&length),
             table.name
         );
-        let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
+        let lengths: Vec<u64> = self.query(table.select(), &text, values).await?;
         let mut bytes = 0;
-        for (count, row) in rows.iter().enumerate() {
-            bytes += read::number(row, 0).map_err(|error| self.database.error(error))?;
+        for (count, length) in lengths.iter().enumerate() {
+            bytes += length;
             if bytes > MAX_PIECE_BYTES {
                 return Ok(count.max(1));
             }
         }
-        Ok(MAX_PIECE_ROWS.min(rows.len() + 1))
+        Ok(MAX_PIECE_ROWS.min(lengths.len() + 1))
     }
 
     /// Casts an SQL expression to a 64-bit integer.
@@ -131,9 +135,7 @@ impl Transaction {
         text: &str,
         values: Vec<Value>,
     ) -> Result<u64, StoreError> {
-        let rows = self.rows(summary("SELECT", table.name), text, values).await?;
-        let number = rows.first().map_or(Ok(0), |row| read::number(row, 0));
-        number.map_err(|error| self.database.error(error))
+        Ok(self.first(table.select(), text, values).await?.unwrap_or(0))
     }
 
     /// Reads the rows with the given primary keys, in any order.
@@ -145,7 +147,7 @@ impl Transaction {
         self.read_by_key(table, keys, "").await
     }
 
-    pub(crate) async fn read_by_key(
+    async fn read_by_key(
         &self,
         table: &'static Table,
         keys: &[Row],
@@ -158,18 +160,18 @@ impl Transaction {
             .collect();
         let text = self.select_by_key(table, &columns.join(", ")) + lock;
         let values = vec![key_parameter(keys)];
-        let rows = self.rows(summary("SELECT", table.name), &text, values).await?;
+        let rows = self.rows(table.select(), &text, values).await?;
         self.database.decode_rows(table, &rows)
     }
 
-    /// Locks rows in key order, and returns those that exist by their primary keys.
+    /// Locks rows in key order, and returns those that exist.
     pub(crate) async fn lock_in_order(
         &self,
         table: &'static Table,
         mut keys: Vec<Row>,
-    ) -> Result<BTreeMap<Row, Row>, StoreError> {
+    ) -> Result<Vec<Row>, StoreError> {
         if keys.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(Vec::new());
         }
         // Servers lock in the order of the key rows.
         keys.sort_unstable();
@@ -178,12 +180,11 @@ impl Transaction {
             Engine::Postgres => " FOR UPDATE OF t",
             Engine::Sqlite | Engine::MySql => self.row_lock(),
         };
-        let rows = self.read_by_key(table, &keys, lock).await?.into_iter();
-        Ok(rows.map(|row| (table.key_of(&row).to_vec(), row)).collect())
+        self.read_by_key(table, &keys, lock).await
     }
 
     /// Returns the encrypted bytes in the rows with the given primary keys.
-    pub(super) async fn bytes_by_key(&self, table: &'static Table, keys: &[Row]) -> Result<u64, StoreError> {
+    pub(crate) async fn bytes_by_key(&self, table: &'static Table, keys: &[Row]) -> Result<u64, StoreError> {
         let Some(length) = encrypted_length(table) else {
             return Ok(0);
         };
@@ -226,7 +227,7 @@ impl Transaction {
             .iter()
             .map(|row| table.key_of(row).iter().chain(row.last()).cloned().collect())
             .collect();
-        self.run(summary("DELETE", name), &text, vec![key_parameter(&versioned)])
+        self.run(table.delete(), &text, vec![key_parameter(&versioned)])
             .await?;
         Ok(())
     }
@@ -253,7 +254,7 @@ impl Table {
 }
 
 /// Returns the SQL expression for the encrypted bytes of a row, or `None` if the table has none.
-pub(super) fn encrypted_length(table: &Table) -> Option<String> {
+pub(crate) fn encrypted_length(table: &Table) -> Option<String> {
     let encrypted = table.columns.iter().filter(|column| column.kind == Kind::Sealed);
     let lengths: Vec<String> = encrypted
         .map(|column| format!("LENGTH({})", column.name))
@@ -331,7 +332,7 @@ pub(crate) fn condition(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::ACCOUNT_CONVERSATION;
+    use crate::entity::ACCOUNT_CONVERSATION;
 
     #[test]
     fn key_comparison_is_expanded_for_mysql() {
