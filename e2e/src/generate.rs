@@ -8,6 +8,7 @@ mod custom_resources;
 mod errors;
 mod frames;
 mod ports;
+mod schema;
 mod telemetry;
 
 use std::path::{Path, PathBuf};
@@ -34,6 +35,7 @@ pub fn all() -> Vec<Generated> {
         page("telemetry.md", telemetry::render()),
         page("access.md", access::render()),
         page("ports.md", ports::render()),
+        page("schema.md", schema::render()),
         page("administrators-api.json", tim_node::administrators_api()),
     ];
     files.push(Generated {
