@@ -143,7 +143,7 @@ impl Database {
         let mut backoff = Backoff::new(self.engine());
         let mut failures = 0;
         loop {
-            let error = match self.append_attempt(prepared, now).await {
+            let error = match self.append_attempt(prepared, now, &backoff).await {
                 Ok(outcomes) => return Ok(outcomes),
                 Err(error) => error,
             };
@@ -207,10 +207,12 @@ impl Database {
         &self,
         prepared: &[Prepared<'_>],
         now: AppendTime,
+        backoff: &Backoff,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
-        let mut transaction = self.begin_deferred(Access::Write).await?;
+        let mut transaction = self.begin_attempt(Access::Write, backoff, None).await?;
         let rewind_epoch = transaction.rewind_epoch();
-        let outcomes = transaction.append_cached(prepared, now).await?;
+        let outcomes = transaction.append_cached(prepared, now).await;
+        let outcomes = transaction.confirmed(outcomes).await?;
         if outcomes.changed {
             transaction.commit().await?;
         } else {
@@ -289,8 +291,12 @@ impl Transaction {
     async fn append(&mut self, prepared: &[Prepared<'_>], now: AppendTime) -> Result<Outcomes, StoreError> {
         let topology = self.database.topology();
         let mut loaded = self.load(prepared, topology.is_some()).await?;
-        let mut targets = self.targets_of(prepared, &loaded).await?;
-        let members = self.members_of(prepared, &loaded).await?;
+        let (mut targets, members) = self
+            .together(
+                self.targets_of(prepared, &loaded),
+                self.members_of(prepared, &loaded),
+            )
+            .await?;
         let has_signed = prepared.iter().any(|one| one.is_signed);
         let mut logged = match has_signed {
             true => Box::pin(self.logged(prepared, &loaded)).await?,

@@ -244,8 +244,8 @@ impl Transaction {
             states.push(cached);
         }
         if !keys.is_empty() {
-            self.take(&Vec::from_iter(prepared.iter().map(|one| one.slot)))
-                .await?;
+            let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
+            self.admit(&uses, Access::Write).await?;
         }
         for (index, member) in self
             .members_by(keys, |index| prepared[index].conversation)

@@ -4,6 +4,7 @@
 //! this module, for partitions and for the external user database. SQLite uses the driver's pool.
 
 mod abandoned;
+mod batch;
 mod compatible;
 mod ddl;
 mod deadline;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use crate::dsn::Target;
 use crate::error::DriverError;
 
+pub(crate) use batch::fits as fits_batch;
 pub(crate) use ddl::run_ddl;
 pub use deadline::within;
 pub(crate) use driver::{Driver, Isolation, Response};

@@ -17,6 +17,7 @@ use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::Range;
 use tim_core::repartition::Kind;
 
+mod cached;
 mod served;
 pub(crate) mod take;
 

@@ -38,6 +38,11 @@ impl LargeReads {
         }
     }
 
+    /// Whether it has reserved more than an ordinary page.
+    pub(crate) fn has_large_rows(&self) -> bool {
+        self.bytes.load(Ordering::Relaxed) > FREE_BYTES
+    }
+
     /// Returns `false` if no permit has become free in time.
     async fn reserve(&self, permits: &Arc<Semaphore>, bytes: usize) -> bool {
         let earlier = self.bytes.fetch_add(bytes, Ordering::Relaxed);

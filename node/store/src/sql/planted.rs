@@ -14,12 +14,23 @@ pub enum PlantedBug {
     SkipCursorFence,
     /// A read without a transaction does not check its fences afterwards.
     SkipReadFence,
+    /// A transaction trusts the cached fences.
+    TrustCachedFence,
 }
 
 impl Database {
     /// Plants a bug, unless this handle already has one.
     pub fn plant(&self, bug: PlantedBug) {
         self.inner.planted.get_or_init(|| bug);
+    }
+
+    pub(crate) fn skips_fence_check(&self, is_unlocked: bool) -> bool {
+        let bug = if is_unlocked {
+            PlantedBug::SkipReadFence
+        } else {
+            PlantedBug::TrustCachedFence
+        };
+        self.inner.planted.get() == Some(&bug)
     }
 
     pub(crate) fn planted_text(&self, text: &str) -> String {

@@ -1,10 +1,10 @@
 //! Sends several queries in one round trip.
 //!
 //! Each SQLite connection runs in its own thread, so a statement costs two context switches. On a busy machine they
-//! dominate a small transaction. Independent queries are therefore sent to SQLite as one text. A server gets them one
-//! after the other, in order, because they may take locks.
+//! dominate a small transaction. Independent queries are therefore sent to SQLite as one text. PostgreSQL gets them
+//! as one batch, and MySQL one after the other. All keep their order, because they may take locks.
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::{QueryResult, Statement, Value};
 use tim_core::id::{Epoch, Slot};
 
 use crate::admit::Admitted;
@@ -12,6 +12,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::statement::KeyRows;
+use crate::store::Database;
 use crate::transaction::{Summary, Transaction, summary};
 
 /// The span name of a batch of queries, following the OpenTelemetry conventions.
@@ -26,13 +27,17 @@ pub(crate) struct Query {
 }
 
 impl Query {
+    pub(crate) fn new(summary: Summary, text: String, value: Value) -> Self {
+        Self { summary, text, value }
+    }
+
+    pub(crate) fn statement(self, database: &Database) -> Statement {
+        database.statement(&self.text, vec![self.value])
+    }
+
     /// Returns a query over key rows, or `None` if there are no keys.
     pub(crate) fn over(keys: KeyRows, summary: Summary, text: impl FnOnce() -> String) -> Option<Self> {
-        (!keys.is_empty()).then(|| Self {
-            summary,
-            text: text(),
-            value: keys.finish(),
-        })
+        (!keys.is_empty()).then(|| Self::new(summary, text(), keys.finish()))
     }
 }
 
@@ -52,11 +57,11 @@ impl Transaction {
         if self.engine() != Engine::Sqlite {
             let admitted = self.admit(uses, access).await?;
             let queries = queries(self, &|place| admitted.get(place).is_some_and(Result::is_ok));
-            let mut answers = [const { Vec::new() }; N];
-            for (answer, query) in answers.iter_mut().zip(queries) {
-                *answer = self.rows_found(query).await?;
-            }
-            return Ok((admitted, answers));
+            let mut answers = self.rows_of_each(queries.into()).await?.into_iter();
+            return Ok((
+                admitted,
+                std::array::from_fn(|_| answers.next().unwrap_or_default()),
+            ));
         }
         let fences = self.fences_ahead(uses);
         let all = std::iter::once(fences).chain(queries(self, &|_| true));
@@ -97,7 +102,7 @@ impl Transaction {
             .rev()
             .filter(|(_, is_sent)| *is_sent)
         {
-            *answer = response.pop_statement();
+            *answer = response.pop_statement().rows;
         }
         Ok(answers)
     }

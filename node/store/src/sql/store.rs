@@ -595,6 +595,7 @@ impl Database {
             // The file is reachable, so nothing was committed: SQLite rejected one of the deferred writes that are sent
             // with the commit.
             Fault::Other if self.engine() == Engine::Sqlite => self.driver_error(reason),
+            _ if reason.is_rejection() => self.driver_error(reason),
             _ => StoreError::CommitInDoubt {
                 database: self.name().clone(),
                 reason,

@@ -5,8 +5,8 @@
 //! prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
-mod deferred;
 mod journal;
+mod pipeline;
 mod select;
 mod sqlite;
 mod unlocked;
@@ -24,6 +24,8 @@ use tracing::Instrument;
 
 pub(crate) use backoff::Backoff;
 pub(crate) use journal::with_journal_place;
+use pipeline::Pipeline;
+pub(crate) use pipeline::Reader;
 use sqlite::SqliteTransaction;
 
 use crate::connection::{Connections, Isolation, Lease, Response, within};
@@ -106,11 +108,18 @@ pub(crate) struct Transaction {
     pub(crate) large_reads: LargeReads,
     /// Its statements run outside a transaction; see [`Database::read`].
     pub(crate) is_unlocked: bool,
+    /// It is repeated if the cached fences turn out to be outdated.
+    pub(crate) may_assume_fences: bool,
+    pub(crate) pipeline: Pipeline,
 }
 
 impl Transaction {
     pub(crate) fn engine(&self) -> Engine {
         self.database.engine()
+    }
+
+    fn is_pipelined(&self) -> bool {
+        self.engine() == Engine::Postgres
     }
 
     /// Runs a query with `?` as placeholders.
@@ -149,6 +158,14 @@ impl Transaction {
     /// Runs a statement. One without a list of values is not prepared.
     async fn execute(&self, statement: Statement) -> Result<Response, DriverError> {
         match &self.inner {
+            Inner::Server(lease) if self.is_pipelined() => self.pipelined(lease, statement).await,
+            _ => self.execute_alone(statement).await,
+        }
+    }
+
+    /// Bypasses the [`Pipeline`].
+    async fn execute_alone(&self, statement: Statement) -> Result<Response, DriverError> {
+        match &self.inner {
             Inner::Server(lease) => lease.lock().await.run(statement.sql, statement.values).await,
             Inner::Sqlite(inner) => self.database.limited(inner.turn(statement)).await,
         }
@@ -182,7 +199,7 @@ impl Transaction {
         #[cfg(feature = "explain")]
         self.database
             .explain(summary, text, values, |statement| async {
-                Ok(self.execute(statement).await?.rows)
+                Ok(self.execute_alone(statement).await?.rows)
             })
             .await?;
         Ok(())
@@ -200,16 +217,28 @@ impl Transaction {
         Ok(self.run_unexplained(summary, text, values).await?.touched)
     }
 
-    /// On SQLite, defers a statement until the next query or the commit. On a server, runs it at once.
-    async fn run_later(&self, summary: Summary, text: &str, values: Vec<Value>) -> Result<(), StoreError> {
-        let Inner::Sqlite(inner) = &self.inner else {
-            self.run(summary, text, values).await?;
-            return Ok(());
-        };
+    /// Defers a statement until the next query or the commit, which then reports its error. MySQL runs it at once.
+    #[tim_macros::boxed]
+    pub(crate) async fn run_later(
+        &self,
+        summary: Summary,
+        text: &str,
+        values: Vec<Value>,
+    ) -> Result<(), StoreError> {
+        if self.engine() == Engine::MySql {
+            return self.run(summary, text, values).await.map(drop);
+        }
         self.explain(summary, text, &values).await?;
         self.database.count_statement();
         self.written.statement(summary);
-        inner.later(self.database.statement(text, values)).await;
+        let statement = self.database.statement(text, values);
+        if let Inner::Sqlite(inner) = &self.inner {
+            inner.later(statement).await;
+        } else if !self.pipeline.push(statement, Reader::Nobody) {
+            self.flush()
+                .instrument(self.database.statement_span(summary))
+                .await?;
+        }
         Ok(())
     }
 
@@ -280,7 +309,7 @@ impl Transaction {
             let (text, values) = table.write(on_conflict, self.engine(), std::mem::replace(&mut rows, rest));
             let summary = table.insert();
             // Large writes are not deferred, so that they do not stay in memory until the commit.
-            if on_conflict.counts() || piece > MAX_FEW_ROWS {
+            if on_conflict.counts() || (piece > MAX_FEW_ROWS && !self.is_pipelined()) {
                 touched += self.run(summary, &text, values).await?;
             } else {
                 self.run_later(summary, &text, values).await?;
@@ -330,14 +359,32 @@ impl Transaction {
             self.note_writes();
         }
         let journal = self.write_journal().await?;
-        let Self { inner, database, .. } = self;
+        if self.is_pipelined()
+            && let Inner::Server(lease) = &mut self.inner
+            && (self.pipeline.needs_check() || !lease.get_mut().admit_writing_commit())
+        {
+            self.flush().await?;
+        }
+        let Self {
+            inner,
+            database,
+            pipeline,
+            ..
+        } = self;
+        let (writes, _) = pipeline.take();
         let span = database.statement_span(summary("COMMIT", ""));
         database.count_statement();
         let committed = match inner {
-            Inner::Server(lease) => lease.into_inner().commit_after(&journal).instrument(span).await,
+            Inner::Server(lease) => {
+                lease
+                    .into_inner()
+                    .commit_after(writes, journal)
+                    .instrument(span)
+                    .await
+            }
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        committed.map_err(|error| database.commit_error(error))
+        committed.map_err(|error| database.commit_error(pipeline.classify(error)))
     }
 
     /// Rolls back. Nothing is changed, even if that fails.
@@ -407,6 +454,31 @@ impl Database {
         self.begin_permitted(permit, access, isolation).await
     }
 
+    /// [`Self::begin`] for a caller that retries. Its first attempt trusts a recently used connection and the cached fences,
+    /// and fails at its first statement if either is wrong. The caller must pass its result through [`Transaction::confirmed`].
+    #[tim_macros::boxed]
+    pub(crate) async fn begin_attempt(
+        &self,
+        access: Access,
+        backoff: &Backoff,
+        permit: Option<Permit>,
+    ) -> Result<Transaction, StoreError> {
+        let permit = match permit {
+            Some(permit) => permit,
+            None => self.connection_permit(access).await?,
+        };
+        let mut transaction = match backoff.is_first().then(|| self.recent_lease()).flatten() {
+            Some(lease) => {
+                self.count_statement();
+                let inner = Inner::Server(Mutex::new(lease.deferred()));
+                self.transaction(inner, permit, self.mark(), access)
+            }
+            None => self.begin_permitted(permit, access, Isolation::Session).await?,
+        };
+        transaction.may_assume_fences = backoff.is_first() && transaction.is_pipelined();
+        Ok(transaction)
+    }
+
     #[tim_macros::boxed]
     async fn begin_permitted(
         &self,
@@ -459,6 +531,8 @@ impl Database {
             written: Written::default(),
             large_reads: LargeReads::new(access),
             is_unlocked: false,
+            may_assume_fences: false,
+            pipeline: Pipeline::default(),
         }
     }
 
@@ -488,7 +562,7 @@ impl Database {
     ) -> Result<T, StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
-            let error = match self.attempt(access, &*work, permit.take()).await {
+            let error = match self.attempt(access, &*work, &backoff, permit.take()).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
@@ -500,16 +574,15 @@ impl Database {
         &self,
         access: Access,
         work: &dyn Work<T>,
+        backoff: &Backoff,
         permit: Option<Permit>,
     ) -> Result<T, StoreError> {
-        let mut transaction = match permit {
-            Some(permit) => self.begin_permitted(permit, access, Isolation::Session).await?,
-            None => self.begin_deferred(access).await?,
-        };
+        let mut transaction = self.begin_attempt(access, backoff, permit).await?;
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
         let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
         // An error drops the transaction, which rolls it back before the connection is reused.
-        let value = work.run(&mut transaction).await?;
+        let result = work.run(&mut transaction).await;
+        let value = transaction.confirmed(result).await?;
         if unknown_keys() != unknown_before {
             transaction.rule_out_missing_key(keys_before).await?;
         }

@@ -517,3 +517,9 @@ fn full_cursor_update_without_condition_is_found() {
 fn full_cursor_update_without_fence_check_is_found() {
     assert_found(PlantedBug::SkipCursorFence);
 }
+
+#[test]
+#[ignore = "needs a database server"]
+fn commit_that_trusts_a_cached_fence_is_found() {
+    assert_found(PlantedBug::TrustCachedFence);
+}

@@ -37,21 +37,26 @@ pub(crate) struct Response {
     pub(crate) rows: Vec<QueryResult>,
     /// Rows affected by the last statement.
     pub(crate) touched: u64,
-    /// The length of `rows` after each statement.
-    ends: Vec<usize>,
+    /// The length of `rows` after each statement, and the rows that it affected.
+    ends: Vec<(usize, u64)>,
 }
 
 impl Response {
     /// Records the end of a statement and the number of rows that it affected.
     pub(crate) fn end_statement(&mut self, touched: u64) {
         self.touched = touched;
-        self.ends.push(self.rows.len());
+        self.ends.push((self.rows.len(), touched));
     }
 
-    /// Removes the last statement and returns its rows.
-    pub(crate) fn pop_statement(&mut self) -> Vec<QueryResult> {
-        self.ends.pop();
-        self.rows.split_off(self.ends.last().copied().unwrap_or(0))
+    /// Removes the last statement and returns its result.
+    pub(crate) fn pop_statement(&mut self) -> Self {
+        let (_, touched) = self.ends.pop().unwrap_or_default();
+        let start = self.ends.last().map_or(0, |(end, _)| *end);
+        Self {
+            rows: self.rows.split_off(start),
+            touched,
+            ends: Vec::new(),
+        }
     }
 
     /// A text column of the last row.

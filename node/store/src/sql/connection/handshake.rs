@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use sqlx::ConnectOptions as _;
 
+use super::batch::Prepared;
 use super::hosts::{Lineage, Standing};
 use super::{Driver, Isolation, Limits, compatible, within};
 use crate::dsn::{Host, Options, Role, Server};
@@ -48,6 +49,7 @@ pub(super) struct Connection {
     pub(super) driver: Driver,
     /// Nothing may outlive a transaction, because the next one may run in another server session.
     pub(super) stateless: bool,
+    pub(super) prepared: Prepared,
     pub(super) opened: Instant,
     /// The server's ID of the session. A stateless connection reads it again for each transaction.
     pub(super) session: Option<u64>,
@@ -241,6 +243,7 @@ impl Connector {
                     stateless: facts.stateless,
                     session: facts.session,
                     timeouts: facts.timeouts,
+                    prepared: Prepared::default(),
                     opened: Instant::now(),
                 };
                 Ok((standing, connection))
@@ -314,7 +317,7 @@ impl Connector {
             text,
             "; {set} idle_in_transaction_session_timeout = {idle}; {set} statement_timeout = {statement}; \
              {set} lock_timeout = {lock}; {set} enable_seqscan = off; {set} enable_hashjoin = off; \
-             {set} enable_mergejoin = off; {set} enable_bitmapscan = off; {set} jit = off; \
+             {set} enable_mergejoin = off; {set} enable_bitmapscan = off; {set} jit = off; {set} bytea_output = hex; \
              SELECT set_config('synchronous_commit', 'on', {local}) \
              WHERE current_setting('synchronous_commit') = 'off'",
             idle = IDLE_TRANSACTION_LIMIT.as_millis(),

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use sea_orm::Statement;
 use sea_orm::sea_query::Values;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::batch::{self, Batch};
 use super::handshake::Connection;
 use super::pool::close_later;
 use super::{Driver, Isolation, Pool, Purpose, Response, within};
@@ -42,7 +44,7 @@ pub(super) struct Remains {
 enum Stage {
     /// Outside a transaction.
     Idle,
-    /// `BEGIN` is sent before the first statement.
+    /// `BEGIN` is sent with the first statements.
     Deferred,
     Open,
     /// Dropped while open, and being rolled back in the background.
@@ -80,37 +82,22 @@ impl Lease {
         self.connection.as_mut().ok_or_else(closed)
     }
 
-    pub(super) async fn begin(&mut self, isolation: Isolation) -> Result<(), DriverError> {
-        self.send_begin(isolation, "").await.map(drop)
-    }
-
     /// Turns a new lease of [`Self::unlocked`] into a transaction that begins with its first statement.
     pub(crate) fn deferred(mut self) -> Self {
         self.stage = Stage::Deferred;
         self
     }
 
-    pub(crate) fn is_deferred(&self) -> bool {
-        self.stage == Stage::Deferred
-    }
-
-    /// Sends the deferred `BEGIN`, followed by plain statements that never wait.
-    pub(crate) async fn begin_deferred(&mut self, more: &str) -> Result<Response, DriverError> {
-        // Nothing has happened yet, so even a timeout is a broken connection, which the caller replaces.
-        let broken = |error: DriverError| DriverError::new(Fault::Connection, error.to_string());
-        self.send_begin(Isolation::Session, more).await.map_err(broken)
-    }
-
-    async fn send_begin(&mut self, isolation: Isolation, more: &str) -> Result<Response, DriverError> {
+    pub(super) async fn begin(&mut self, isolation: Isolation) -> Result<(), DriverError> {
         let pool = self.pool.clone();
         let connector = pool.connector();
-        let text = connector.begin_text(self.connection()?, isolation) + more;
+        let text = connector.begin_text(self.connection()?, isolation);
         let sent = Instant::now();
         self.stage = Stage::Open;
         match self.request(connector.limits.connect, text, None).await {
             Ok(response) => {
                 self.remains.session = response.number(1).or(self.connection()?.session);
-                self.reject_read_only(&response).map(|()| response)
+                self.reject_read_only(&response)
             }
             Err(error) => {
                 // It broke while it was idle, as those that were idle for longer probably did.
@@ -127,11 +114,79 @@ impl Lease {
         text: String,
         values: Option<Values>,
     ) -> Result<Response, DriverError> {
-        if self.is_deferred() {
-            Box::pin(self.begin_deferred("")).await?;
+        if self.stage == Stage::Deferred {
+            self.run_batch(Vec::new()).await?;
         }
         self.request(self.pool.connector().limits.response(), text, values)
             .await
+    }
+
+    /// Runs statements in order, and returns the result of each. Small ones share round trips, unless a result `is_large`.
+    /// Only PostgreSQL can take any.
+    pub(crate) async fn run_all(
+        &mut self,
+        mut statements: Vec<Statement>,
+        is_large: bool,
+    ) -> Result<Vec<Response>, DriverError> {
+        let mut responses = Vec::with_capacity(statements.len());
+        while !statements.is_empty() || self.stage == Stage::Deferred {
+            let count = statements
+                .iter()
+                .take_while(|one| !is_large && batch::fits(one))
+                .count();
+            // Through a pooler, the driver takes two round trips for a single statement.
+            if count > 1 || self.stage == Stage::Deferred || (count == 1 && self.connection()?.stateless) {
+                responses.extend(self.run_batch(statements.drain(..count).collect()).await?);
+            } else {
+                let Statement { sql, values, .. } = statements.remove(0);
+                responses.push(self.run(sql, values).await?);
+            }
+        }
+        Ok(responses)
+    }
+
+    fn write_batch(&mut self, text: &mut String, statements: Vec<Statement>) -> Result<Batch, DriverError> {
+        let connection = self.connection()?;
+        let prepared = (!connection.stateless).then_some(&mut connection.prepared);
+        Ok(Batch::write(text, statements, prepared))
+    }
+
+    #[tim_macros::boxed]
+    async fn run_batch(&mut self, statements: Vec<Statement>) -> Result<Vec<Response>, DriverError> {
+        let is_first = self.stage == Stage::Deferred;
+        let mut text = String::from(if is_first { "BEGIN; " } else { "" });
+        let batch = self.write_batch(&mut text, statements)?;
+        let response = if is_first {
+            self.first_request(text).await?
+        } else {
+            self.request(self.pool.connector().limits.response(), text, None)
+                .await?
+        };
+        Ok(batch.results(response, &mut self.connection()?.prepared))
+    }
+
+    /// Sends the request that contains a deferred `BEGIN`. It is also the connection's liveness check, so it gets the full time of a
+    /// statement only while other connections work.
+    async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
+        let pool = self.pool.clone();
+        let limits = pool.connector().limits;
+        self.stage = Stage::Open;
+        let sent = *self.pending.insert(Instant::now());
+        let mut running = Box::pin(self.connection()?.driver.plain(text));
+        let mut outcome = within(limits.connect, &mut running).await;
+        if outcome.is_none() && pool.has_responded(sent) {
+            outcome = within(limits.response().saturating_sub(limits.connect), &mut running).await;
+        }
+        drop(running);
+        self.settle(sent, outcome).map_err(|error| {
+            if error.is_rejection() {
+                return error;
+            }
+            // Nothing can have been committed, so even a timeout is a broken connection, which the caller replaces.
+            self.connection = None;
+            pool.evict_idle(sent);
+            DriverError::new(Fault::Connection, error.to_string())
+        })
     }
 
     /// Runs a quick query outside a transaction.
@@ -159,34 +214,46 @@ impl Lease {
     }
 
     pub(crate) async fn commit(self) -> Result<(), DriverError> {
-        self.commit_after("").await
+        self.commit_after(Vec::new(), String::new()).await
     }
 
-    /// Runs plain statements, each ending in a semicolon, and commits in the same round trip unless one fails.
-    pub(crate) async fn commit_after(mut self, statements: &str) -> Result<(), DriverError> {
-        if self.pool.connector().purpose == Purpose::Partition {
+    /// Returns whether [`Self::commit_after`] may take writes. It may not begin the transaction, because a connection that broke
+    /// while it was idle would leave the outcome unknown.
+    pub(crate) fn admit_writing_commit(&mut self) -> bool {
+        let is_admitted = self.stage == Stage::Open && self.pool.admit_writing_commit();
+        self.remains.commit_sent = is_admitted.then(Instant::now);
+        is_admitted
+    }
+
+    /// Commits in one round trip with small `writes` on PostgreSQL, or with `plain` statements that end in semicolons.
+    pub(crate) async fn commit_after(
+        mut self,
+        writes: Vec<Statement>,
+        mut plain: String,
+    ) -> Result<(), DriverError> {
+        if self.pool.connector().purpose == Purpose::Partition && self.remains.commit_sent.is_none() {
             self.pool.admit_commit().await?;
             self.remains.commit_sent = Some(Instant::now());
         }
-        self.end(statements, "COMMIT").await
+        let batch = self.write_batch(&mut plain, writes)?;
+        self.end(plain, "COMMIT").await?;
+        batch.results(Response::default(), &mut self.connection()?.prepared);
+        Ok(())
     }
 
     pub(crate) async fn rollback(mut self) -> Result<(), DriverError> {
-        self.end("", "ROLLBACK").await
+        self.end(String::new(), "ROLLBACK").await
     }
 
-    async fn end(&mut self, statements: &str, verb: &'static str) -> Result<(), DriverError> {
-        if self.is_deferred() {
-            if statements.is_empty() {
-                return Ok(());
-            }
-            Box::pin(self.begin_deferred("")).await?;
+    async fn end(&mut self, statements: String, verb: &'static str) -> Result<(), DriverError> {
+        if self.stage == Stage::Deferred {
+            return Ok(());
         }
         let limit = self.pool.connector().limits.response();
         let sent = *self.pending.insert(Instant::now());
         let has_named_lock = self.remains.has_named_lock;
         let connection = self.connection()?;
-        let mut text = statements.to_owned() + &connection.end_text(verb);
+        let mut text = statements + &connection.end_text(verb);
         if has_named_lock {
             text += "; DO RELEASE_ALL_LOCKS()";
         }
@@ -198,8 +265,10 @@ impl Lease {
         };
         let outcome = within(limit, Box::pin(ending)).await;
         let ended = self.settle(sent, outcome);
-        match ended {
+        match &ended {
             Ok(_) => self.stage = Stage::Idle,
+            // Dropping the lease rolls back.
+            Err(error) if verb == "COMMIT" && error.is_rejection() => {}
             Err(_) => self.connection = None,
         }
         ended.map(drop)

@@ -73,6 +73,8 @@ struct State {
     failure: Option<Failure>,
     /// Connections opened before this are not reused.
     retired: Option<Instant>,
+    /// When a working connection was last released, and when that one had been opened.
+    last_release: Option<(Instant, Instant)>,
     sweeping: bool,
     closed: bool,
 }
@@ -292,6 +294,20 @@ impl Pool {
             .stalled_commit(self.connector().limits.statement)
     }
 
+    /// Returns whether a connection that was open at `sent` has worked in the second half of the time since.
+    pub(super) fn has_responded(&self, sent: Instant) -> bool {
+        let last = self.state().last_release;
+        last.is_some_and(|(released, opened)| opened <= sent && released.elapsed() < sent.elapsed() / 2)
+    }
+
+    /// Admits a `COMMIT` that follows writes, if a place stays free for a plain one. The writes may wait for that one's locks.
+    pub(super) fn admit_writing_commit(&self) -> bool {
+        let mut state = self.state();
+        let has_room = state.committing + state.abandoned.commits() + 2 < state.limit;
+        state.committing += u32::from(has_room);
+        has_room
+    }
+
     /// Waits until a `COMMIT` may be sent. Commits can hang, so they never take the last place, which then serves reads.
     pub(super) async fn admit_commit(&self) -> Result<(), DriverError> {
         let wait = async {
@@ -403,6 +419,7 @@ impl Pool {
             }
         }
         if let Some(connection) = connection {
+            state.last_release = Some((Instant::now(), connection.opened));
             let is_retired = state.retired.is_some_and(|retired| connection.opened <= retired);
             if state.closed || is_retired || connection.opened.elapsed() > LIFETIME_MAX {
                 close_later(connection);
@@ -487,6 +504,19 @@ async fn sweep(shared: Weak<Shared>) {
 mod tests {
     use super::*;
     use crate::dsn::{Dsn, Target};
+
+    #[tokio::test(start_paused = true)]
+    async fn commits_that_may_wait_for_locks_leave_room_for_the_locks_holder() {
+        let Target::Server(server) = "postgres://tim@db/tim".parse::<Dsn>().unwrap().target else {
+            panic!("no server");
+        };
+        for limit in 1..=16 {
+            let pool = Pool::new(&server, Limits::default(), Purpose::Partition, None);
+            pool.limit(limit);
+            while pool.admit_writing_commit() {}
+            pool.admit_commit().await.unwrap();
+        }
+    }
 
     #[tokio::test]
     async fn pool_gives_up_connections_for_a_limited_time() {

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use sea_orm::{ConnAcquireErr, DbErr, RuntimeErr};
 use sqlx::error::DatabaseError;
 use sqlx::mysql::MySqlDatabaseError;
-use sqlx::postgres::PgDatabaseError;
+use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use sqlx::sqlite::SqliteError;
 
 /// The cause of a failure, as the server, the driver or the operating system reported it.
@@ -16,6 +16,8 @@ use sqlx::sqlite::SqliteError;
 pub struct DriverError {
     pub(crate) fault: Fault,
     text: String,
+    /// The SQLSTATE with which PostgreSQL has rejected a statement, in a session that goes on.
+    rejection: Option<[u8; 5]>,
 }
 
 /// The class of a driver's error.
@@ -57,6 +59,7 @@ impl DriverError {
         Self {
             fault,
             text: text.into(),
+            rejection: None,
         }
     }
 
@@ -91,6 +94,15 @@ impl DriverError {
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         matches!(self.fault, Fault::Refused | Fault::Tls | Fault::Crowded)
+    }
+
+    /// Whether PostgreSQL has aborted the transaction, and skipped the rest of the request.
+    pub(crate) fn is_rejection(&self) -> bool {
+        self.rejection.is_some()
+    }
+
+    pub(crate) fn is_duplicate(&self) -> bool {
+        self.rejection == Some(*b"23505")
     }
 
     /// Whether a connection attempt timed out.
@@ -150,7 +162,13 @@ impl DriverError {
         let (source, message) = (error.as_error(), error.message());
         if let Some(error) = source.downcast_ref::<PgDatabaseError>() {
             let code = error.code();
-            Self::new(postgres_fault(code), format!("{message} (SQLSTATE {code})"))
+            let fault = postgres_fault(code);
+            let goes_on = error.severity() == PgSeverity::Error && fault != Fault::Connection;
+            Self {
+                fault,
+                text: format!("{message} (SQLSTATE {code})"),
+                rejection: code.as_bytes().try_into().ok().filter(|_| goes_on),
+            }
         } else if let Some(error) = source.downcast_ref::<MySqlDatabaseError>() {
             let number = error.number();
             Self::new(mysql_fault(number), format!("{message} (error {number})"))

@@ -38,6 +38,9 @@ impl Transaction {
         access: Access,
     ) -> Result<Vec<Result<(), FenceRefusal>>, StoreError> {
         let slots: Vec<Slot> = uses.iter().map(|(slot, _)| *slot).collect();
+        if self.may_assume_fences {
+            self.assume_fences(&slots, uses, access).await?;
+        }
         self.take(&slots).await?;
         let judge = |(slot, epoch): &(Slot, Epoch)| {
             let fence = self.fences.iter().find(|fence| fence.covers(*slot));
@@ -62,15 +65,23 @@ impl Transaction {
 
     /// Records fences that were read under their locks as held.
     pub(crate) fn hold(&mut self, rows: &[QueryResult]) -> Result<(), StoreError> {
-        if let Some(row) = rows.first() {
-            let (_, required, active, mark): (Skip<Fence>, _, _, _) = self.database.decode(row)?;
-            self.check_mark(mark)?;
-            (_, self.active_key) = self.database.adopt_key(required, active)?;
-        }
-        let fences: Vec<Fence> = self.database.decode_all(rows)?;
-        self.database.cache_fences(&fences);
+        let (fences, active_key) = self.read_fences(rows)?;
+        self.active_key = active_key;
         self.fences.extend(fences);
         Ok(())
+    }
+
+    /// Decodes the fences and the active key, and checks the timeline.
+    pub(super) fn read_fences(&self, rows: &[QueryResult]) -> Result<(Vec<Fence>, u32), StoreError> {
+        let Some(row) = rows.first() else {
+            return Ok((Vec::new(), self.active_key));
+        };
+        let (_, required, active, mark): (Skip<Fence>, _, _, _) = self.database.decode(row)?;
+        self.check_mark(mark)?;
+        let (_, active_key) = self.database.adopt_key(required, active)?;
+        let fences: Vec<Fence> = self.database.decode_all(rows)?;
+        self.database.cache_fences(&fences);
+        Ok((fences, active_key))
     }
 
     /// Returns the first slot of each range that covers one of `slots` and whose fence is not held.
@@ -91,7 +102,14 @@ impl Transaction {
     #[tim_macros::boxed]
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
         if self.is_unlocked {
-            return self.assume_fences(slots);
+            let assumed = self
+                .cached_fences(slots)
+                .ok_or_else(|| self.needs_transaction())?;
+            if !assumed.is_empty() {
+                self.pipeline.require_check();
+            }
+            self.fences.extend(assumed);
+            return Ok(());
         }
         self.written.take(slots);
         for _ in 0..=MAX_LAYOUT_READS {
@@ -204,30 +222,31 @@ impl Transaction {
         Ok(())
     }
 
-    /// Takes PostgreSQL's advisory locks. The other engines lock when they read the rows.
-    async fn hold_shared(&self, starts: &[Slot]) -> Result<(), StoreError> {
-        if self.engine() != Engine::Postgres || self.begin_with_locks(starts).await? {
-            return Ok(());
+    /// Takes PostgreSQL's advisory locks ahead of the next query, whose snapshot is then newer than they are. The other engines
+    /// lock when they read the rows.
+    pub(super) async fn hold_shared(&self, starts: &[Slot]) -> Result<(), StoreError> {
+        if self.engine() == Engine::Postgres {
+            for start in starts {
+                let text = "SELECT pg_advisory_xact_lock_shared(?, ?)";
+                let values = vec![ADVISORY_NAMESPACE.into(), (start.0 as i32).into()];
+                self.run_later(summary("SELECT", FENCE), text, values).await?;
+            }
         }
-        let mut keys = KeyRows::new();
-        for start in starts {
-            keys.row().number(i64::from(start.0));
-        }
-        let text = format!(
-            "SELECT pg_advisory_xact_lock_shared(?, k.start::int) FROM {}",
-            key_rows(Engine::Postgres, &[KeyColumn::Number("start")])
-        );
-        self.rows(
-            summary("SELECT", FENCE),
-            &text,
-            vec![ADVISORY_NAMESPACE.into(), keys.finish()],
-        )
-        .await?;
         Ok(())
     }
 
     pub(crate) fn fence_query(&self, starts: &[Slot]) -> Option<Query> {
         let engine = self.engine();
+        if let (Engine::Postgres, [start]) = (engine, starts) {
+            let mark = mark_column(engine);
+            let text =
+                format!("SELECT {COLUMNS}, {FENCE_COLUMNS}, {mark} FROM tim_fence WHERE from_slot = ?");
+            return Some(Query::new(
+                summary("SELECT", FENCE),
+                text,
+                (start.0 as i32).into(),
+            ));
+        }
         let mut keys = KeyRows::new();
         for start in starts {
             keys.row().number(i64::from(start.0));

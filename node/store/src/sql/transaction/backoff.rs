@@ -39,6 +39,10 @@ impl Backoff {
         }
     }
 
+    pub(super) fn is_first(&self) -> bool {
+        self.attempts == 0
+    }
+
     /// Waits until the next attempt may begin, or returns the error if there is none.
     #[tim_macros::boxed]
     pub(crate) async fn next(&mut self, database: &Database, error: StoreError) -> Result<(), StoreError> {

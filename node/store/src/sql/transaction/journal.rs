@@ -23,23 +23,19 @@ pub(crate) fn with_journal_place<T>(tag: u64, work: impl FnOnce(Place<'_>) -> T)
 }
 
 impl Transaction {
-    /// Returns the statements that a server must get in front of `COMMIT`. Their values are literals, because the drivers send
-    /// a prepared statement only by itself. On SQLite, they are deferred instead.
+    /// Returns the statements that MySQL must get in front of `COMMIT`. Their values are literals, because the driver sends
+    /// a prepared statement only by itself. On the other engines, they are deferred instead.
     pub(super) async fn write_journal(&mut self) -> Result<String, StoreError> {
         let mut text = String::new();
         for (tag, sealed) in self.journal_rows()? {
-            let before = match self.engine() {
-                Engine::Postgres => r"1, E'\\x",
-                Engine::MySql => "@@auto_increment_increment, X'",
-                Engine::Sqlite => {
-                    let values = vec![tag.cast_signed().into(), sealed.into()];
-                    self.run_later(JOURNAL.insert(), &format!("{INSERT} (?, 1, ?)"), values)
-                        .await?;
-                    continue;
-                }
-            };
+            if self.engine() != Engine::MySql {
+                let values = vec![tag.cast_signed().into(), sealed.into()];
+                self.run_later(JOURNAL.insert(), &format!("{INSERT} (?, 1, ?)"), values)
+                    .await?;
+                continue;
+            }
             self.database.count_statement();
-            let _ = write!(text, "{INSERT} ({tag}, {before}");
+            let _ = write!(text, "{INSERT} ({tag}, @@auto_increment_increment, X'");
             push_hex(&mut text, &sealed);
             text += "'); ";
         }

@@ -1,20 +1,18 @@
-//! Reads on PostgreSQL without a transaction or a lock: two statements for a row instead of five.
+//! Reads on PostgreSQL without a transaction or a lock: the last round trip ends with a check of the fences.
 //!
 //! A range is served under one epoch for a single, unbroken period. If an earlier transaction has seen that, and the fence still shows
 //! it after the read, then it held throughout. Whenever this is not certain, the read is repeated in a transaction.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
-use tim_core::id::Slot;
 use tokio::sync::Mutex;
 
 use super::{Inner, SendBody, SqliteTransaction, Transaction, Work};
 use crate::connection::{Connections, Lease};
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::fence::{Access, Fence};
+use crate::fence::Access;
 use crate::store::Database;
 
 impl Database {
@@ -44,10 +42,8 @@ impl Database {
             transaction.is_unlocked = self.engine() != Engine::Sqlite;
             let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
             let unknown_before = unknown_keys();
-            let result = match work.run(&mut transaction).await {
-                Ok(value) => transaction.confirm_fences().await.map(|()| value),
-                Err(error) => Err(error),
-            };
+            let result = work.run(&mut transaction).await;
+            let result = transaction.confirmed(result).await;
             let is_connected = transaction.inner.end_unlocked();
             match result {
                 Ok(value) if unknown_keys() == unknown_before => return Ok(value),
@@ -86,17 +82,6 @@ impl Database {
         };
         pool.begin_unlocked()
     }
-
-    /// Keeps fences that were just read, in place of those that they overlap.
-    pub(crate) fn cache_fences(&self, fences: &[Fence]) {
-        let mut cached = self.inner.fences.lock().unwrap_or_else(PoisonError::into_inner);
-        for fence in fences {
-            if !cached.contains(fence) {
-                cached.retain(|old| old.to <= fence.from || fence.to <= old.from);
-                cached.push(fence.clone());
-            }
-        }
-    }
 }
 
 impl Inner {
@@ -119,44 +104,6 @@ impl Transaction {
         StoreError::Contention {
             database: self.database.name().clone(),
             attempts: 1,
-        }
-    }
-
-    /// Takes the fences over slots from the cache.
-    pub(crate) fn assume_fences(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
-        let cached = self
-            .database
-            .inner
-            .fences
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        for slot in slots {
-            if !self.fences.iter().any(|fence| fence.covers(*slot)) {
-                let fence = cached
-                    .iter()
-                    .find(|fence| fence.covers(*slot) && fence.is_serving());
-                let fence = fence.ok_or_else(|| self.needs_transaction())?;
-                self.fences.push(fence.clone());
-            }
-        }
-        Ok(())
-    }
-
-    #[tim_macros::boxed]
-    async fn confirm_fences(&mut self) -> Result<(), StoreError> {
-        #[cfg(feature = "planted-bugs")]
-        if self.database.inner.planted.get() == Some(&crate::PlantedBug::SkipReadFence) {
-            return Ok(());
-        }
-        let assumed = std::mem::take(&mut self.fences);
-        let starts: Vec<Slot> = assumed.iter().map(|fence| fence.from).collect();
-        let rows = self.rows_found(self.fence_query(&starts)).await?;
-        self.hold(&rows)?;
-        let period = |fence: &Fence| (fence.from, fence.to, fence.epoch, fence.is_serving());
-        let is_unchanged = |old: &Fence| self.fences.iter().any(|new| period(new) == period(old));
-        match assumed.iter().all(is_unchanged) {
-            true => Ok(()),
-            false => Err(self.needs_transaction()),
         }
     }
 }

@@ -36,10 +36,11 @@ impl Transaction {
     /// # Errors
     /// [`StoreError::Contention`], or the engine's error, if one exists anyway.
     pub(crate) async fn insert_new<M: Model>(&mut self, rows: Vec<M>) -> Result<(), StoreError> {
-        if self.engine() == Engine::Sqlite {
+        if self.engine() != Engine::MySql {
+            self.pipeline.retry_after_duplicate();
             return self.insert(rows).await;
         }
-        // A constraint violation would abort a server's transaction with an engine error. Contention makes the caller retry.
+        // A constraint violation would be an engine error. Contention makes the caller retry.
         let expected = rows.len() as u64;
         if self.insert_absent(rows).await? != expected {
             return Err(StoreError::Contention {
