@@ -26,6 +26,7 @@ from benchmarks.faults import FAULTS, faults, overload, reconnect
 from benchmarks.federation import federation
 from benchmarks.friendships import friendships
 from benchmarks.growth import cost, growth, scale_out
+from benchmarks.history import history
 from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
@@ -203,14 +204,16 @@ def parse() -> argparse.Namespace:
     common.add_argument("--duration", default="5s", help="of each run (default: 5s)")
     one_node = argparse.ArgumentParser(add_help=False, parents=[common])
     one_node.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    database = argparse.ArgumentParser(add_help=False)
+    database.add_argument("--database", choices=DATABASES, default="sqlite")
+    database.add_argument("--database-delay", type=positive, metavar="MILLIS", help="added to each round trip")
     parser = argparse.ArgumentParser(description=__doc__)
     parts = parser.add_subparsers(required=True)
-    part = parts.add_parser("ratio", parents=[one_node], help="compare two builds in alternating runs")
+    part = parts.add_parser("ratio", parents=[one_node, database], help="compare two builds in alternating runs")
     part.set_defaults(part=ratio)
     part.add_argument("--baseline", type=program, required=True, help="the tim-node to compare with")
     part.add_argument("--runs", type=positive, default=3)
     part.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
-    part.add_argument("--database", choices=DATABASES, default="sqlite")
     part = parts.add_parser("scale", parents=[one_node], help="vary conversations and stored messages")
     part.set_defaults(part=scale)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
@@ -227,9 +230,14 @@ def parse() -> argparse.Namespace:
     part.add_argument("--nodes", nargs="+", type=positive, default=[1, 3, 6])
     part.add_argument("--conversations", type=positive, default=1_000)
     part.add_argument("--rate", type=positive, help="messages/s (default: one message in flight per conversation)")
-    part = parts.add_parser("app", parents=[sizes], help="add an app's typing, read receipts and list syncs")
+    part = parts.add_parser("history", parents=[cli, database], help="read pages of history")
+    part.set_defaults(part=history)
+    part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    part.add_argument("--baseline", type=program, help="a tim-node to compare with")
+    part.add_argument("--runs", type=positive, default=3, help="of each build")
+    part.add_argument("--seconds", type=positive, default=5, help="of each run")
+    part = parts.add_parser("app", parents=[sizes, database], help="add an app's typing, read receipts and list syncs")
     part.set_defaults(part=app)
-    part.add_argument("--database", choices=DATABASES, default="sqlite")
     part.add_argument("--sessions", type=positive, default=1_024, help="online accounts per node, a multiple of 32")
     part.add_argument("--units", nargs="+", type=positive, help="use clusters of CPU-limited units, as growth does")
     part.add_argument("--no-limits", action="store_true", help="run the units without their CPU limits")

@@ -121,8 +121,8 @@ def app(options: argparse.Namespace, root: Path) -> None:
         sys.exit("The prefix baseline: needs a node to compare with. Add --baseline.")
     if options.top_statements and not (options.rates and (options.units or options.database == "postgres")):
         sys.exit("--top-statements applies only to fixed rates on PostgreSQL. Use --database postgres and --rates.")
-    if options.units and (options.keep or options.beside):
-        sys.exit("--keep and --beside apply only to a single node. Remove them, or --units.")
+    if options.units and (options.keep or options.beside or options.database_delay):
+        sys.exit("--keep, --beside and --database-delay apply only to a single node. Remove them, or --units.")
     shapes = [Shape(n, n, has_limits=not options.no_limits) for n in sorted(options.units or [])]
     with local_clusters(options, root, *shapes) if shapes else single_nodes(options, root) as started:
         in_parallel(Server.seed_users, started)

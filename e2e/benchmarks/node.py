@@ -9,10 +9,11 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from .databases import DATABASES, Database
+from .databases import DATABASES, Database, Postgres
+from .delay import Delay
 from .support import ORIGINAL_LIMIT, Figures, free_port, run
 
 # Only keys that every release knows.
@@ -96,8 +97,14 @@ def site_in(options: argparse.Namespace, directory: Path, engine: str, more_conf
     """Reuses the directory's database if it has one."""
     directory.mkdir(exist_ok=True)
     directory.chmod(0o711)
-    with closing(DATABASES[engine](directory)) as database:
-        yield Site(options, directory, database, more_config)
+    with closing(DATABASES[engine](directory)) as database, ExitStack() as stack:
+        site = Site(options, directory, database, more_config)
+        if millis := getattr(options, "database_delay", None):
+            if not isinstance(database, Postgres):
+                sys.exit("--database-delay applies only to a server. Add --database postgres.")
+            relay = stack.enter_context(closing(Delay(database.port, millis)))
+            (directory / "dsn/d0").write_text(database.dsn.replace(f":{database.port}/", f":{relay.port}/"))
+        yield site
 
 
 @contextmanager
