@@ -12,11 +12,10 @@ use crate::principal::Principal;
 use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::MemberStateId;
 
 /// Whether a check waits for a busy node's next [cycle](tim_core::cycle). Its result is exact either way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,29 +92,37 @@ impl AccessControl {
 
     /// Returns what an account may read: the history that it is entitled to, without the messages that it has cleared.
     pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
-        let entitled = self.entitled(account, chat).await?;
-        let id = [MemberStateId {
-            conversation: chat.conversation(account),
-            account: account.clone(),
-        }];
-        let state = self.runtime.databases.member_states(&id).await?.pop().flatten();
-        Ok(entitled.without(state.unwrap_or_default().cleared))
+        Ok(self.readable_with_head(account, chat).await?.0)
     }
 
+    /// [`Self::readable`] with [`tim_store::HistoryReader::head`].
+    ///
     /// Only members may read a room; former friends keep their history, but the new owner of a deleted ID does not inherit it.
-    async fn entitled(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
-        let Chat::Room(room) = chat else {
-            let conversation = [chat.conversation(account)];
-            let mut hidden = self
-                .runtime
-                .databases
-                .hidden_until(account, &conversation)
-                .await?;
-            return Ok(Visibility::after(hidden.pop().unwrap_or_default()));
+    #[crate::boxed]
+    pub(crate) async fn readable_with_head(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+    ) -> Result<(Visibility, Option<Seq>), Error> {
+        if let Chat::Room(room) = chat
+            && !self.accounts.align_room(room).await?
+        {
+            return Err(Refusal::NotAMember.into());
+        }
+        let conversation = chat.conversation(account);
+        let reader = self
+            .runtime
+            .databases
+            .history_reader(&conversation, account)
+            .await?;
+        let entitled = match (chat, reader.room, reader.member) {
+            (Chat::Peer(_), _, member) => Visibility::after(member.map_or(Seq(0), |row| row.windows.floor())),
+            (_, Some(room), Some(member)) if !room.cancelled && member.standing.is_member() => {
+                Visibility::of(&room, &member)
+            }
+            _ => return Err(Refusal::NotAMember.into()),
         };
-        let room = self.room(room).await?.ok_or(Refusal::NotAMember)?;
-        let member = self.member(Changes::default(), &room, account).await?;
-        Ok(Visibility::of(&room, &member))
+        Ok((entitled.without(reader.state.cleared), reader.head))
     }
 
     /// Fails like [`Self::readable`], for an operation that reads no entry.

@@ -121,12 +121,23 @@ impl History {
             HistoryScope::Peer(peer) => placement::direct_conversation(viewer, peer),
             HistoryScope::Room(room) | HistoryScope::AnyRoom(room) => placement::room_conversation(room),
         };
-        let visibility = match scope {
-            HistoryScope::Room(room) => self.access.readable(viewer, &Chat::Room(room.clone())).await?,
-            HistoryScope::Peer(peer) => self.access.readable(viewer, &Chat::Peer(peer.clone())).await?,
-            HistoryScope::AnyRoom(_) => Visibility::all(),
+        let (visibility, head) = match scope {
+            HistoryScope::Room(room) => {
+                self.access
+                    .readable_with_head(viewer, &Chat::Room(room.clone()))
+                    .await?
+            }
+            HistoryScope::Peer(peer) => {
+                self.access
+                    .readable_with_head(viewer, &Chat::Peer(peer.clone()))
+                    .await?
+            }
+            HistoryScope::AnyRoom(_) => (Visibility::all(), None),
         };
-        let (databases, shape) = (&self.runtime.databases, PageShape::overlapping(with_reactions));
+        let (databases, shape) = (
+            &self.runtime.databases,
+            PageShape::overlapping(with_reactions).up_to(head),
+        );
         let PageRange { range, limit } = wanted;
         let page = databases.annotated_history(&conversation, &visibility, range, limit, usize::MAX, shape);
         Ok(items(page.await?.messages, viewer))

@@ -272,9 +272,8 @@ impl Lists {
         Box::pin(drop_blocked(databases, account, &mut details)).await;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
-            // An edit is a later entry, unless it has overtaken its message on the way from another cluster.
             if let Some(preview) = &details.preview
-                && (preview.seq != query.summary.head || query.summary.is_replicated)
+                && preview.may_be_edited
             {
                 indexes.push(index);
                 messages.push((query.conversation, preview.seq));

@@ -20,6 +20,7 @@ use crate::store::Database;
 use crate::transaction::Transaction;
 
 pub use read::Annotated;
+pub(crate) use read::Prefetched;
 
 /// A row of `tim_annotation`.
 #[derive(Debug, Clone)]

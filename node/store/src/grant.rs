@@ -178,14 +178,19 @@ impl Transaction {
             return Ok(Vec::new());
         }
         let found = self.find_all::<entity::KeyEpoch>(conversations).await?;
-        let epoch = |key: &Key| match found.get(key).map(|row| row.key_epoch) {
+        let epoch = |key: &Key| self.key_epoch(found.get(key).map(|row| row.key_epoch));
+        conversations.iter().map(epoch).collect()
+    }
+
+    /// Converts the `key_epoch` column of an encrypted conversation.
+    pub(crate) fn key_epoch(&self, stored: Option<i64>) -> Result<u64, StoreError> {
+        match stored {
             Some(epoch) if epoch > 0 => Ok(shown_key_epoch(epoch.unsigned_abs(), self.rewind_epoch())),
             // A default would admit unencrypted messages.
             _ => Err(self
                 .database
                 .corrupt(&KEY_EPOCH, "an encrypted conversation has no key epoch")),
-        };
-        conversations.iter().map(epoch).collect()
+        }
     }
 
     /// Writes rows of [`key_epoch_row`], so that [`Self::key_epochs`] returns their values until the next rewind.

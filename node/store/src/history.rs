@@ -6,6 +6,7 @@
 mod annotated;
 mod events;
 mod forward;
+mod reader;
 mod search;
 mod walk;
 
@@ -27,6 +28,7 @@ use search::MomentSearch;
 use walk::Walk;
 
 pub use annotated::{AnnotatedPage, PageShape};
+pub use reader::HistoryReader;
 
 /// The minimum number of messages in a page, whatever their size. A client requests the page that starts with its
 /// oldest message, so with only one it would make no progress.
@@ -69,7 +71,7 @@ impl Database {
         conversation: &ConversationId,
         mid: Mid,
     ) -> Result<Option<Entry>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
@@ -102,9 +104,12 @@ impl Database {
         visibility: &Visibility,
         after: Option<Mid>,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
-                .visible_history(query, visibility, after, LEAST_MESSAGES)
+                .admit_one(&query.conversation.0, query.epoch, Access::Read)
+                .await?;
+            transaction
+                .visible_history(query, visibility, after, PageShape::overlapping(false))
                 .await
         })
         .await
@@ -112,20 +117,25 @@ impl Database {
 }
 
 impl Transaction {
-    /// Takes the fence and reads a page, which has the first `least` messages whatever their size.
+    /// Reads a page. The caller holds the fence.
     #[tim_macros::boxed]
     async fn visible_history(
-        &mut self,
+        &self,
         query: HistoryQuery,
         visibility: &Visibility,
         after: Option<Mid>,
-        least: usize,
+        shape: PageShape,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
-        self.admit_one(&query.conversation.0, query.epoch, Access::Read)
-            .await?;
+        let end = match shape.head {
+            Some(head) => (head, None),
+            None => self.head_and_replica(&query.conversation).await?,
+        };
         match after {
-            Some(after) => self.history_after(query, visibility, after, least).await,
-            None => self.history(query, visibility, least).await,
+            Some(after) => {
+                self.history_after(query, visibility, after, shape.least, end)
+                    .await
+            }
+            None => self.history(query, visibility, shape.least, end).await,
         }
     }
 
@@ -134,9 +144,9 @@ impl Transaction {
         query: HistoryQuery,
         visibility: &Visibility,
         least: usize,
+        (head, replica): (Seq, Option<Replica>),
     ) -> Result<(Vec<Entry>, bool), StoreError> {
         let limit = query.limit.min(MAX_ENTRIES) as usize;
-        let (head, replica) = self.head_and_replica(&query.conversation).await?;
         let base = replica.as_ref().map(|replica| replica.base);
         let (mut entries, mut bytes) = (Vec::new(), 0);
         let mut up_to = events::newest_mid(&query);

@@ -88,7 +88,7 @@ pub use error::{Changed, DriverError, Retry, StoreError};
 pub use fence::{Access, Fence, FenceState, Moving};
 pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
 pub use grant::Grant;
-pub use history::{AnnotatedPage, HistoryQuery, PageShape};
+pub use history::{AnnotatedPage, HistoryQuery, HistoryReader, PageShape};
 pub use host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
 pub use inbox::{InboxDetails, InboxKey, InboxList, InboxQuery};
 pub use journal::JournalTrimmer;

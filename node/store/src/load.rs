@@ -11,7 +11,7 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
 use tim_core::placement;
 
-use crate::admit::{Admitted, Wanted};
+use crate::admit::{Admitted, BY_CONVERSATION, Wanted};
 use crate::column::Sealed;
 use crate::decode::Skip;
 use crate::entity::CONVERSATION;
@@ -21,6 +21,7 @@ use crate::keys::RowKey;
 use crate::page::{Allowance, MAX_ENTRIES, Piece, Reading};
 use crate::queries::Query;
 use crate::read::{StoredRelations, StoredState};
+use crate::schema::{ENCRYPTED, ROOM_RELATIONS};
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -168,37 +169,30 @@ impl Transaction {
                 keys: [self.database.keys().conversation(id)],
             })
             .collect();
-        let columns = "t.head, t.version, t.last_timestamp_ns, t.relations";
-        let rows = self.admit_rows::<ConversationState, StoredState, 1>(&wanted, &CONVERSATION, columns, "");
-        let (rows, mut states) = rows.await?;
-        let (mut rooms, mut encrypted) = (KeyRows::new(), Vec::new());
-        for (place, row) in rows {
-            states[place] = Ok(row.state());
-            if row.relations.is_encrypted {
-                encrypted.push(place);
+        let query = |transaction: &Self, keys| {
+            Query::over(keys, CONVERSATION.select(), || {
+                format!(
+                    "SELECT k.place, c.head, c.version, c.last_timestamp_ns, c.relations, r.sealed, e.key_epoch FROM {keys} \
+                     {join} tim_conversation c ON c.slot = k.slot AND c.conversation = k.conversation \
+                     LEFT JOIN tim_room r ON (c.relations & {ROOM_RELATIONS}) <> 0 AND r.slot = c.slot AND r.conversation = c.conversation \
+                     LEFT JOIN tim_key_epoch e ON (c.relations & {ENCRYPTED}) <> 0 AND e.slot = c.slot AND e.conversation = c.conversation",
+                    keys = key_rows(transaction.engine(), &BY_CONVERSATION),
+                    join = join(transaction.engine())
+                )
+            })
+        };
+        let (rows, mut states) = self.admit_each::<ConversationState, 1>(&wanted, query).await?;
+        for row in rows {
+            let (place, stored, room, key_epoch): (usize, StoredState, Option<Sealed>, Option<i64>) =
+                self.database.decode(&row)?;
+            let mut state = stored.state();
+            if stored.relations.is_encrypted {
+                state.key_epoch = self.key_epoch(key_epoch)?;
             }
-            if row.relations.is_room() {
-                let slot = i64::from(wanted[place].slot.0);
-                rooms
-                    .row()
-                    .number(place as i64)
-                    .number(slot)
-                    .bytes(&wanted[place].keys[0]);
+            if let Some(sealed) = room {
+                state.room = Some(self.database.room(&wanted[place].keys[0], sealed)?.into());
             }
-        }
-        // Read before the room, so that the epoch is never newer than the founder.
-        let key_of = |place: &usize| (wanted[*place].slot, wanted[*place].keys[0]);
-        let keys: Vec<_> = encrypted.iter().map(key_of).collect();
-        for (place, epoch) in encrypted.into_iter().zip(self.key_epochs(&keys).await?) {
-            if let Ok(state) = &mut states[place] {
-                state.key_epoch = epoch;
-            }
-        }
-        let found = self.rooms_by(rooms, |place| wanted[place].keys[0]).await?;
-        for (place, room) in found {
-            if let Ok(state) = &mut states[place] {
-                state.room = Some(room.into());
-            }
+            states[place] = Ok(state);
         }
         Ok(states)
     }

@@ -12,8 +12,8 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, 
 use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::session::{self, Event};
 use tim_store::{
-    Admitted, Annotated, AnnotatedPage, HistoryQuery, PageShape, Position, PositionQuery, Priority,
-    StoreError,
+    Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, PageShape, Position, PositionQuery,
+    Priority, StoreError,
 };
 
 /// Fetches that run at once per database.
@@ -99,6 +99,7 @@ fn history_query(
 }
 
 forward! {
+    pub fn history_reader(conversation: &ConversationId, account: &AccountId) -> HistoryReader => read(&conversation.0);
     pub fn entry_by_mid(conversation: &ConversationId, mid: Mid) -> Option<Entry> => read(&conversation.0);
     pub fn existing_messages(conversation: &ConversationId, visibility: &Visibility, mids: &[Mid])
         -> Vec<Mid> => read(&conversation.0);

@@ -42,9 +42,13 @@ impl Handler for Request {
     /// Returns the first message even if it exceeds `bytes_max`.
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let viewer = &principal.account;
-        let visibility = service.access.readable(viewer, &self.chat).await?;
+        let (visibility, head) = service.access.readable_with_head(viewer, &self.chat).await?;
         let (conversation, limit) = (self.chat.conversation(viewer), self.limit.min(PAGE_MESSAGES_MAX));
-        let (databases, range, shape) = (&service.runtime.databases, self.range, PageShape::MESSENGER);
+        let (databases, range, shape) = (
+            &service.runtime.databases,
+            self.range,
+            PageShape::MESSENGER.up_to(head),
+        );
         let page =
             databases.annotated_history(&conversation, &visibility, range, limit + 1, bytes_max, shape);
         Ok(response(page.await?, viewer, limit as usize, bytes_max))

@@ -3,6 +3,7 @@
 //! It takes one query, and a second if a message was edited. Only a large value needs a query of its own.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
@@ -16,7 +17,7 @@ use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
-use crate::page::SMALL_BYTES;
+use crate::page::{MAX_ENTRIES, SMALL_BYTES};
 use crate::queries::Query;
 use crate::replication::rows::{BY_SEQ, signed};
 use crate::schema::LANE;
@@ -43,6 +44,16 @@ impl Annotated {
         let reactions: usize = reactions.map(|reaction| reaction.body.len()).sum();
         reactions + self.edit.as_ref().map_or(0, |edit| edit.body.len())
     }
+}
+
+/// The value of an annotation's row if it is small, and its length.
+type SizedRow = (Option<Sealed>, Length);
+
+/// All annotations in a range of one conversation's positions.
+#[derive(Default)]
+pub(crate) struct Prefetched {
+    positions: Range<u64>,
+    rows: HashMap<Seq, SizedRow>,
 }
 
 /// A message that is being read.
@@ -74,18 +85,51 @@ impl Database {
         messages: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
-        self.read(async |transaction| transaction.annotations(messages, max_bytes, MESSAGES_MIN).await)
-            .await
+        self.read(async |transaction| {
+            transaction
+                .annotations(messages, max_bytes, MESSAGES_MIN, Prefetched::default())
+                .await
+        })
+        .await
     }
 }
 
 impl Transaction {
+    /// Reads at most `limit` annotations from the first position towards the second, before their messages are known.
+    pub(crate) async fn prefetch_annotations(
+        &self,
+        conversation: &ConversationId,
+        positions: Option<(u64, u64)>,
+        limit: u32,
+    ) -> Result<Prefetched, StoreError> {
+        let Some((first, mut last)) = positions else {
+            return Ok(Prefetched::default());
+        };
+        let limit = limit.clamp(1, MAX_ENTRIES);
+        let text = format!(
+            "SELECT seq, CASE WHEN LENGTH(sealed) <= {SMALL_BYTES} THEN sealed END, LENGTH(sealed) FROM tim_annotation \
+             WHERE slot = ? AND conversation = ? AND seq >= ? AND seq <= ? ORDER BY seq{} LIMIT ?",
+            if first > last { " DESC" } else { "" },
+        );
+        let mut values = self.conversation_key(conversation);
+        values.extend([first.min(last), first.max(last), limit.into()].map(|number| signed(number).into()));
+        let rows: Vec<(Seq, SizedRow)> = self.query(ANNOTATION.select(), &text, values).await?;
+        if let Some((seq, _)) = rows.get(limit as usize - 1) {
+            last = seq.0;
+        }
+        Ok(Prefetched {
+            positions: first.min(last)..first.max(last).saturating_add(1),
+            rows: HashMap::from_iter(rows),
+        })
+    }
+
     /// The first `least` results are never `None`.
     pub(crate) async fn annotations(
         &mut self,
         wanted: &[((ConversationId, Seq), Epoch)],
         max_bytes: usize,
         least: usize,
+        prefetched: Prefetched,
     ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
         let (mut messages, mut uses) = (Vec::new(), Vec::new());
         for ((id, seq), epoch) in wanted {
@@ -102,10 +146,14 @@ impl Transaction {
         }
         let (admitted, [rows]) = self
             .admit_and_read(&uses, Access::Read, |transaction, is_read| {
-                [transaction.annotation_query(&messages, is_read)]
+                let is_missing = |index: usize| !prefetched.positions.contains(&messages[index].seq.0);
+                [transaction.annotation_query(&messages, &|index| is_read(index) && is_missing(index))]
             })
             .await?;
         let mut rows = HashMap::<usize, _>::from_iter(self.database.decode_all(&rows)?);
+        for (index, message) in messages.iter().enumerate() {
+            rows.extend(prefetched.rows.get(&message.seq).map(|row| (index, row.clone())));
+        }
         rows.retain(|index, _| admitted[*index].is_ok());
         self.add_annotations(&mut messages, rows, max_bytes, least)
             .await?;
@@ -138,7 +186,7 @@ impl Transaction {
     async fn add_annotations(
         &self,
         messages: &mut Vec<Message>,
-        mut rows: HashMap<usize, (Option<Sealed>, Length)>,
+        mut rows: HashMap<usize, SizedRow>,
         max_bytes: usize,
         least: usize,
     ) -> Result<(), StoreError> {

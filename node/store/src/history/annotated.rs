@@ -1,21 +1,35 @@
 //! Reads messages together with their edits and reactions.
 //!
-//! Both are read in one transaction, so a request that waits for the database holds no message.
+//! Both are read on one connection, so a request that waits for the database holds no message.
 
-use tim_core::conversation::Entry;
-use tim_core::id::{ConversationId, Epoch, Mid};
+use std::collections::BTreeMap;
+
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
+use tim_core::placement;
 
 use super::HistoryQuery;
-use crate::annotation::Annotated;
+use crate::annotation::{Annotated, Prefetched};
+use crate::decode::{FromColumns, Length};
+use crate::entity::MESSAGE;
+use crate::entry::SizedEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::page::{Allowance, MAX_ENTRIES};
+use crate::page::{Allowance, MAX_ENTRIES, SIZED_COLUMNS};
+use crate::queries::Query;
+use crate::read::kinds;
+use crate::replication::rows::{BY_SEQ, signed};
+use crate::schema::LANE;
+use crate::statement::{KeyRows, join, key_rows};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
 /// A page ends once its edits and reactions exceed this size.
 const ANNOTATION_BYTES_MAX: usize = 1 << 20;
+
+/// Edits, reactions and notices take positions too. Annotations are prefetched for this many positions per message of a page.
+const POSITIONS_PER_MESSAGE: u64 = 4;
 
 /// The parts of a page that its reader uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +37,8 @@ pub struct PageShape {
     /// This many messages are returned whatever their size.
     pub least: usize,
     pub with_reactions: bool,
+    /// The page ends at this [`super::HistoryReader::head`], which saves reading it again.
+    pub head: Option<Seq>,
 }
 
 impl PageShape {
@@ -30,6 +46,7 @@ impl PageShape {
     pub const MESSENGER: Self = Self {
         least: 1,
         with_reactions: true,
+        head: None,
     };
 
     /// For a reader that continues at the last message of a page.
@@ -38,7 +55,13 @@ impl PageShape {
         Self {
             least: super::LEAST_MESSAGES,
             with_reactions,
+            head: None,
         }
+    }
+
+    #[must_use]
+    pub const fn up_to(self, head: Option<Seq>) -> Self {
+        Self { head, ..self }
     }
 }
 
@@ -59,11 +82,22 @@ impl Database {
         after: Option<Mid>,
         shape: PageShape,
     ) -> Result<AnnotatedPage, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            let page = transaction.visible_history(query, visibility, after, shape.least);
-            let page = page.await?;
+        self.read(async |transaction| {
             transaction
-                .annotate((query.conversation, query.epoch), page, shape)
+                .admit_one(&query.conversation.0, query.epoch, Access::Read)
+                .await?;
+            let width = u64::from(query.limit) * POSITIONS_PER_MESSAGE;
+            let expected = shape.head.filter(|_| query.not_after_ns.is_none()).map(|head| {
+                let newest = query.up_to.map_or(head.0, |mid| mid.0.min(head.0));
+                after.map_or((newest, newest.saturating_sub(width)), |after| {
+                    (after.0, after.0.saturating_add(width))
+                })
+            });
+            let page = transaction.visible_history(query, visibility, after, shape);
+            let annotations = transaction.prefetch_annotations(&query.conversation, expected, query.limit);
+            let (page, annotations) = transaction.together(page, annotations).await?;
+            transaction
+                .annotate((query.conversation, query.epoch), page, shape, annotations)
                 .await
         })
         .await
@@ -78,14 +112,21 @@ impl Database {
         mids: &[Mid],
         max_bytes: usize,
     ) -> Result<AnnotatedPage, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
             let page = transaction.messages_by_mid(conversation, visibility, mids, max_bytes);
-            let page = page.await?;
+            let expected = mids
+                .iter()
+                .max()
+                .zip(mids.iter().min())
+                .map(|(newest, oldest)| (newest.0, oldest.0));
+            let count = mids.len() as u64 * POSITIONS_PER_MESSAGE;
+            let annotations = transaction.prefetch_annotations(conversation, expected, count as u32);
+            let (page, annotations) = transaction.together(page, annotations).await?;
             transaction
-                .annotate((*conversation, epoch), page, PageShape::MESSENGER)
+                .annotate((*conversation, epoch), page, PageShape::MESSENGER, annotations)
                 .await
         })
         .await
@@ -99,34 +140,54 @@ impl Database {
         visibility: &Visibility,
         mids: &[Mid],
     ) -> Result<Vec<Mid>, StoreError> {
-        let sizes = self.transact(Access::Read, async |transaction| {
+        let sizes = self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
-            transaction.message_sizes(conversation, visibility, mids).await
+            transaction
+                .select_messages::<Length>(conversation, visibility, mids, "LENGTH(m.sealed)")
+                .await
         });
         Ok(sizes.await?.into_iter().map(|(mid, _)| mid).collect())
     }
 }
 
 impl Transaction {
-    /// Returns the visible messages among `mids`, each with its stored size.
-    async fn message_sizes(
+    /// Returns `columns` of the visible messages among `mids`, in order.
+    async fn select_messages<T: FromColumns>(
         &self,
         conversation: &ConversationId,
         visibility: &Visibility,
         mids: &[Mid],
-    ) -> Result<Vec<(Mid, usize)>, StoreError> {
-        let mut sizes = Vec::with_capacity(mids.len());
-        for &mid in mids {
+        columns: &str,
+    ) -> Result<Vec<(Mid, T)>, StoreError> {
+        let (slot, key) = (
+            placement::slot(&conversation.0),
+            self.database.keys().conversation(conversation),
+        );
+        let mut keys = KeyRows::new();
+        for (index, &mid) in (0..).zip(mids) {
             if let Some(seq) = self.place_of_mid(conversation, mid).await?
                 && visibility.shows_at(seq, mid)
-                && let Some(bytes) = self.message_size(conversation, seq).await?
             {
-                sizes.push((mid, bytes));
+                keys.row()
+                    .number(index)
+                    .number(slot.0.into())
+                    .bytes(&key)
+                    .number(signed(seq.0));
             }
         }
-        Ok(sizes)
+        let query = Query::over(keys, MESSAGE.select(), || {
+            format!(
+                "SELECT k.place, {columns} FROM {keys} {join} tim_message m ON m.slot = k.slot \
+                 AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq AND m.kind IN ({kinds})",
+                keys = key_rows(self.engine(), &BY_SEQ),
+                join = join(self.engine()),
+                kinds = kinds(EntryKind::is_message),
+            )
+        });
+        let found: BTreeMap<usize, T> = BTreeMap::from_iter(self.fetch(query).await?);
+        Ok(found.into_iter().map(|(index, row)| (mids[index], row)).collect())
     }
 
     async fn messages_by_mid(
@@ -136,19 +197,27 @@ impl Transaction {
         mids: &[Mid],
         max_bytes: usize,
     ) -> Result<(Vec<Entry>, bool), StoreError> {
-        let sizes = self.message_sizes(conversation, visibility, mids).await?;
+        let mut rows = self
+            .select_messages::<SizedEntry>(conversation, visibility, mids, SIZED_COLUMNS)
+            .await?;
         let allowance = Allowance {
             entries: MAX_ENTRIES,
             bytes: max_bytes,
             least: PageShape::MESSENGER.least,
         };
-        let (count, _) = allowance.take(sizes.iter().map(|(_, bytes)| *bytes));
+        let (count, _) = allowance.take(rows.iter().map(|(_, row)| row.bytes));
         let mut entries = Vec::with_capacity(count);
-        for &(mid, _) in &sizes[..count] {
-            let entry = self.entry_by_mid(conversation, mid).await?;
-            entries.extend(entry.filter(|entry| entry.kind.is_message() && visibility.shows(entry)));
+        let key = self.database.keys().conversation(conversation);
+        for (mid, row) in rows.drain(..count) {
+            if let Some(stored) = self.stored_entry(conversation, row).await? {
+                let entry = self.database.decrypt_entry(&key, stored)?;
+                let is_named = mid.as_seq().is_none() || entry.mid.is_none();
+                if is_named && entry.kind.is_message() && visibility.shows(&entry) {
+                    entries.push(entry);
+                }
+            }
         }
-        Ok((entries, count < sizes.len()))
+        Ok((entries, !rows.is_empty()))
     }
 
     /// Adds the annotations to a page, and shortens it if they are large.
@@ -158,13 +227,19 @@ impl Transaction {
         of: (ConversationId, Epoch),
         page: (Vec<Entry>, bool),
         shape: PageShape,
+        mut prefetched: Prefetched,
     ) -> Result<AnnotatedPage, StoreError> {
         let ((conversation, epoch), (entries, is_cut)) = (of, page);
         let keys = Vec::from_iter(entries.iter().map(|entry| ((conversation, entry.seq), epoch)));
         let (mut found, mut bytes) = (Vec::<Annotated>::new(), 0);
         while found.len() < keys.len() && bytes < ANNOTATION_BYTES_MAX {
             let done = found.len();
-            let next = self.annotations(&keys[done..], ANNOTATION_BYTES_MAX, shape.least);
+            let next = self.annotations(
+                &keys[done..],
+                ANNOTATION_BYTES_MAX,
+                shape.least,
+                std::mem::take(&mut prefetched),
+            );
             let next = next.await?;
             for mut annotated in next.into_iter().map_while(|one| one.ok().flatten()) {
                 if !shape.with_reactions {

@@ -1,6 +1,6 @@
 //! Reads history oldest first: the entries from before replication, and then the events.
 
-use tim_core::conversation::{Entry, Window};
+use tim_core::conversation::{Entry, Replica, Window};
 use tim_core::id::{Mid, Seq};
 use tim_core::inbox::Visibility;
 
@@ -47,9 +47,9 @@ impl Transaction {
         visibility: &Visibility,
         after: Mid,
         least: usize,
+        (head, replica): (Seq, Option<Replica>),
     ) -> Result<(Vec<Entry>, bool), StoreError> {
         let conversation = &query.conversation;
-        let (head, replica) = self.head_and_replica(conversation).await?;
         let base = replica.as_ref().map_or(head, |replica| replica.base);
         let mut found = Collected {
             query,

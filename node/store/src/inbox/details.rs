@@ -50,6 +50,8 @@ pub struct Preview<P> {
     pub timestamp_ns: i64,
     /// Its content, without any edit.
     pub content: P,
+    /// If not, its annotations need not be read.
+    pub may_be_edited: bool,
 }
 
 /// A conversation's details in the list, beyond its summary.
@@ -192,7 +194,9 @@ impl Transaction {
         is_mention: Mentions,
     ) -> Result<Vec<Admitted<Option<InboxDetails<P>>>>, StoreError> {
         let (admitted, mut targets) = self.inbox_targets(queries).await?;
-        let rows = self.inbox_rows(&targets).await?;
+        let members = self.together(self.inbox_rows(&targets), self.newest_entries(&targets));
+        let ((rows, mut newest), erasures) =
+            Box::pin(self.together(members, self.inbox_erasures(&targets))).await?;
         // Messages to an earlier owner of the account's ID count as expired, so that they are no previews and not unread.
         for (target, hidden) in targets.iter_mut().zip(rows.hidden_until) {
             if hidden > target.query.summary.trimmed {
@@ -201,7 +205,7 @@ impl Transaction {
         }
         let (states, memberships) = (rows.states, rows.memberships);
         let replicas = self.replicas_of(&replicated(&targets)).await?;
-        let markers = Box::pin(self.inbox_markers(&targets, &replicas)).await?;
+        let markers = Box::pin(self.inbox_markers(&targets, &replicas, erasures)).await?;
         let mut recents = Vec::with_capacity(targets.len());
         for (index, target) in targets.iter().enumerate() {
             let membership = memberships[index].as_ref();
@@ -213,6 +217,7 @@ impl Transaction {
             );
             let base = replicas.get(&index).map_or(Seq(0), |replica| replica.base);
             recents.push(Recent::new(target, scan.with_mentions(is_mention), base, reduce));
+            recents[index].newest = newest.remove(&index);
         }
         self.scan_recent(&mut recents).await?;
         let timestamps = self.inbox_timestamps(&recents, &memberships).await?;

@@ -12,24 +12,35 @@ use crate::replication::rows::{RECORD_COLUMNS, signed};
 use crate::transaction::Transaction;
 
 impl Transaction {
-    /// Returns the markers of the targets that request them, by index. Without any it runs no statement.
-    pub(super) async fn inbox_markers(
+    /// Returns the erasure markers of the targets that request them, with their indexes. Without any it runs no statement.
+    pub(super) async fn inbox_erasures(
         &self,
         targets: &[Target<'_>],
-        replicas: &HashMap<usize, Replica>,
-    ) -> Result<HashMap<usize, InboxMarkers>, StoreError> {
+    ) -> Result<Vec<(usize, u64)>, StoreError> {
         let mut wanted: Vec<usize> = (0..targets.len()).collect();
         wanted.retain(|index| targets[*index].query.with_markers);
-        let mut markers = HashMap::new();
         if wanted.is_empty() {
-            return Ok(markers);
+            return Ok(Vec::new());
         }
         let ids: Vec<ConversationId> = wanted
             .iter()
             .map(|index| targets[*index].query.conversation)
             .collect();
-        let erasures = self.erasure_markers(&ids).await?;
-        for (index, erasure) in wanted.into_iter().zip(erasures) {
+        Ok(wanted
+            .into_iter()
+            .zip(self.erasure_markers(&ids).await?)
+            .collect())
+    }
+
+    /// Completes the result of [`Self::inbox_erasures`].
+    pub(super) async fn inbox_markers(
+        &self,
+        targets: &[Target<'_>],
+        replicas: &HashMap<usize, Replica>,
+        erasures: Vec<(usize, u64)>,
+    ) -> Result<HashMap<usize, InboxMarkers>, StoreError> {
+        let mut markers = HashMap::new();
+        for (index, erasure) in erasures {
             let expired = self
                 .highest_expired(&targets[index], replicas.get(&index))
                 .await?;

@@ -59,6 +59,8 @@ pub(super) struct Recent<'a, P> {
     large_request: Option<Seq>,
     /// The last entry that is older than replication.
     base: Seq,
+    /// The result of [`Transaction::newest_entries`].
+    pub(super) newest: Option<Vec<Found>>,
 }
 
 impl<'a, P> Recent<'a, P> {
@@ -76,6 +78,7 @@ impl<'a, P> Recent<'a, P> {
             is_batched: !target.query.summary.is_replicated,
             large_request: None,
             base,
+            newest: None,
         }
     }
 
@@ -103,6 +106,24 @@ impl<'a, P> Recent<'a, P> {
         }
     }
 
+    /// Returns the prefetched entries if they include all that follow `after`.
+    fn newest_after(&self, after: Seq) -> Option<&[Found]> {
+        self.newest
+            .as_deref()
+            .filter(|_| after >= newest_range(self.target).0)
+    }
+
+    /// An edit is a later entry, unless it has overtaken its message on the way from another cluster.
+    fn may_be_edited(&self, seq: Seq) -> bool {
+        let summary = &self.target.query.summary;
+        let may_edit = |found: &Found| found.seq > seq && found.kind.is_none_or(EntryKind::is_extension);
+        summary.is_replicated
+            || (seq != summary.head
+                && self
+                    .newest_after(seq)
+                    .is_none_or(|newest| newest.iter().any(may_edit)))
+    }
+
     /// Makes an entry the preview, unless that is a later one.
     fn offer(&mut self, entry: &Entry) {
         let (seq, timestamp_ns) = (entry.seq, entry.timestamp_ns);
@@ -115,6 +136,7 @@ impl<'a, P> Recent<'a, P> {
                 seq,
                 timestamp_ns,
                 content,
+                may_be_edited: self.may_be_edited(seq),
             });
         }
     }
@@ -124,8 +146,10 @@ impl<'a, P> Recent<'a, P> {
 type Range = (usize, (Seq, Seq));
 
 /// An entry that a batched lookup has found.
-struct Found {
+#[derive(Clone)]
+pub(super) struct Found {
     index: usize,
+    kind: Option<EntryKind>,
     seq: Seq,
     /// `None` if it is large.
     row: Option<StoredEntry>,
@@ -146,12 +170,37 @@ fn unpack(Unpacked { rows, bytes }: Unpacked<5, 2>) -> Result<Vec<Found>, DbErr>
             }),
             false => None,
         };
-        found.push(Found { index, seq, row });
+        found.push(Found {
+            index,
+            kind: EntryKind::from_code(narrow(code)?),
+            seq,
+            row,
+        });
     }
     Ok(found)
 }
 
+fn newest_range(target: &Target<'_>) -> (Seq, Seq) {
+    let head = target.query.summary.head;
+    (Seq(head.0.saturating_sub(ROUND_WIDTHS[0])), head)
+}
+
 impl Transaction {
+    /// Prefetches the newest entries of the first targets, with which most scans end. The scans decide what is visible.
+    pub(super) async fn newest_entries(
+        &self,
+        targets: &[Target<'_>],
+    ) -> Result<BTreeMap<usize, Vec<Found>>, StoreError> {
+        let mut ranges: Vec<Range> = targets.iter().map(newest_range).enumerate().collect();
+        ranges.retain(|(index, _)| !targets[*index].query.summary.is_replicated);
+        ranges.truncate((POSITIONS_PER_STATEMENT / ROUND_WIDTHS[0]) as usize);
+        let mut newest = BTreeMap::from_iter(ranges.iter().map(|(index, _)| (*index, Vec::new())));
+        for found in self.query_ranges(&Vec::from_iter(targets), &ranges, &[]).await? {
+            newest.entry(found.index).or_default().push(found);
+        }
+        Ok(newest)
+    }
+
     /// Runs the scans in order, and drops those for which no bytes are left.
     pub(super) async fn scan_recent<P: Send + Sync>(
         &self,
@@ -205,7 +254,7 @@ impl Transaction {
             .look_up(recents, &ranges, &[EntryKind::FriendRequest])
             .await?;
         found.dedup_by_key(|found| found.index);
-        for Found { index, seq, row } in found {
+        for Found { index, seq, row, .. } in found {
             let recent = &mut recents[index];
             match row {
                 Some(row) => recent.offer(&self.database.decrypt_entry(&recent.target.key, row)?),
@@ -245,7 +294,7 @@ impl Transaction {
         }
         for ranges in ranges.chunks((POSITIONS_PER_STATEMENT / width) as usize) {
             let kinds = [EntryKind::Message, EntryKind::RoomMessage];
-            for Found { index, seq, row } in self.look_up(recents, ranges, &kinds).await? {
+            for Found { index, seq, row, .. } in self.look_up(recents, ranges, &kinds).await? {
                 let recent = &mut recents[index];
                 match row {
                     _ if !recent.is_batched || recent.scan.is_finished() => {}
@@ -267,6 +316,34 @@ impl Transaction {
         ranges: &[Range],
         kinds: &[EntryKind],
     ) -> Result<Vec<Found>, StoreError> {
+        let (mut found, mut missing) = (Vec::new(), Vec::new());
+        for &(index, (after, until)) in ranges {
+            let is_wanted = |found: &&Found| {
+                after < found.seq
+                    && found.seq <= until
+                    && (kinds.is_empty() || found.kind.is_some_and(|kind| kinds.contains(&kind)))
+            };
+            let recent = &recents[index];
+            match recent
+                .newest_after(after)
+                .filter(|_| until <= recent.target.query.summary.head)
+            {
+                Some(newest) => found.extend(newest.iter().filter(is_wanted).cloned()),
+                None => missing.push((index, (after, until))),
+            }
+        }
+        let targets = Vec::from_iter(recents.iter().map(|recent| recent.target));
+        found.extend(self.query_ranges(&targets, &missing, kinds).await?);
+        found.sort_by_key(|found| (found.index, std::cmp::Reverse(found.seq)));
+        Ok(found)
+    }
+
+    async fn query_ranges(
+        &self,
+        targets: &[&Target<'_>],
+        ranges: &[Range],
+        kinds: &[EntryKind],
+    ) -> Result<Vec<Found>, StoreError> {
         // MariaDB would read the whole conversation to join a range, so there every position is its own key row.
         let (step, within) = match self.engine() {
             Engine::MySql => (1, "m.seq = k.low"),
@@ -275,7 +352,7 @@ impl Transaction {
         let mut keys = KeyRows::new();
         for (index, (after, until)) in ranges {
             for low in (after.0 + 1..=until.0).step_by(step) {
-                let row = recents[*index].target.key_row(&mut keys, *index);
+                let row = targets[*index].key_row(&mut keys, *index);
                 row.number(low as i64).number(until.0 as i64);
             }
         }
@@ -302,9 +379,7 @@ impl Transaction {
         });
         let rows = self.rows_found(query).await?;
         let found = COLUMNS.read(self.engine(), &rows).and_then(unpack);
-        let mut found = found.map_err(|error| self.database.error(error))?;
-        found.sort_by_key(|found| (found.index, std::cmp::Reverse(found.seq)));
-        Ok(found)
+        found.map_err(|error| self.database.error(error))
     }
 
     /// Finishes one scan and returns the bytes that it has read.

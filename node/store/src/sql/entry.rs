@@ -42,6 +42,7 @@ fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, 
 
 result_columns! {
     /// The columns of [`crate::read::ENTRY_COLUMNS`].
+    #[derive(Clone)]
     pub(crate) struct StoredEntry {
         seq: Seq,
         key: RowKey,

@@ -9,7 +9,6 @@ use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Seq};
 use tim_core::placement;
 
-use crate::decode::Length;
 use crate::entity::MESSAGE;
 use crate::entry::{SizedEntry, StoredEntry};
 use crate::error::StoreError;
@@ -146,23 +145,6 @@ impl Transaction {
         }
         let rows = self.whole_rows(conversation, Reading::Delivery, [sized.seq; 2], sized.bytes);
         Ok(rows.await?.pop())
-    }
-
-    /// Returns the stored size of the entry at a position, if it is a message.
-    pub(crate) async fn message_size(
-        &self,
-        conversation: &ConversationId,
-        seq: Seq,
-    ) -> Result<Option<usize>, StoreError> {
-        let piece = Piece {
-            reading: Reading::Forward,
-            after: Seq(seq.0.saturating_sub(1)),
-            until: seq,
-        };
-        let text = format!("SELECT LENGTH(m.sealed) {}", piece.reading.rows_of_piece());
-        let values = self.piece_values(conversation, piece, 1);
-        let length = self.first(MESSAGE.select(), &text, values).await?;
-        Ok(length.map(|Length(bytes)| bytes))
     }
 
     /// Reads the entries between two positions, inclusive. `bytes` is their total size.

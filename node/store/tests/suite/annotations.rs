@@ -1,6 +1,8 @@
 //! Edits and reactions: their index, its removal, and room moderation in stored form.
 
 use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tim_core::conversation::{
     EntryKind, Operation, Refusal, RoomBody as _, RoomConfiguration, RoomMute, RoomOperation, RoomSettings,
     SentMessages, Submission, Verdict, Window, Windows,
@@ -8,7 +10,9 @@ use tim_core::conversation::{
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_core::placement;
-use tim_store::{Annotated, Database, Deletion, EntriesAfter, HistoryQuery, Keep, Retention, StandingQuery};
+use tim_store::{
+    Annotated, Database, Deletion, EntriesAfter, HistoryQuery, Keep, PageShape, Retention, StandingQuery,
+};
 
 use crate::repartition::{HALF, Split};
 use crate::replication::site::{Site, now_ns};
@@ -19,6 +23,7 @@ on_every_engine!(
     annotations_are_read_within_a_byte_limit_and_erased_with_their_message,
     large_messages_are_changed_repeated_and_paged_like_small_ones,
     retention_and_account_deletion_remove_annotations,
+    prefetching_changes_no_page,
     history_is_limited_to_windows_with_full_pages,
 );
 
@@ -121,6 +126,64 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
         .await;
     assert_eq!(bodies(&site, pair.id).await, ["second"]);
     assert_eq!(n_rows(&fresh).await, "2");
+}
+
+/// Without a head, a page looks up the annotations of exactly its messages.
+async fn prefetching_changes_no_page(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    pair.befriend(&site.database).await;
+    let (mut random, mut mids) = (StdRng::seed_from_u64(1), Vec::new());
+    for round in 0..6 {
+        let head = state_of(&site.database, &pair).await.head.0;
+        site.submit(Vec::from_iter((0..4).map(|_| pair.message(b"text"))))
+            .await;
+        mids.extend((1..=4).map(|offset| Mid(head + offset)));
+        let change = |number: u8| {
+            let (mid, text) = (mids[random.random_range(0..mids.len())], [b'a' + number]);
+            if random.random() {
+                edit(&pair, mid, &text)
+            } else {
+                reaction(&pair, &pair.other, mid, &text)
+            }
+        };
+        site.submit((0..=3 * round).map(change).collect()).await;
+    }
+    let (database, all) = (&site.database, Visibility::all());
+    let head = database
+        .history_reader(EPOCH, &pair.id, &pair.one)
+        .await
+        .unwrap()
+        .head;
+    for _ in 0..30 {
+        let mid = Some(Mid(random.random_range(0..=head.unwrap().0)));
+        let query = HistoryQuery {
+            conversation: pair.id,
+            epoch: EPOCH,
+            up_to: mid,
+            not_after_ns: None,
+            limit: random.random_range(1..8),
+            max_bytes: usize::MAX,
+        };
+        let after = mid.filter(|_| random.random());
+        let page = |head| database.annotated_history(query, &all, after, PageShape::MESSENGER.up_to(head));
+        let expected = page(None).await.unwrap().messages;
+        assert_eq!(
+            page(head).await.unwrap().messages,
+            expected,
+            "{query:?} {after:?}"
+        );
+    }
+    // More annotations lie between these two than are prefetched.
+    let by_mid = async |mids: &[Mid]| {
+        database
+            .messages_by_mid(EPOCH, &pair.id, &all, mids, usize::MAX)
+            .await
+            .unwrap()
+            .messages
+            .remove(0)
+    };
+    assert_eq!(by_mid(&[mids[0], mids[23]]).await, by_mid(&mids[..1]).await);
 }
 
 async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: Engine) {

@@ -31,17 +31,18 @@ enum Read {
     Members,
     Position,
     Standing,
-    /// Reads two tables.
     State,
+    Reader,
 }
 
-const READS: [Read; 6] = [
+const READS: [Read; 7] = [
     Read::Entries,
     Read::List,
     Read::Members,
     Read::Position,
     Read::Standing,
     Read::State,
+    Read::Reader,
 ];
 
 /// A room and its founder, both in the upper half of the slots.
@@ -86,6 +87,7 @@ impl Rows {
                 };
                 shown(database.entries_after(query).await)
             }
+            Read::Reader => shown(database.history_reader(epoch, &conversation, &account).await),
             Read::List => shown(database.inbox_list(epoch, &account, None).await),
             Read::Members => shown(database.room_members(&conversation, epoch).await),
             Read::Position => {
@@ -141,6 +143,12 @@ fn moved() -> Admitted<String> {
 #[ignore = "needs a database server"]
 async fn read_adds_one_statement_for_its_fence_except_through_a_pooler() {
     let fresh = Fresh::new(Engine::Postgres).await;
+    // Batches carry bytes as text, which these settings would change.
+    for setting in ["bytea_output = escape", "standard_conforming_strings = off"] {
+        fresh
+            .sql(&format!("ALTER DATABASE {} SET {setting}", fresh.name()))
+            .await;
+    }
     let rows = Box::pin(Rows::create(&fresh.node().await)).await;
     let direct = reader(&fresh.dsn, &rows, None).await;
     let pooled = reader(&format!("{}?pgbouncer=true", fresh.dsn), &rows, None).await;
@@ -150,14 +158,13 @@ async fn read_adds_one_statement_for_its_fence_except_through_a_pooler() {
             let result = Box::pin(rows.read(database, read)).await.unwrap();
             (result, database.statements_sent() - before)
         };
-        let queries = if matches!(read, Read::State) { 2 } else { 1 };
         // `BEGIN`, the lock and the fence. `ROLLBACK` is not counted.
         let (expected, statements) = measure(&pooled).await;
-        assert!(statements >= queries + 3, "{read:?}: {statements}");
+        assert!(statements >= 4, "{read:?}: {statements}");
         until("a read without a transaction", || async {
             let (result, statements) = measure(&direct).await;
             assert_eq!(result, expected);
-            statements == queries + 1
+            statements == 2
         })
         .await;
     }
@@ -182,9 +189,15 @@ async fn reads_after_a_cutover(bug: Option<PlantedBug>) -> Vec<Admitted<String>>
             database.explain_from_now_on();
             database.ping().await.unwrap();
             let found = rows.read(&database, read).await;
-            // In a transaction, the fence refuses before any row is read.
+            // The bug affects only a read that takes no lock.
+            let has_locked = database
+                .explained()
+                .iter()
+                .any(|one| one.text.contains("pg_advisory"));
             let is_of_rows = |summary: &str| summary.contains("tim_") && !summary.contains("tim_fence");
-            if database.explained().iter().any(|one| is_of_rows(&one.summary)) {
+            if database.explained().iter().any(|one| is_of_rows(&one.summary))
+                && !(bug.is_some() && has_locked)
+            {
                 *result = Some(found);
             }
             database.close().await;
