@@ -195,6 +195,8 @@ def add_cluster_parts(add_parser: Callable[..., argparse.ArgumentParser], cli: a
     threads = range(1, THREADS_MAX + 1)
     part.add_argument("--concurrency", type=int, choices=threads, default=32, metavar="N", help="friendships in flight")
     part.add_argument("--seconds", type=positive, default=5, help="limit of each run")
+    part.add_argument("--limits", action="store_true", help="give each node and database a CPU share (needs root)")
+    part.add_argument("--runs", type=positive, default=3, help="of each build and size")
 
 
 def parse() -> argparse.Namespace:

@@ -1,17 +1,19 @@
 """Measures how many friendships a cluster makes per second."""
 
 import argparse
+import statistics
 import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
 from .client import MESSAGE, REQUEST, Session, frame
 from .costs import clocks, sample
-from .deployment import Shape, in_parallel
+from .deployment import Deployment, Shape, in_parallel
 from .growth import header, row
 from .messenger import ADD_FRIEND, FRIENDS
 from .seed import PASSWORD, Accounts
 from .servers import Server, local_clusters
+from .support import spread
 
 GROUP_SIZE = 16
 
@@ -35,8 +37,9 @@ def befriend_group(group: list[Session], deadline: float) -> int:
     return len(pairs)
 
 
-def measure(options: argparse.Namespace, server: Server) -> None:
-    accounts, nodes = Accounts("user", options.concurrency * GROUP_SIZE), server.nodes
+def measure(options: argparse.Namespace, server: Server, run: int) -> list[float]:
+    """Returns the rate and the costs of one run with new accounts."""
+    accounts, nodes = Accounts(f"run{run}user", options.concurrency * GROUP_SIZE), server.nodes
     server.seed(accounts.records())
     with ExitStack() as stack:
 
@@ -48,19 +51,30 @@ def measure(options: argparse.Namespace, server: Server) -> None:
 
         firsts = range(0, accounts.count, GROUP_SIZE)
         groups = in_parallel(lambda first: [log_in(first + n) for n in range(GROUP_SIZE)], firsts)
+        if isinstance(server.host, Deployment):
+            stack.enter_context(server.host.limited())
         before = sample(server, nodes, clocks(server, nodes, []))
         started = time.monotonic()
         count = sum(in_parallel(lambda group: befriend_group(group, started + options.seconds), groups))
         seconds = time.monotonic() - started
         costs = sample(server, nodes, clocks(server, nodes, [])).since(before)
-    totals = [1e3 * costs.seconds["node"], 1e3 * costs.seconds["database"], sum(costs.calls.values())]
-    row(server.name, f"{count / seconds:,.0f}", *(f"{total / count:.1f}" for total in totals))
     server.await_quiet()
+    node, database = costs.seconds["node"], costs.seconds["database"]
+    totals = [1e3 * node, 1e3 * database, sum(costs.calls.values())]
+    return [count / seconds, (node + database) / seconds, *(total / count for total in totals)]
 
 
 def friendships(options: argparse.Namespace, root: Path) -> None:
-    with local_clusters(options, root, *(Shape(n, n) for n in options.nodes)) as servers:
-        header("Build", "Friendships/s", "Per friendship: node CPU, ms", "Database CPU, ms", "Statements")
-        for server in servers:
-            with server.case():
-                measure(options, server)
+    shapes = [Shape(n, n, has_limits=options.limits) for n in options.nodes]
+    with local_clusters(options, root, *shapes) as servers:
+        header("Build", "Friendships/s", "Cores", "Per friendship: node CPU, ms", "Database CPU, ms", "Statements")
+        results: dict[str, list[list[float]]] = {}
+        # The servers take turns, so that a slow phase of the machine affects them alike.
+        for run in range(options.runs):
+            for server in servers:
+                with server.case():
+                    result = measure(options, server, run)
+                    results.setdefault(server.name, []).append(result)
+        for name, runs in results.items():
+            rates, *others = zip(*runs, strict=True)
+            row(name, spread(list(rates)), *(f"{statistics.median(values):.1f}" for values in others))
