@@ -220,19 +220,23 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         bot_device,
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
-    check_access(accounts, &account).await?;
-    let tenant = accounts.tenant_at_login(&account).await?;
-    let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
-    let stamp = match stamp {
-        Some(stamp) => stamp,
-        None => revocation::current_stamp(&accounts.runtime, &account)
-            .await?
-            .ok_or(Error::WrongPassword)?,
+    let load = async {
+        let tenant = accounts.tenant_at_login(&account).await?;
+        let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
+        let stamp = match stamp {
+            Some(stamp) => stamp,
+            None => revocation::current_stamp(&accounts.runtime, &account)
+                .await?
+                .ok_or(Error::WrongPassword)?,
+        };
+        let device = match &bot_device {
+            Some(id) => Box::pin(LoginDevice::bot(&accounts.runtime, &account, id)).await?,
+            None => Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?,
+        };
+        Ok::<_, Error>((tenant, stamp_read, stamp, device))
     };
-    let device = match &bot_device {
-        Some(id) => Box::pin(LoginDevice::bot(&accounts.runtime, &account, id)).await?,
-        None => Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?,
-    };
+    let (access, loaded) = Box::pin(futures::future::join(check_access(accounts, &account), load)).await;
+    let (tenant, stamp_read, stamp, device) = access.and(loaded)?;
     if let Some(token) = &token {
         Box::pin(token.check(accounts, &device)).await?;
     }
