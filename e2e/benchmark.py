@@ -188,6 +188,7 @@ def add_cluster_parts(add_parser: Callable[..., argparse.ArgumentParser], cli: a
     part.add_argument("--rate", type=positive, default=1, help="messages/s")
     part.add_argument("--duration", default="20s", help="of each run")
     part = add(tenants, "flood a node beside a quiet tenant")
+    part.add_argument("--runs", type=positive, default=3, help="of the quiet tenant")
     part.add_argument("--rate", type=positive, default=25, help="messages/s of the quiet tenant")
     part.add_argument("--seconds", type=positive, default=12, help="of each phase")
     part = add(friendships, "request and accept friendships")

@@ -1,6 +1,7 @@
 """Measures a flooding tenant and a quiet one, each alone and beside the other."""
 
 import argparse
+import statistics
 from pathlib import Path
 
 from .app_load import Step, run_app
@@ -33,11 +34,15 @@ def measure(options: argparse.Namespace, server: Server) -> None:
         Step("Onset", options.rate, f"{ONSET_SECONDS}s", lambda: flood(ONSET_SECONDS + options.seconds)),
         Step("Beside", options.rate, f"{options.seconds}s"),
     ]
-    alone, _, beside = phases = run_app(server, "--clients bare --friends 1 --members 2", steps, users=QUIET)
-    limited = sum(beside.costs.by_label(ACCEPTED).values()) / options.seconds - beside.rate()
-    latencies = [f"{percentile(phase.figures['delivery'], 'p50'):.1f}, {phase.p99():.1f}" for phase in phases]
+    runs = []
+    for _ in range(options.runs):
+        _, _, beside = phases = run_app(server, "--clients bare --friends 1 --members 2", steps, users=QUIET)
+        accepted = sum(beside.costs.by_label(ACCEPTED).values()) / options.seconds - beside.rate()
+        runs.append([accepted, *(percentile(each.figures["delivery"], p) for each in phases for p in ("p50", "p99"))])
+    limited, *millis = map(statistics.median, zip(*runs, strict=True))
+    latencies = [f"{p50:.1f}, {p99:.1f}" for p50, p99 in zip(millis[::2], millis[1::2], strict=True)]
     rates = (f"{unlimited:,.0f}", f"{limited:,.0f}", times(limited, unlimited))
-    row(server.name, *rates, *latencies, times(beside.p99(), alone.p99()))
+    row(server.name, *rates, *latencies, times(millis[-1], millis[1]))
 
 
 def tenants(options: argparse.Namespace, root: Path) -> None:
