@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Refusal;
-use tim_core::id::{AccountId, Mid};
+use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::search::{Cursor, Position, Search as Merge, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
 use tim_node_runtime::Runtime;
@@ -53,7 +53,7 @@ struct Scanner<'a> {
     needle: Needle,
     chats: Vec<Chat>,
     /// By index into `chats`.
-    visibilities: HashMap<usize, Visibility>,
+    visibilities: HashMap<usize, (Visibility, Option<Seq>)>,
     merge: Merge<TimHistoryItem>,
     budget: Budget,
     limit: usize,
@@ -157,9 +157,11 @@ impl Search {
         let Some(chat) = chat else {
             return Box::pin(self.lists.searchable(viewer)).await;
         };
-        self.access.require_readable(viewer, &chat).await?;
         let conversation = chat.conversation(viewer);
-        let state = self.runtime.databases.conversation_state(&conversation).await?;
+        let state = self.runtime.databases.conversation_state(&conversation);
+        let (access, state) = futures::future::join(self.access.require_readable(viewer, &chat), state).await;
+        access?;
+        let state = state?;
         let only = (chat, (Key([0; 6]), i64::MAX));
         Ok(Vec::from_iter((state.key_epoch == 0).then_some(only)))
     }
@@ -216,9 +218,9 @@ impl Scanner<'_> {
     /// Scans one slice of a conversation.
     async fn scan(&mut self, index: usize, up_to: Mid) -> Result<(), Error> {
         let (search, chat) = (self.search, &self.chats[index]);
-        let visibility = match self.visibilities.remove(&index) {
+        let (visibility, head) = match self.visibilities.remove(&index) {
             Some(visibility) => visibility,
-            None => match search.access.readable(self.viewer, chat).await {
+            None => match search.access.readable_with_head(self.viewer, chat).await {
                 // The account has left since its list was read.
                 Err(Error::Rule(Refusal::NotAMember)) => {
                     self.merge.scanned(Vec::new(), None);
@@ -232,10 +234,10 @@ impl Scanner<'_> {
             &search.runtime.databases,
             SLICE_MESSAGES.min(self.budget.messages),
         );
-        let shape = PageShape::MESSENGER;
+        let shape = PageShape::MESSENGER.up_to(head);
         let read = databases.annotated_history(&conversation, &visibility, range, count, SLICE_BYTES, shape);
         let AnnotatedPage { messages, is_cut } = read.await?;
-        self.visibilities.insert(index, visibility);
+        self.visibilities.insert(index, (visibility, head));
         let sizes = messages
             .iter()
             .map(|(entry, annotated)| entry.body.len() + annotated.bytes());

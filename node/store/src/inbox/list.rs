@@ -18,6 +18,9 @@ use crate::sql::packed::{Packed, Unpacked, take, take_key};
 use crate::store::Database;
 use crate::transaction::Transaction;
 
+/// A cached list up to this length is read whole, which costs less than a second round trip if it has changed.
+const SHORT_ROWS_MAX: usize = 256;
+
 /// The index alone answers this, because it includes the rows that are not conversations.
 const KEYS: Packed<0, 1> = Packed {
     numbers: [],
@@ -183,6 +186,7 @@ impl Database {
             let engine = self.engine();
             if let Some(known) = known
                 && known.stored.is_some()
+                && known.rows.len() > SHORT_ROWS_MAX
             {
                 let rows = transaction.list_rows(account, &KEYS.list(engine)).await?;
                 let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
@@ -192,6 +196,9 @@ impl Database {
             }
             let rows = transaction.list_rows(account, &ROWS.list(engine)).await?;
             let rows = ROWS.read(engine, &rows).map_err(error)?;
+            if let Some(known) = known.filter(|known| known.stored == Some(placement::hash(&rows.bytes[0]))) {
+                return Ok(Arc::clone(known));
+            }
             let known = known.map(|known| known.conversations()).unwrap_or_default();
             let list = self.decrypt_list(account, rows, &known)?;
             Ok(Arc::new(list))
