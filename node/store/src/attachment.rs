@@ -248,7 +248,7 @@ impl Database {
         id: MessageKey,
     ) -> Result<Option<Attachment>, StoreError> {
         let key = self.attachment_key(owner, id);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;

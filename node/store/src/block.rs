@@ -93,7 +93,7 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<i64>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let ends = transaction.admit_rows(wanted, &ACCOUNT_BLOCK, "t.until_ms", "");
             let (rows, mut found) = ends.await?;
             for (index, until_ms) in rows {

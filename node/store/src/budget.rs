@@ -37,7 +37,7 @@ impl Database {
     /// Returns an account's counter.
     pub async fn storage_usage(&self, epoch: Epoch, account: &AccountId) -> Result<Usage, StoreError> {
         let key = self.counter_key(account);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;

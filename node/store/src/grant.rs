@@ -148,7 +148,7 @@ impl Database {
         conversation: &ConversationId,
         keys: &[GrantKey],
     ) -> Result<Vec<entity::Grant>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;

@@ -112,7 +112,7 @@ impl Database {
         addresses: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Host>>>, StoreError> {
         let wanted = &self.wanted_accounts(addresses);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let (rows, mut found) = transaction.admit_rows(wanted, &HOST, "t.sealed", "").await?;
             for (index, sealed) in rows {
                 found[index] = Ok(self.host_of(self.host_contents(&wanted[index].keys[0], sealed)?)?);
@@ -174,7 +174,7 @@ impl Database {
 
     /// Returns a local account's claim.
     pub async fn claim(&self, epoch: Epoch, owner: &AccountId) -> Result<Option<Claim>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;

@@ -123,7 +123,7 @@ impl Database {
             "slot = ? AND subject = ? AND kind IN ({}) LIMIT {limit}",
             kinds.join(", ")
         );
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let slot = subject.slot();
             transaction.admit_slot(slot, epoch, Access::Read).await?;
             let values = vec![
@@ -143,7 +143,7 @@ impl Database {
             return Ok(Vec::new());
         };
         let keys: &Vec<TaskKey> = &like.iter().map(|task| self.task_key(task)).collect();
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_slot(first.subject().slot(), epoch, Access::Read)
                 .await?;

@@ -29,7 +29,7 @@ type Wanted = ((ConversationId, Seq), Epoch);
 impl Database {
     /// Returns whether a conversation is a room that has been cancelled.
     pub async fn is_cancelled_room(&self, epoch: Epoch, id: &ConversationId) -> Result<bool, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction.admit_one(&id.0, epoch, Access::Read).await?;
             let cancelled = transaction.cancelled_rooms(&[*id]).await?;
             Ok(!cancelled.is_empty())
@@ -39,7 +39,7 @@ impl Database {
 
     /// Returns whether each entry is live, without reading its content.
     pub async fn are_live(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let rows = transaction.live_rows::<Seq>(wanted, "m.seq").await?.into_iter();
             let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
             Ok(found)
@@ -49,19 +49,15 @@ impl Database {
 
     /// Returns the stored size of each entry, or 0 unless it is live.
     pub async fn live_sizes(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<usize>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.live_sizes(wanted).await
-        })
-        .await
+        self.read(async |transaction| transaction.live_sizes(wanted).await)
+            .await
     }
 
     /// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others. The caller
     /// bounds their total with [`Self::live_sizes`].
     pub async fn live_entries(&self, wanted: &[Wanted]) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.live_entries(wanted).await
-        })
-        .await
+        self.read(async |transaction| transaction.live_entries(wanted).await)
+            .await
     }
 }
 

@@ -127,7 +127,7 @@ impl Database {
     where
         T: Default + Send + 'static,
     {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction.admit_one(id, epoch, Access::Read).await?;
             let (contents, _) = transaction.peer_row(id, "", decode).await?;
             Ok(contents)

@@ -100,7 +100,7 @@ impl Database {
         now_ms: i64,
     ) -> Result<Vec<Admitted<Vec<(DeviceId, Registration)>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let columns = "t.account, t.device, t.sealed";
             let rows = transaction.admit_rows::<Vec<_>, _, 1>(wanted, &PUSH, columns, "");
             let (rows, mut found) = rows.await?;

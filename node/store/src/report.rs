@@ -65,7 +65,7 @@ impl Database {
         id: ReportId,
         now_ms: i64,
     ) -> Result<Option<Filed>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction.admit_slot(id.slot(), epoch, Access::Read).await?;
             let row = transaction.find::<entity::Report>((id.slot(), id.key)).await?;
             let row = row.filter(|row| row.expires_ms > now_ms);

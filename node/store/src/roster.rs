@@ -10,16 +10,17 @@ use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, RoomId, Slot};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_ACCOUNT};
+use crate::admit::{Admitted, admit_rows_text};
 use crate::column::{KeyedId, RowSlot, Sealed};
 use crate::entity::{self, ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::model::Model;
+use crate::queries::Query;
 use crate::replication::Subject;
 use crate::seal::Place;
-use crate::statement::{KeyRows, join, key_rows};
+use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -132,7 +133,10 @@ impl Database {
             transaction
                 .written
                 .narrow(owners.iter().map(|(account, _)| account.as_bytes()));
-            let deleted = transaction.deleted_among(rows, &admitted).await?;
+            let keys = Vec::from_iter(rows.iter().map(Model::key));
+            let stored = transaction.find_all::<entity::AccountConversation>(&keys);
+            let deleted = transaction.deleted_among(rows, &admitted);
+            let (deleted, stored) = transaction.together(deleted, stored).await?;
             let mut answers: Vec<Admitted<Listing>> = admitted
                 .into_iter()
                 .enumerate()
@@ -151,12 +155,12 @@ impl Database {
             let mut admitted_rows: Vec<entity::AccountConversation> = rows
                 .iter()
                 .zip(&answers)
-                .filter(|(_, answer)| **answer == Ok(Listing::Listed))
+                .filter(|(row, answer)| **answer == Ok(Listing::Listed) && !stored.contains_key(&row.key()))
                 .map(|(row, _)| row.clone())
                 .collect();
             admitted_rows.sort_by_key(Model::key);
             admitted_rows.dedup_by_key(|row| row.key());
-            transaction.insert_absent(admitted_rows).await?;
+            transaction.upsert(admitted_rows).await?;
             let listed = classes
                 .iter()
                 .zip(&answers)
@@ -289,17 +293,8 @@ impl Transaction {
                 .number(slot.into())
                 .bytes(&account);
         }
-        if keys.is_empty() {
-            return Ok(HashSet::new());
-        }
-        let engine = self.engine();
-        let text = format!(
-            "SELECT k.place FROM {keys} {join} tim_account a \
-             ON a.slot = k.slot AND a.account = k.account AND LENGTH(a.credential) = 0",
-            keys = key_rows(engine, &BY_ACCOUNT),
-            join = join(engine),
-        );
-        let places = self.query(ACCOUNT.select(), &text, vec![keys.finish()]).await?;
+        let text = || admit_rows_text(self.engine(), &ACCOUNT, 1, "t.slot") + " AND LENGTH(t.credential) = 0";
+        let places = self.fetch(Query::over(keys, ACCOUNT.select(), text)).await?;
         Ok(places.into_iter().collect())
     }
 

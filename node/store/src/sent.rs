@@ -24,7 +24,7 @@ impl Database {
         (sender, client_id, content): (&AccountId, i64, ContentHash),
     ) -> Result<Option<Entry>, StoreError> {
         let client_key = self.keys().client(conversation, sender, client_id, &content);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
@@ -46,7 +46,7 @@ impl Database {
         let preferred = self
             .keys()
             .client(conversation, sender, client_id, &ContentHash::ANY);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;

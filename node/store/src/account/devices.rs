@@ -55,7 +55,7 @@ impl Database {
             keys: self.device_keys(account),
         });
         let wanted = &wanted.collect::<Vec<_>>();
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let found = transaction.admit_rows(wanted, &ACCOUNT_CONVERSATION, "t.sealed", "");
             let (rows, mut lists) = found.await?;
             for (index, sealed) in rows {
@@ -80,11 +80,13 @@ impl Database {
                 .await?;
             // The account's row is the lock, because the list's row may not exist yet.
             let lock = transaction.row_lock();
-            if transaction.account(account, lock).await?.is_none() {
+            let lists =
+                transaction.together(transaction.device_list(account), transaction.classes_of(account));
+            let found = transaction.together(transaction.account(account, lock), lists);
+            let (Some(_), ((before, version), used)) = found.await? else {
                 return Ok(None);
-            }
-            let (before, version) = transaction.device_list(account).await?;
-            let (mut after, used) = (before.clone(), transaction.classes_of(account).await?);
+            };
+            let mut after = before.clone();
             let result = change(&mut after, &used);
             if after != before {
                 transaction.write_devices(account, &after, version + 1).await?;
@@ -103,12 +105,14 @@ impl Database {
         epoch: Epoch,
         account: &AccountId,
     ) -> Result<Option<DeviceAccess>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
             // The account first: a revocation between the two reads then shows in the devices.
-            let Some(stored) = transaction.account(account, "").await? else {
+            let found =
+                transaction.together(transaction.account(account, ""), transaction.device_list(account));
+            let (Some(stored), (devices, _)) = found.await? else {
                 return Ok(None);
             };
             let stamps = stored
@@ -117,7 +121,7 @@ impl Database {
             let access = DeviceAccess {
                 stamp: stored.account.security_stamp(),
                 version: stamps.access_version(stored.account.name),
-                devices: transaction.device_list(account).await?.0,
+                devices,
             };
             Ok(Some(access))
         })

@@ -46,10 +46,8 @@ impl Database {
         &self,
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Tenant>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.account_tenants(accounts).await
-        })
-        .await
+        self.read(async |transaction| transaction.account_tenants(accounts).await)
+            .await
     }
 
     /// Returns up to `limit` rows that follow `after`, in the slots below `until`. Those must belong to one range.

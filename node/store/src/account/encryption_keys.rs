@@ -54,7 +54,7 @@ impl Database {
         epoch: Epoch,
         id: &AccountId,
     ) -> Result<Option<AccountKeys>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
             transaction.account_keys(id).await
         })
@@ -67,7 +67,7 @@ impl Database {
         accounts: &[(AccountId, Epoch)],
     ) -> Result<Vec<Admitted<Option<Bytes>>>, StoreError> {
         let wanted = &self.wanted_accounts(accounts);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let (rows, mut found) = transaction
                 .admit_rows(wanted, &ACCOUNT_KEYS, "t.record", "")
                 .await?;

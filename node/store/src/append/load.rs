@@ -91,6 +91,24 @@ pub(super) struct Loaded {
     encrypted: Vec<usize>,
     /// The stored events that submissions look up.
     pub(super) events: ByPlace<Vec<KnownEvent>>,
+    /// The rows of [`Prepared::named_members`].
+    members: Vec<(usize, RoomMember)>,
+}
+
+impl Prepared<'_> {
+    fn is_of_room(&self) -> bool {
+        let mut submissions = self.batch.submissions.iter();
+        submissions.any(|one| matches!(one.operation, Operation::Room(_)))
+    }
+
+    /// Returns the accounts whose member rows are needed whatever is stored.
+    fn named_members(&self) -> BTreeSet<AccountId> {
+        self.batch
+            .submissions
+            .iter()
+            .flat_map(|one| concerned(one))
+            .collect()
+    }
 }
 
 impl Loaded {
@@ -123,10 +141,11 @@ impl Transaction {
         replicates: bool,
     ) -> Result<Loaded, StoreError> {
         let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
-        let (admitted, [conversations, by_message, by_client, cursors, replicas, events]) = self
+        let (admitted, [heads, by_key, by_id, cursors, replicas, events, rooms, members]) = self
             .admit_and_read(&uses, Access::Write, |transaction, is_read| {
-                let (by_message, by_client) = transaction.known_queries(prepared, is_read);
-                let conversations = transaction.conversation_query(prepared, is_read);
+                let (by_key, by_id) = transaction.known_queries(prepared, is_read);
+                // The first query takes the locks, under which the others read.
+                let heads = transaction.conversation_query(prepared, is_read);
                 let cursors = transaction.cursor_query(prepared, is_read);
                 let may_have_events = |place: usize| {
                     // A claim has no submission that would show a signed conversation, whose row must keep its flags.
@@ -136,10 +155,15 @@ impl Transaction {
                 let places = (0..prepared.len()).filter(|place| may_have_events(*place));
                 let replicas = transaction.replica_query(conversation_keys(prepared, places));
                 let events = transaction.event_query(prepared, &may_have_events);
-                [conversations, by_message, by_client, cursors, replicas, events]
+                let places = (0..prepared.len()).filter(|place| is_read(*place));
+                let named = places.clone().map(|at| (at, prepared[at].named_members()));
+                let members = transaction.named_member_query(prepared, named);
+                let rooms = places.filter(|place| prepared[*place].is_of_room());
+                let rooms = transaction.room_query(conversation_keys(prepared, rooms));
+                [heads, by_key, by_id, cursors, replicas, events, rooms, members]
             })
             .await?;
-        let known: Vec<QueryResult> = by_message.into_iter().chain(by_client).collect();
+        let known: Vec<QueryResult> = by_key.into_iter().chain(by_id).collect();
         let known = self.known_entries(prepared, &known).await?;
         let mut loaded = Loaded {
             admitted,
@@ -148,9 +172,10 @@ impl Transaction {
                 .cursors(prepared, &cursors)
                 .map_err(|error| self.database.error(error))?,
             events: self.known_events(&events)?,
+            members: self.members_found(&members, |place| prepared[place].conversation)?,
             ..Loaded::default()
         };
-        self.load_states(prepared, &conversations, &mut loaded).await?;
+        self.load_states(prepared, [&heads, &rooms], &mut loaded).await?;
         for row in &replicas {
             let (place, sealed, version): (usize, Sealed, i64) = self.database.decode(row)?;
             if let Some(state) = loaded.states.get_mut(&place) {
@@ -201,14 +226,17 @@ impl Transaction {
     async fn load_states(
         &self,
         prepared: &[Prepared<'_>],
-        rows: &[QueryResult],
+        [rows, room_rows]: [&[QueryResult]; 2],
         loaded: &mut Loaded,
     ) -> Result<(), StoreError> {
-        let rooms = self
+        let mut rooms = self
             .read_states(rows, loaded)
             .map_err(|error| self.database.error(error))?;
-        let keys = conversation_keys(prepared, rooms);
-        let found = self.rooms_by(keys, |place| prepared[place].conversation).await?;
+        let key_at = |place: usize| prepared[place].conversation;
+        let mut found = self.rooms_found(room_rows, key_at)?;
+        // A claim has no submission that would show a room.
+        rooms.retain(|place| !prepared[*place].is_of_room());
+        found.extend(self.rooms_by(conversation_keys(prepared, rooms), key_at).await?);
         for (place, room) in found {
             if let Some(state) = loaded.states.get_mut(&place) {
                 state.room = Some(room.into());
@@ -266,43 +294,44 @@ impl Transaction {
         prepared: &[Prepared<'_>],
         loaded: &Loaded,
     ) -> Result<ByPlace<Vec<RoomMember>>, StoreError> {
-        let mut keys = KeyRows::new();
-        for (place, one) in prepared.iter().enumerate() {
-            let Some(is_room) = loaded.states.get(&place).map(|state| state.room.is_some()) else {
-                continue;
-            };
-            let mut accounts: Vec<AccountId> = one
-                .batch
-                .submissions
-                .iter()
-                .flat_map(|submission| {
-                    let presented = is_room.then(|| presented_accounts(submission));
-                    concerned(submission)
-                        .into_iter()
-                        .chain(presented.into_iter().flatten())
-                })
-                .collect();
+        let further = loaded.states.iter().map(|(&place, state)| {
+            let submissions = prepared[place].batch.submissions.iter();
+            let in_room = submissions.filter(|_| state.room.is_some());
+            let mut accounts = BTreeSet::from_iter(in_room.flat_map(|one| presented_accounts(one)));
             let posted = at(&loaded.known, place).iter();
             let posted = posted.filter(|known| known.content_hash == ContentHash::ANY);
             accounts.extend(posted.map(|known| known.sender.clone()));
-            accounts.sort_unstable();
-            accounts.dedup();
+            (place, &accounts - &prepared[place].named_members())
+        });
+        let query = self.named_member_query(prepared, further);
+        let rows = self.rows_found(query).await?;
+        let found = self.members_found(&rows, |place| prepared[place].conversation)?;
+        let mut members: ByPlace<Vec<RoomMember>> = HashMap::new();
+        for (place, member) in loaded.members.iter().cloned().chain(found) {
+            // A conversation without a row is not locked, so another writer may have created it since.
+            if loaded.states.contains_key(&place) {
+                members.entry(place).or_default().push(member);
+            }
+        }
+        Ok(members)
+    }
+
+    fn named_member_query(
+        &self,
+        prepared: &[Prepared<'_>],
+        wanted: impl Iterator<Item = (usize, BTreeSet<AccountId>)>,
+    ) -> Option<Query> {
+        let mut keys = KeyRows::new();
+        for (place, accounts) in wanted {
             for account in accounts {
                 keys.row()
                     .number(place as i64)
-                    .number(i64::from(one.slot.0))
-                    .bytes(&one.conversation)
+                    .number(i64::from(prepared[place].slot.0))
+                    .bytes(&prepared[place].conversation)
                     .bytes(&self.database.keys().account(&account));
             }
         }
-        let mut members: ByPlace<Vec<RoomMember>> = HashMap::new();
-        let found = self
-            .members_by(keys, |place| prepared[place].conversation)
-            .await?;
-        for (place, member) in found {
-            members.entry(place).or_default().push(member);
-        }
-        Ok(members)
+        self.member_rows(keys)
     }
 
     /// Returns the queries for stored duplicates of the submissions: by message key, and by client key for those that
@@ -388,15 +417,9 @@ impl Transaction {
         loaded: &Loaded,
     ) -> Result<ByPlace<Vec<Target>>, StoreError> {
         let mut wanted = Vec::new();
-        for (place, one) in prepared.iter().enumerate() {
-            if loaded.states.contains_key(&place) {
-                wanted.extend(
-                    loaded
-                        .erasure_targets(one, place)
-                        .into_iter()
-                        .map(|seq| (place, seq)),
-                );
-            }
+        for place in (0..prepared.len()).filter(|place| loaded.states.contains_key(place)) {
+            let targets = loaded.erasure_targets(&prepared[place], place);
+            wanted.extend(targets.into_iter().map(|seq| (place, seq)));
         }
         let mut targets: ByPlace<Vec<Target>> = HashMap::new();
         for (place, target) in self.targets_at(prepared, &wanted).await? {
@@ -467,11 +490,7 @@ impl Transaction {
     /// Returns the query for the cursors in direct conversations. Rooms are skipped, because they may have any number
     /// of cursors.
     fn cursor_query(&self, prepared: &[Prepared<'_>], is_read: &dyn Fn(usize) -> bool) -> Option<Query> {
-        let is_of_room = |one: &Prepared<'_>| {
-            let mut operations = one.batch.submissions.iter().map(|one| &one.operation);
-            operations.any(|operation| matches!(operation, Operation::Room(_)))
-        };
-        let of_two = (0..prepared.len()).filter(|place| is_read(*place) && !is_of_room(&prepared[*place]));
+        let of_two = (0..prepared.len()).filter(|place| is_read(*place) && !prepared[*place].is_of_room());
         let engine = self.engine();
         let keys = conversation_keys(prepared, of_two);
         Query::over(keys, MEMBER.select(), || {

@@ -90,7 +90,7 @@ impl Database {
     /// Returns how much of its quota an account uses.
     pub async fn attachment_usage(&self, epoch: Epoch, owner: &AccountId) -> Result<Usage, StoreError> {
         let key = self.attachment_key(owner, MessageKey::default());
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;

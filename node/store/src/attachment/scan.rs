@@ -137,7 +137,7 @@ impl Database {
         owner: &AccountId,
     ) -> Result<Vec<Attachment>, StoreError> {
         let key = self.attachment_key(owner, MessageKey::default());
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;
@@ -163,7 +163,7 @@ impl Database {
             attachment: after.unwrap_or_default(),
             ..self.attachment_key(owner, MessageKey::default())
         };
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(owner.as_bytes(), epoch, Access::Read)
                 .await?;
@@ -196,7 +196,7 @@ impl Database {
         conversation: &ConversationId,
         carrier: Carrier,
     ) -> Result<(MessageState, Seq), StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
@@ -230,7 +230,7 @@ impl Database {
         conversation: &ConversationId,
         seq: Seq,
     ) -> Result<Option<Entry>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;

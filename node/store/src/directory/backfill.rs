@@ -59,7 +59,7 @@ fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<Index
 impl Database {
     /// Returns the first slot that the scan of a rewind epoch has not passed. The database must hold slot 0.
     pub async fn indexed_until(&self, epoch: Epoch, rewind_epoch: u64) -> Result<Slot, StoreError> {
-        let row = self.transact(Access::Read, async |transaction| {
+        let row = self.read(async |transaction| {
             transaction.admit_all(&[Slot(0)], epoch, Access::Read).await?;
             transaction.find(IndexRow::default().key()).await
         });

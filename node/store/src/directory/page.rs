@@ -11,7 +11,6 @@ use crate::column::Flag;
 use crate::dsn::Engine;
 use crate::entity::DIRECTORY;
 use crate::error::StoreError;
-use crate::fence::Access;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -28,7 +27,7 @@ impl Database {
         limit: usize,
     ) -> Result<(Vec<Indexed>, Slot), StoreError> {
         let (text, values) = &self.page_query(filter, after, limit);
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let range = transaction
                 .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
                 .await?;
@@ -46,10 +45,8 @@ impl Database {
         tenant: &Tenant,
         from: Slot,
     ) -> Result<(u64, Slot), StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.count_in_range(epoch, kind, tenant, from).await
-        })
-        .await
+        self.read(async |transaction| transaction.count_in_range(epoch, kind, tenant, from).await)
+            .await
     }
 
     /// The primary key has the same order as the indexes, and a planner would choose it if it takes the tenant for a large one.

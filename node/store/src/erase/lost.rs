@@ -123,7 +123,7 @@ impl Database {
     }
 
     async fn reservations(&self, columns: &str, rest: &str) -> Result<Vec<QueryResult>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read(async |transaction| {
             let mut values = Vec::new();
             let served = transaction.and_served(&mut values).await?;
             let text =

@@ -63,10 +63,8 @@ impl Database {
         &self,
         reads: &[(MailboxRead, Epoch)],
     ) -> Result<Vec<Admitted<Result<Page, Refusal>>>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.read_mailboxes(reads).await
-        })
-        .await
+        self.read(async |transaction| transaction.read_mailboxes(reads).await)
+            .await
     }
 }
 

@@ -171,11 +171,12 @@ impl Database {
 impl Transaction {
     /// Makes PostgreSQL take the order of the following queries from an index. While its statistics show a small table, it would
     /// scan the whole primary key and sort.
+    /// In [`Database::read`], that lasts for the next round trip only.
     pub(crate) async fn order_by_index(&self) -> Result<(), StoreError> {
         match self.engine() {
             Engine::Postgres => {
-                self.run_plain(summary("SET", ""), "SET LOCAL enable_sort = off")
-                    .await
+                let text = "SELECT set_config('enable_sort', ?, true)";
+                self.run_later(summary("SET", ""), text, vec!["off".into()]).await
             }
             Engine::Sqlite | Engine::MySql => Ok(()),
         }

@@ -5,13 +5,13 @@ use tim_core::conversation::{QuietRuns, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
-use crate::admit::{Admitted, BY_CONVERSATION, BY_MEMBER, Wanted};
+use crate::admit::{Admitted, Wanted, admit_rows_text};
 use crate::entity::{ROOM, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::statement::{KeyRows, join, key_rows};
+use crate::statement::KeyRows;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
@@ -179,7 +179,7 @@ impl Transaction {
         Ok(found)
     }
 
-    /// Reads room members by key rows of [`BY_MEMBER`].
+    /// Reads room members by key rows of [`crate::admit::BY_MEMBER`].
     pub(crate) async fn members_by(
         &self,
         keys: KeyRows,
@@ -189,19 +189,13 @@ impl Transaction {
         self.members_found(&rows, conversation_of)
     }
 
-    fn member_rows(&self, keys: KeyRows) -> Option<Query> {
-        let engine = self.engine();
+    pub(crate) fn member_rows(&self, keys: KeyRows) -> Option<Query> {
         Query::over(keys, ROOM_MEMBER.select(), || {
-            format!(
-                "SELECT k.place, r.account, r.standing, r.sealed FROM {keys} {join} tim_room_member r \
-                 ON r.slot = k.slot AND r.conversation = k.conversation AND r.account = k.account",
-                keys = key_rows(engine, &BY_MEMBER),
-                join = join(engine),
-            )
+            admit_rows_text(self.engine(), &ROOM_MEMBER, 2, "t.account, t.standing, t.sealed")
         })
     }
 
-    fn members_found(
+    pub(crate) fn members_found(
         &self,
         rows: &[QueryResult],
         conversation_of: impl Fn(usize) -> RowKey,
@@ -215,24 +209,28 @@ impl Transaction {
             .collect()
     }
 
-    /// Reads rooms by key rows of [`BY_CONVERSATION`].
+    /// Reads rooms by key rows of [`crate::admit::BY_CONVERSATION`].
     pub(crate) async fn rooms_by(
         &self,
         keys: KeyRows,
         conversation_of: impl Fn(usize) -> RowKey,
     ) -> Result<Vec<(usize, Room)>, StoreError> {
-        if keys.is_empty() {
-            return Ok(Vec::new());
-        }
-        let engine = self.engine();
-        let text = format!(
-            "SELECT k.place, r.sealed FROM {keys} {join} tim_room r \
-             ON r.slot = k.slot AND r.conversation = k.conversation",
-            keys = key_rows(engine, &BY_CONVERSATION),
-            join = join(engine),
-        );
-        let rows = self.query(ROOM.select(), &text, vec![keys.finish()]).await?;
+        let rows = self.rows_found(self.room_query(keys)).await?;
+        self.rooms_found(&rows, conversation_of)
+    }
+
+    pub(crate) fn room_query(&self, keys: KeyRows) -> Option<Query> {
+        Query::over(keys, ROOM.select(), || {
+            admit_rows_text(self.engine(), &ROOM, 1, "t.sealed")
+        })
+    }
+
+    pub(crate) fn rooms_found(
+        &self,
+        rows: &[QueryResult],
+        conversation_of: impl Fn(usize) -> RowKey,
+    ) -> Result<Vec<(usize, Room)>, StoreError> {
         let room = |(place, sealed)| Ok((place, self.database.room(&conversation_of(place), sealed)?));
-        rows.into_iter().map(room).collect()
+        self.database.decode_all(rows)?.into_iter().map(room).collect()
     }
 }

@@ -34,13 +34,6 @@ pub(crate) const BY_MEMBER: [KeyColumn; 4] = [
     KeyColumn::Bytes("account"),
 ];
 
-/// The columns of key rows that select accounts.
-pub(crate) const BY_ACCOUNT: [KeyColumn; 3] = [
-    KeyColumn::Number("place"),
-    KeyColumn::Number("slot"),
-    KeyColumn::Bytes("account"),
-];
-
 /// One of the rows that a call looks up.
 pub(crate) struct Wanted<const N: usize> {
     pub(crate) slot: Slot,
@@ -144,7 +137,7 @@ impl Transaction {
     }
 }
 
-fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, columns: &str) -> String {
+pub(crate) fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, columns: &str) -> String {
     let mut keys = vec![KeyColumn::Number("place")];
     let mut equal = Vec::new();
     for column in &table.key()[..=n_keys] {

@@ -147,7 +147,7 @@ impl Transaction {
     pub(crate) async fn delete_by_key<M: Model>(&self, key: M::Key) -> Result<(), StoreError> {
         let (terms, values) = equalities(M::COLUMNS, M::key_cells(key));
         let text = format!("DELETE FROM {} WHERE {}", M::table().name, terms.join(" AND "));
-        self.run(M::table().delete(), &text, values).await.map(drop)
+        self.run_later(M::table().delete(), &text, values).await
     }
 
     /// Deletes those of `rows` that still have the same version.
