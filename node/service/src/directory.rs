@@ -6,6 +6,7 @@ mod indexing;
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::error::Error;
+use futures::future::{join, join_all};
 use std::sync::Arc;
 use tim_core::conversation::Room;
 use tim_core::id::AccountId;
@@ -77,12 +78,9 @@ impl Directory {
         ) = (self.rows(kind, selection).await?, &self.runtime.databases);
         rows.retain(|row| row.account().is_some());
         let ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
-        let (found, ends) = (
-            databases.find_accounts(&ids).await?,
-            databases.block_ends(&ids).await?,
-        );
+        let (found, ends) = join(databases.find_accounts(&ids), databases.block_ends(&ids)).await;
         let mut items = Vec::new();
-        for ((row, found), until_ms) in rows.iter().zip(found).zip(ends) {
+        for ((row, found), until_ms) in rows.iter().zip(found?).zip(ends?) {
             if let AccountRow::There(account) = found
                 && selection
                     .tenant
@@ -117,11 +115,16 @@ impl Directory {
         Ok(Page { items, next })
     }
 
-    /// Unlike a page, it costs in proportion to the result.
+    /// Counts a tenant's rows of each kind. Unlike a page, it costs in proportion to the result.
     #[crate::boxed]
-    pub async fn count(&self, kind: Kind, tenant: &Tenant) -> Result<u64, Error> {
-        self.require_index(kind == Kind::Rooms).await?;
-        Ok(self.runtime.databases.count_indexed(kind, tenant).await?)
+    pub async fn count(&self, kinds: [Kind; 4], tenant: &Tenant) -> Result<[u64; 4], Error> {
+        self.require_index(kinds.contains(&Kind::Rooms)).await?;
+        let found = join_all(kinds.map(|kind| self.runtime.databases.count_indexed(kind, tenant))).await;
+        let mut counts = [0; 4];
+        for (count, found) in counts.iter_mut().zip(found) {
+            *count = found?;
+        }
+        Ok(counts)
     }
 
     async fn rows(&self, kind: Kind, selection: Selection<'_>) -> Result<Page<Indexed>, Error> {

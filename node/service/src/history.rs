@@ -132,7 +132,10 @@ impl History {
                     .readable_with_head(viewer, &Chat::Peer(peer.clone()))
                     .await?
             }
-            HistoryScope::AnyRoom(_) => (Visibility::all(), None),
+            HistoryScope::AnyRoom(_) => {
+                let reader = self.runtime.databases.history_reader(&conversation, viewer);
+                (Visibility::all(), reader.await?.head)
+            }
         };
         let (databases, shape) = (
             &self.runtime.databases,

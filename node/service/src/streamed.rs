@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::send::SendPath;
 use crate::tenants::settings::tenant_for;
+use futures::future::{OptionFuture, join3};
 use open::OpenStreams;
 use registry::{Name, Stoppable};
 use repeat::Repeated;
@@ -93,12 +94,16 @@ impl Streams {
             let detail = "this node is starting or shutting down; start the message on another node";
             return Err(Error::Unavailable(&DRAINING, detail.to_owned()));
         }
-        let access = match from.is_administered {
-            true => None,
-            false => Some(Box::pin(self.accounts.access_of(&from)).await?),
-        };
-        let (audience, recipients) = Box::pin(audience::find(&self, &from, &start, None)).await?;
-        let repeated = Repeated::find(&self, &from.account, &start).await?;
+        let access = (!from.is_administered).then(|| self.accounts.access_of(&from));
+        let (access, audience, repeated) = join3(
+            OptionFuture::from(access),
+            Box::pin(audience::find(&self, &from, &start, None)),
+            Repeated::find(&self, &from.account, &start),
+        )
+        .await;
+        let access = access.transpose()?;
+        let (audience, recipients) = audience?;
+        let repeated = repeated?;
         let asker = self.asker(&from.account, &start).await?;
         let shared = Arc::new(Shared::new(
             Arc::clone(&self.runtime),

@@ -6,11 +6,12 @@
 
 use crate::draft::Draft;
 use crate::principal::Principal;
+use futures::future::{join_all, join4};
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node, storage};
-use tim_core::conversation::{Invitation, Rank, Refusal, Room, RoomOperation};
+use tim_core::conversation::{Invitation, Rank, Refusal, Room, RoomMember, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::submit::Outcome;
@@ -22,6 +23,8 @@ use tokio::time::Instant;
 const PAGE: usize = 500;
 /// Withdrawals that are in flight in one room: enough for a group commit.
 const WITHDRAWALS_AT_ONCE: usize = 64;
+/// The rooms of one inviter that are searched concurrently.
+const ROOMS_AT_ONCE: usize = 4;
 /// The shortest pause after a batch of changed rooms, in which further changes coalesce.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The time allowed for one changed room.
@@ -32,18 +35,20 @@ fn has_invitations(runtime: &Runtime) -> bool {
     runtime.config.rooms.invitations_need_consent
 }
 
-/// Withdraws an account's invitation to a room, if it has one that is no longer valid.
+/// Withdraws the invitation in an account's row, if it has one that is no longer valid. Returns whether it had.
 #[crate::boxed]
 pub(crate) async fn withdraw_if_ended(
     runtime: &Runtime,
     room: &Room,
-    invitee: &AccountId,
-) -> Result<(), Report> {
-    match invitation(runtime, &room.id, invitee).await? {
+    row: Option<RoomMember>,
+) -> Result<bool, Report> {
+    match invitation(runtime, &room.id, row).await? {
         Some(found) if !is_valid(runtime, room, &found).await? => {
-            withdraw(runtime, room.id.clone(), found.invitee).await
+            withdraw(runtime, room.id.clone(), found.invitee)
+                .await
+                .map(|()| true)
         }
-        _ => Ok(()),
+        _ => Ok(false),
     }
 }
 
@@ -52,15 +57,19 @@ async fn is_valid(runtime: &Runtime, room: &Room, invitation: &Invitation) -> Re
         return Ok(false);
     };
     let (databases, invitee) = (&runtime.databases, std::slice::from_ref(&invitation.invitee));
-    let row = databases.room_member(&room.id, inviter).await?;
-    if row.is_some_and(|row| row.standing.is_banned()) {
+    let (row, is_deleted, blocked_until, blockers) = join4(
+        databases.room_member(&room.id, inviter),
+        databases.is_deleted(inviter),
+        databases.blocked_until(inviter),
+        databases.blockers_of(inviter, invitee),
+    )
+    .await;
+    if row?.is_some_and(|row| row.standing.is_banned()) {
         return Ok(false);
     }
-    let is_in_doubt = if databases.is_deleted(inviter).await?
-        || (!invitation.by_administrator && databases.blocked_until(inviter).await?.is_some())
-    {
+    let is_in_doubt = if is_deleted? || (!invitation.by_administrator && blocked_until?.is_some()) {
         databases.is_in_doubt(inviter.as_bytes())
-    } else if databases.blockers_of(inviter, invitee).await?.is_empty() {
+    } else if blockers?.is_empty() {
         return Ok(true);
     } else {
         databases.is_in_doubt(&placement::direct_conversation(inviter, &invitation.invitee).0)
@@ -87,7 +96,8 @@ pub(crate) async fn withdraw_between(
     }
     for (room, standing) in runtime.databases.rooms_of(invitee).await? {
         if standing.is_invited()
-            && let Some(found) = invitation(runtime, &room, invitee).await?
+            && let row = runtime.databases.room_member(&room, invitee).await?
+            && let Some(found) = invitation(runtime, &room, row).await?
             && found.inviter.as_ref() == Some(inviter)
         {
             withdraw(runtime, room, found.invitee).await?;
@@ -109,13 +119,17 @@ pub(crate) async fn withdraw_all_by(runtime: &Runtime, inviter: &AccountId) -> R
         }
     }
     for ids in ids.chunks(PAGE) {
-        for room in runtime.databases.rooms(ids).await? {
-            if let Some(room) = room
-                && !room.cancelled
-                && (!room.private || room.rank(inviter) > Rank::Plain)
-            {
-                withdraw_by(runtime, &room.id, inviter).await?;
-            }
+        let rooms = runtime.databases.rooms(ids).await?.into_iter().flatten();
+        let open = Vec::from_iter(
+            rooms.filter(|room| !room.cancelled && (!room.private || room.rank(inviter) > Rank::Plain)),
+        );
+        for rooms in open.chunks(ROOMS_AT_ONCE) {
+            let withdrawals =
+                Vec::from_iter(rooms.iter().map(|room| withdraw_by(runtime, &room.id, inviter)));
+            join_all(withdrawals)
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>()?;
         }
     }
     Ok(())
@@ -192,9 +206,8 @@ async fn sweep(
 async fn invitation(
     runtime: &Runtime,
     room: &RoomId,
-    invitee: &AccountId,
+    row: Option<RoomMember>,
 ) -> Result<Option<Invitation>, Report> {
-    let row = runtime.databases.room_member(room, invitee).await?;
     let Some(row) = row.filter(|row| row.standing.is_invited()) else {
         return Ok(None);
     };

@@ -9,6 +9,7 @@ use crate::operations::rooms;
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_node_service::Principal;
@@ -113,8 +114,13 @@ pub(super) async fn create_link(
 ) -> Result<(StatusCode, Json<Link>), Problem> {
     let service = Arc::clone(&caller.service);
     let room = rooms::room_id(&service, "room", &room)?;
-    let actor = rooms::acting(&service, &room, given.by.as_deref()).await?;
-    let is_private = rooms::find(&service, &room).await?.private;
+    let (actor, found) = join(
+        rooms::acting(&service, &room, given.by.as_deref()),
+        rooms::find(&service, &room),
+    )
+    .await;
+    let actor = actor?;
+    let is_private = found?.private;
     caller.require_admin_if(is_private, "create a link to a private room")?;
     let concerned = Concerned::from(&actor.account).room(room.as_str());
     let work = async move { Ok(service.create_link(&actor, &room, given.seconds).await?) };

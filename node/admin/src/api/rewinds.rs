@@ -6,6 +6,7 @@ use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::AccountId;
@@ -69,8 +70,9 @@ fn ids(accounts: &[AccountId]) -> Vec<String> {
 pub(super) async fn accounts(caller: Caller<Read>) -> Result<Json<RewoundAccounts>, Problem> {
     let runtime = Arc::clone(&caller.service.runtime);
     let work = async move {
-        let lost = ids(&runtime.databases.list_lost().await.map_err(Problem::database)?);
-        let contested = ids(&contested::list(&runtime).await.map_err(Problem::database)?);
+        let (lost, contested) = join(runtime.databases.list_lost(), contested::list(&runtime)).await;
+        let lost = ids(&lost.map_err(Problem::database)?);
+        let contested = ids(&contested.map_err(Problem::database)?);
         Ok(RewoundAccounts { lost, contested })
     };
     Ok(Json(caller.read("list_rewound_accounts", work).await?))

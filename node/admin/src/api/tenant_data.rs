@@ -6,6 +6,7 @@ use crate::access::{Admin, Caller, Concerned, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use axum::Json;
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -115,17 +116,15 @@ pub(super) async fn summary(
 ) -> Result<Json<TenantSummary>, Problem> {
     let (tenant, directory) = (tenant(query.domain.as_deref())?, &caller.service.directory);
     let work = async {
+        let counts = directory.count([Kind::People, Kind::Bots, Kind::Rooms, Kind::Deletions], &tenant);
+        let (counts, codes) = join(counts, caller.service.accounts.invitation_codes(Some(&tenant))).await;
+        let [accounts, bots, rooms, deletions] = counts?;
         Ok(TenantSummary {
-            accounts: directory.count(Kind::People, &tenant).await?,
-            bots: directory.count(Kind::Bots, &tenant).await?,
-            rooms: directory.count(Kind::Rooms, &tenant).await?,
-            deletions: directory.count(Kind::Deletions, &tenant).await?,
-            invitation_codes: caller
-                .service
-                .accounts
-                .invitation_codes(Some(&tenant))
-                .await?
-                .len(),
+            accounts,
+            bots,
+            rooms,
+            deletions,
+            invitation_codes: codes?.len(),
             rewind_unconfirmed: !caller.service.runtime.databases.trusts_absence(),
         })
     };

@@ -3,9 +3,10 @@
 use super::AccessControl;
 use crate::chat::Chat;
 use crate::error::Error;
+use futures::future::join;
 use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
-use tim_core::conversation::{Rank, Refusal, Relation, Room, Standing};
+use tim_core::conversation::{Rank, Refusal, Relation, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, RoomId};
 
 /// Rooms of one query that are synchronised with the external user database concurrently.
@@ -65,11 +66,26 @@ impl AccessControl {
         room: &RoomId,
         account: &AccountId,
     ) -> Result<Arc<Room>, Error> {
-        let found = self.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
-        match self.runtime.databases.is_member(room, account).await? {
-            true => Ok(found),
-            false => Err(Refusal::NotAMember.into()),
+        let found = self.room_with_row(room, account).await?;
+        let (found, row) = found.ok_or(Error::NoSuchRoom(None))?;
+        if row.is_some_and(|row| row.standing.is_member()) {
+            Ok(found)
+        } else {
+            Err(Refusal::NotAMember.into())
         }
+    }
+
+    /// [`Self::room`] with an account's row in it.
+    #[crate::boxed]
+    pub(crate) async fn room_with_row(
+        &self,
+        room: &RoomId,
+        account: &AccountId,
+    ) -> Result<Option<(Arc<Room>, Option<RoomMember>)>, Error> {
+        let exists = self.accounts.align_room(room).await?;
+        let databases = &self.runtime.databases;
+        let (found, row) = join(databases.room(room), databases.room_member(room, account)).await;
+        Ok(found?.filter(|_| exists).zip(Some(row?)))
     }
 
     #[crate::boxed]

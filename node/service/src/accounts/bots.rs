@@ -56,6 +56,7 @@ impl Accounts {
         if Box::pin(self.create_account(&account)).await? == Created::Exists {
             return Err(Error::AccountExists);
         }
+        self.cache_existing(&account.id, true);
         let issued = self
             .issue_bot_credential(&account.id, auth.domain, FIRST_DEVICE, LIFETIME_SECONDS_MAX)
             .await?;

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::principal::Principal;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::future::{OptionFuture, join};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use tim_catalogue::{node, protocol};
@@ -173,8 +174,26 @@ impl Accounts {
     /// Checks a bot's token against the database, so that a revocation applies to the next request.
     #[crate::boxed]
     pub async fn verify_bot_credential(&self, token: &str, requester: Requester) -> Result<Holder, Error> {
-        let (holder, ..) = Box::pin(self.verify_credential(Purpose::Bot, token, requester)).await?;
-        if let Some(until_ms) = self.runtime.databases.blocked_until(&holder.account).await? {
+        self.check_login_limit(requester)?;
+        let databases = &self.runtime.databases;
+        // With data centres, the verification can fetch the account and its block, which is therefore read afterwards.
+        let claimed = claims(Purpose::Bot, token).filter(|_| !self.replicates());
+        let block = OptionFuture::from(
+            claimed
+                .as_ref()
+                .map(|(account, _)| databases.blocked_until(account)),
+        );
+        let (verified, block) = join(
+            Box::pin(self.verify_credential(Purpose::Bot, token, requester)),
+            block,
+        )
+        .await;
+        let (holder, ..) = verified?;
+        let block = match block {
+            Some(block) => block,
+            None => databases.blocked_until(&holder.account).await,
+        };
+        if let Some(until_ms) = block? {
             return Err(Error::Banned { until_ms });
         }
         if self.users.are_external() && !self.exists(&holder.account).await? {

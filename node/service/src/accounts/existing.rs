@@ -91,7 +91,7 @@ impl Accounts {
         self.existing.deleted.contains_key(account)
     }
 
-    fn cache_existing(&self, account: &AccountId, is_bot: bool) {
+    pub(super) fn cache_existing(&self, account: &AccountId, is_bot: bool) {
         self.existing.there.insert(account.clone(), is_bot);
         // Checked after the insert: either this sees a concurrent `forget`, or that sees the insert.
         if self.existing.deleted.contains_key(account) {

@@ -6,19 +6,20 @@ use super::{Attachments, Download, Permit};
 use crate::error::Error;
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::sync::{Arc, OnceLock};
-use tim_core::id::{AccountId, MessageKey};
+use tim_store::attachment::Attachment;
 
 impl Attachments {
     /// Streams `source` into a reserved attachment. A failure deletes the reservation, even if the future has been dropped.
     pub(crate) async fn fill_from(
         self: &Arc<Self>,
         (permit, source): (Permit, Download),
-        (owner, id): (AccountId, MessageKey),
+        reserved: Attachment,
     ) -> Result<(), Error> {
         let this = Arc::clone(self);
         let task = tokio::spawn(async move {
             let _permit = permit;
-            let filled = Box::pin(this.transfer(&source, (&owner, id))).await;
+            let (owner, id) = (reserved.owner.clone(), reserved.id);
+            let filled = Box::pin(this.transfer(&source, reserved)).await;
             if filled.is_err() {
                 // If this fails too, the sweep deletes it.
                 _ = Box::pin(this.cancel(&owner, id)).await;
@@ -29,11 +30,7 @@ impl Attachments {
         task.await.unwrap_or_else(stopped)
     }
 
-    async fn transfer(
-        self: &Arc<Self>,
-        source: &Download,
-        upload: (&AccountId, MessageKey),
-    ) -> Result<(), Error> {
+    async fn transfer(self: &Arc<Self>, source: &Download, reserved: Attachment) -> Result<(), Error> {
         let content = Box::pin(self.read(source, 0..source.size)).await?;
         // An upload reports any failure of its body as a broken connection.
         let cause = Arc::new(OnceLock::new());
@@ -43,7 +40,7 @@ impl Attachments {
             std::io::Error::from(std::io::ErrorKind::UnexpectedEof)
         };
         let mut body = content.map_err(keep_cause).boxed();
-        let received = Box::pin(self.receive(upload, Some(source.size), &mut body)).await;
+        let received = self.receive_reserved(reserved, &mut body).await.map(drop);
         received.map_err(|error| cause.get().cloned().unwrap_or(error))
     }
 }

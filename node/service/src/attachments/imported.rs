@@ -70,8 +70,7 @@ impl Attachments {
         {
             space.keep();
         }
-        Box::pin(self.receive((&attachment.owner, attachment.id), None, body)).await?;
-        let stored = self.find(&attachment.owner, attachment.id).await?;
+        let stored = self.receive_reserved(attachment, body).await?;
         Box::pin(self.bind(stored, None, ContentHash::default())).await?;
         Ok(())
     }

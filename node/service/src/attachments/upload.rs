@@ -29,7 +29,32 @@ impl Attachments {
         body: &mut UploadBody,
     ) -> Result<(), Error> {
         let _permit = self.uploads.acquire(owner, &self.runtime).await?;
-        let (blobs, mut attachment) = (self.blobs().await?, self.find(owner, id).await?);
+        self.blobs().await?;
+        let attachment = self.find(owner, id).await?;
+        self.store_content(attachment, declared, body).await.map(drop)
+    }
+
+    /// [`Self::receive`] for a record that the caller has just passed to a reservation. Returns the final record.
+    #[crate::boxed]
+    pub(super) async fn receive_reserved(
+        &self,
+        reserved: Attachment,
+        body: &mut UploadBody,
+    ) -> Result<Attachment, Error> {
+        let _permit = self.uploads.acquire(&reserved.owner, &self.runtime).await?;
+        let version = reserved.version + 1;
+        self.store_content(Attachment { version, ..reserved }, None, body)
+            .await
+    }
+
+    async fn store_content(
+        &self,
+        mut attachment: Attachment,
+        declared: Option<u64>,
+        body: &mut UploadBody,
+    ) -> Result<Attachment, Error> {
+        let blobs = self.blobs().await?;
+        let id = attachment.id;
         if attachment.state != AttachmentState::Reserved {
             return Err(AttachmentError::AlreadyUploaded.into());
         }
@@ -58,7 +83,7 @@ impl Attachments {
                     .advance(&mut attachment, AttachmentState::Stored { key, carriers })
                     .await
                 {
-                    Ok(()) => return Ok(()),
+                    Ok(()) => return Ok(attachment),
                     Err(error) => error,
                 }
             }
@@ -66,7 +91,7 @@ impl Attachments {
         };
         writer.abort().await;
         // If the database is down, the record is left to the sweep. If it was cancelled meanwhile, the file has no record.
-        if Box::pin(self.cancel(owner, id)).await.is_ok()
+        if Box::pin(self.cancel(&attachment.owner, id)).await.is_ok()
             && let Err(error) = Box::pin(blobs.delete(&name, None)).await
         {
             self.store_failed(&error);

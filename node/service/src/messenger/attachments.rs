@@ -16,6 +16,7 @@ use crate::service::Service;
 use crate::tim;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::future::{OptionFuture, join};
 use serde::{Deserialize, Serialize};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, RoomId};
@@ -23,6 +24,7 @@ use tim_core::placement;
 use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
+use tim_store::attachment::Attachment;
 use tim_wire::complete::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::extension::message::ATTACHMENT;
 
@@ -75,8 +77,10 @@ impl Handler for Request {
         let mut response = TimResponse::default();
         match self {
             Self::Info => {
-                response.limits = Some(service.limits(principal).await?);
-                response.push = service.push.info(&principal.account).await?;
+                let (limits, push) =
+                    join(service.limits(principal), service.push.info(&principal.account)).await;
+                response.limits = Some(limits?);
+                response.push = push?;
             }
             Self::Upload {
                 chat,
@@ -189,6 +193,19 @@ impl Service {
         declared_type: &str,
         size: u64,
     ) -> Result<TimAttachment, Error> {
+        let reserved = self.reserve_upload(principal, chat, (name, declared_type), size);
+        Ok(reserved.await?.0)
+    }
+
+    /// [`Self::begin_upload`] that also returns the record.
+    #[crate::boxed]
+    async fn reserve_upload(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        (name, declared_type): (&str, &str),
+        size: u64,
+    ) -> Result<(TimAttachment, Attachment), Error> {
         self.access.require_messenger()?;
         let mut description = (file_name(name)?, media_type(declared_type)?);
         // The description is part of the message, which other clusters can read.
@@ -196,8 +213,12 @@ impl Service {
             description = (ENCRYPTED.0.to_owned(), ENCRYPTED.1.to_owned());
         }
         self.access.admit_chat(principal, chat).await?;
-        Box::pin(self.access.require_writable(principal, chat)).await?;
-        let access = Box::pin(self.accounts.access_of(principal)).await?;
+        let (writable, access) = join(
+            self.access.require_writable(principal, chat),
+            self.accounts.access_of(principal),
+        )
+        .await;
+        let access = writable.and(access)?;
         let owner = &principal.account;
         let reserved = self
             .attachments
@@ -205,15 +226,15 @@ impl Service {
         let attachment = Box::pin(reserved).await?;
         let ticket = Ticket {
             expires_ms: attachment.expires_ms.min(clock::wall_ms() + UPLOAD_PATH_TTL_MS),
-            account: attachment.owner,
+            account: owner.clone(),
             grant: Grant::Upload(attachment.id),
             access: Some(access),
             target: (!principal.is_administered).then(|| chat.into()),
         };
-        Ok(TimAttachment {
+        let upload = TimAttachment {
             id: attachment.id.to_string(),
-            name: attachment.name,
-            media_type: attachment.media_type,
+            name: attachment.name.clone(),
+            media_type: attachment.media_type.clone(),
             size: signed(size),
             resumable: self
                 .access
@@ -221,7 +242,8 @@ impl Service {
                 .ok()
                 .map(|()| true),
             ..self.issue(&ticket)?
-        })
+        };
+        Ok((upload, attachment))
     }
 
     /// Returns a finished upload for `target` with the content of a message's attachment. An administrator has only the
@@ -237,11 +259,10 @@ impl Service {
         self.access.admit_chat(principal, source).await?;
         let (owner, scope) = (&principal.account, Scope::from(source));
         let permit = self.attachments.admit_download(owner).await?;
-        let source = Box::pin(self.locate(owner, &scope, mid)).await?;
-        let upload = self.begin_upload(principal, target, &source.name, &source.media_type, source.size);
-        let upload = upload.await?;
-        let id = parse_id(&upload.id).ok_or(AttachmentError::NoSuchUpload)?;
-        Box::pin(self.attachments.fill_from((permit, source), (owner.clone(), id))).await?;
+        let source = self.locate(owner, &scope, mid).await?;
+        let upload = self.reserve_upload(principal, target, (&source.name, &source.media_type), source.size);
+        let (upload, reserved) = upload.await?;
+        Box::pin(self.attachments.fill_from((permit, source), reserved)).await?;
         Ok(upload)
     }
 
@@ -289,12 +310,13 @@ impl Service {
         self.access.require_messenger()?;
         let (account, access) = match scope {
             Scope::Any(_) => (AccountId::system(), None),
-            Scope::Peer(_) | Scope::Room(_) => {
-                let access = Box::pin(self.accounts.access_of(principal)).await?;
-                (principal.account.clone(), Some(access))
-            }
+            Scope::Peer(_) | Scope::Room(_) => (
+                principal.account.clone(),
+                Some(self.accounts.access_of(principal)),
+            ),
         };
-        let download = Box::pin(self.locate(&account, &scope, mid)).await?;
+        let (access, download) = join(OptionFuture::from(access), self.locate(&account, &scope, mid)).await;
+        let (access, download) = (access.transpose()?, download?);
         let ticket = Ticket {
             expires_ms: clock::wall_ms() + DOWNLOAD_PATH_TTL_MS,
             account,
@@ -331,10 +353,11 @@ impl Service {
         {
             return Err(AttachmentError::NotFound.into());
         }
-        let download = Box::pin(self.locate(&ticket.account, scope, *mid)).await?;
+        let download = self.locate(&ticket.account, scope, *mid).await?;
         Ok((permit, download))
     }
 
+    #[crate::boxed]
     async fn locate(&self, viewer: &AccountId, scope: &Scope, mid: Mid) -> Result<Download, Error> {
         let (conversation, visibility) = match scope {
             Scope::Any(conversation) => {

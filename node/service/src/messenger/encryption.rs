@@ -13,6 +13,7 @@ use crate::policy::{BotsToo, Exclusive, Fetchable, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
+use futures::future::{OptionFuture, join};
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::account_keys::KeysUpdate;
 use tim_core::conversation::{Grants, MemberList, Operation, Refusal, RoomBody, RoomOperation, Standing};
@@ -176,9 +177,14 @@ impl Service {
     /// Returns what a sender needs to start a session. The response is empty for a plain conversation.
     async fn conversation_keys(&self, account: &AccountId, chat: &Chat) -> Reply {
         let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
-        // The epoch is read first: if the members change before they are read, the home refuses this epoch.
-        let mut epoch = databases.key_epoch(&conversation).await?;
         self.access.check_chat(account, chat)?;
+        // The epoch is read first: if the members change before they are read, the home refuses this epoch.
+        let room = match chat {
+            Chat::Room(id) => Some(self.access.room_of_member(id, account)),
+            Chat::Peer(_) => None,
+        };
+        let (epoch, room) = join(databases.key_epoch(&conversation), OptionFuture::from(room)).await;
+        let mut epoch = epoch?;
         if self.accounts.is_address(account) {
             epoch = epoch.max(tim_federation::initial_state().key_epoch);
         }
@@ -187,11 +193,11 @@ impl Service {
             Chat::Peer(_) if epoch == 0 => return Ok(response),
             Chat::Peer(peer) => Vec::from_iter(BTreeSet::from([account.clone(), peer.clone()])),
             Chat::Room(id) => {
-                let room = self.access.room_of_member(id, account).await?;
+                let room = room.transpose()?;
                 if epoch == 0 {
                     return Ok(response);
                 }
-                response.founder = Some(room.founder.to_string());
+                response.founder = room.map(|room| room.founder.to_string());
                 response.member_list = databases.member_list(&conversation).await?.map(|list| list.list);
                 // Clients drop any account that is missing here from the signed list, so an invitee could not read after accepting.
                 databases

@@ -19,6 +19,7 @@ use crate::tim;
 use crate::withdrawal;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::future::{OptionFuture, join3, join5};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -190,8 +191,8 @@ impl Service {
         self.access
             .admit_chat(principal, &Chat::Room(room.clone()))
             .await?;
-        if let Some(found) = self.access.room(room).await? {
-            withdrawal::withdraw_if_ended(&self.runtime, &found, &principal.account).await?;
+        if let Some((found, row)) = self.access.room_with_row(room, &principal.account).await? {
+            withdrawal::withdraw_if_ended(&self.runtime, &found, row).await?;
         }
         match self.standing(principal, room).await? {
             Standing::MEMBER => Ok(()),
@@ -241,18 +242,23 @@ impl Service {
             .conversation_state(&conversation)
             .await?
             .last_timestamp_ns;
-        let found = self
-            .access
-            .moderated_room(principal, room, RoomOperation::Configure)
-            .await?;
-        let row = databases.room_member(room, &principal.account).await?;
-        let row = row
+        let (found, row, blocked_until, key_epoch, stamp) = join5(
+            self.access
+                .moderated_room(principal, room, RoomOperation::Configure),
+            databases.room_member(room, &principal.account),
+            databases.blocked_until(&principal.account),
+            databases.key_epoch(&conversation),
+            self.accounts.stamp_of(principal),
+        )
+        .await;
+        let found = found?;
+        let row = row?
             .filter(|row| row.standing.is_member())
             .ok_or(Refusal::NotAllowed)?;
         if !principal.is_administered {
             found.may_publish(&row, clock::wall_ms())?;
         }
-        if databases.blocked_until(&principal.account).await?.is_some() {
+        if blocked_until?.is_some() {
             let detail =
                 "the account is blocked, so its links admit no one: unblock it, or act as another leader";
             return Err(Error::refused(
@@ -261,7 +267,7 @@ impl Service {
                 detail,
             ));
         }
-        if databases.key_epoch(&conversation).await? != 0 {
+        if key_epoch? != 0 {
             let detail = "an encrypted room has no links, because its founder signs each member: add the account instead";
             return Err(Error::refused(
                 ErrorCode::PermissionDenied,
@@ -276,7 +282,7 @@ impl Service {
             epoch: found.settings.link_epoch,
             expires_ms: clock::wall_ms() + seconds * 1_000,
         };
-        let stamp = Box::pin(self.accounts.stamp_of(principal)).await?;
+        let stamp = stamp?;
         let claims = (&link, Origin { timestamp_ns, stamp });
         let ticket = match &self.runtime.data_centers {
             Some(data_centers) => data_centers.tickets.load().issue(&claims),
@@ -345,8 +351,17 @@ impl Service {
         if link.expires_ms <= clock::wall_ms() {
             return Err(invalid("the link has expired"));
         }
-        if let Some(room) = self.access.room(&link.room).await?
-            && Box::pin(self.is_link_valid(&room, &link, origin)).await?
+        let (room, blocked_until, is_outdated) = join3(
+            self.access.room(&link.room),
+            self.runtime.databases.blocked_until(&link.creator),
+            OptionFuture::from(origin.map(|origin| self.accounts.is_outdated(&link.creator, origin.stamp))),
+        )
+        .await;
+        if let Some(room) = room?
+            && room.settings.link_epoch == link.epoch
+            && room.is_led_since(&link.creator, origin.map_or(0, |origin| origin.timestamp_ns))
+            && blocked_until?.is_none()
+            && is_outdated.transpose()? != Some(true)
         {
             return Ok((link, room));
         }
@@ -359,20 +374,6 @@ impl Service {
         let data_centers = self.runtime.data_centers.as_ref();
         let claims = data_centers.and_then(|data_centers| data_centers.tickets.load().open::<T>(ticket));
         claims.or_else(|| self.runtime.databases.store().open_ticket(ticket))
-    }
-
-    async fn is_link_valid(&self, room: &Room, link: &Link, origin: Option<Origin>) -> Result<bool, Error> {
-        let (creator, timestamp_ns) = (&link.creator, origin.map_or(0, |origin| origin.timestamp_ns));
-        if room.settings.link_epoch != link.epoch
-            || !room.is_led_since(creator, timestamp_ns)
-            || self.runtime.databases.blocked_until(creator).await?.is_some()
-        {
-            return Ok(false);
-        }
-        Ok(match origin {
-            Some(origin) => !self.accounts.is_outdated(creator, origin.stamp).await?,
-            None => true,
-        })
     }
 
     /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended ones.
@@ -390,14 +391,8 @@ impl Service {
     async fn standing(&self, principal: &Principal, room: &RoomId) -> Result<Standing, Error> {
         self.accounts.refuse_room_changes(&principal.account)?;
         self.access.require_administered(principal).await?;
-        if self.access.room(room).await?.is_none() {
-            return Ok(Standing::default());
-        }
-        let row = self
-            .runtime
-            .databases
-            .room_member(room, &principal.account)
-            .await?;
+        let found = self.access.room_with_row(room, &principal.account).await?;
+        let row = found.and_then(|(_, row)| row);
         Ok(row.map(|row| row.standing).unwrap_or_default())
     }
 

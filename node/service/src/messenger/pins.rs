@@ -9,6 +9,7 @@ use crate::fields::required;
 use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
+use futures::future::join;
 use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
 use tim_core::id::{AccountId, Mid};
 use tim_wire::complete::{TimResponse, op};
@@ -55,17 +56,21 @@ impl Service {
         self.access.admit_chat(principal, chat).await?;
         let vouched = self.may_pin(principal, chat, change).await?;
         let conversation = chat.conversation(account);
+        let visibility = async {
+            if change.pinned && *account != AccountId::system() {
+                self.access.readable(account, chat).await
+            } else {
+                Ok(Visibility::all())
+            }
+        };
+        let (visibility, pins) = join(visibility, databases.pins(&conversation)).await;
+        let (visibility, pins) = (visibility?, pins?);
         if change.pinned {
-            let visibility = match *account == AccountId::system() {
-                true => Visibility::all(),
-                false => self.access.readable(account, chat).await?,
-            };
             let found = databases.entry_by_mid(&conversation, change.mid).await?;
             if !found.is_some_and(|entry| entry.kind.is_message() && visibility.shows(&entry)) {
                 return Err(Refusal::NoSuchMessage.into());
             }
         }
-        let pins = databases.pins(&conversation).await?;
         if pins.contains(&change.mid) == change.pinned {
             return Ok(());
         }

@@ -10,6 +10,7 @@ mod unnamed;
 
 use super::Addresses;
 use crate::error::Error;
+use futures::future::join;
 use std::collections::BTreeSet;
 use tim_catalogue::{Report, protocol};
 use tim_core::id::AccountId;
@@ -74,13 +75,18 @@ impl Addresses {
             return Ok(None);
         }
         let kinds = [Kind::Copy, Kind::Handover, Kind::Leave];
-        let tasks = self.tasks_of(address, &kinds, Self::TRANSFERS_MAX).await?;
+        let account = address.account();
+        let (tasks, listed) = join(
+            self.tasks_of(address, &kinds, Self::TRANSFERS_MAX),
+            self.runtime.databases.listed(&account),
+        )
+        .await;
+        let (tasks, listed) = (tasks?, listed?);
         let pending: BTreeSet<_> = tasks
             .iter()
             .filter_map(Task::conversation)
             .map(|one| one.id())
             .collect();
-        let listed = self.runtime.databases.listed(&address.account()).await?;
         let is_unplanned = |task: &Task| {
             matches!(
                 task.work,

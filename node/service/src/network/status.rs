@@ -3,6 +3,7 @@
 use super::Addresses;
 use crate::error::{Error, NetworkError};
 use bytes::Bytes;
+use futures::future::join;
 use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_FILES_STALLED;
 use tim_core::id::{AccountId, Mid};
@@ -28,8 +29,9 @@ impl Addresses {
             HostingState::Active => hosting::ACTIVE,
             HostingState::Leaving | HostingState::Erasing => hosting::LEAVING,
         });
-        let (conversations, copied) = self.transfer_progress(&host).await?.unzip();
-        let (files, files_obstacle) = Box::pin(self.files_of(&host)).await?.unzip();
+        let (progress, files) = join(self.transfer_progress(&host), self.files_of(&host)).await;
+        let (conversations, copied) = progress?.unzip();
+        let (files, files_obstacle) = files?.unzip();
         Ok(TimNetwork {
             files: files.map(|tally| tally.files.cast_signed()),
             files_copied: files.map(|tally| tally.copied.cast_signed()),
@@ -57,6 +59,7 @@ impl Addresses {
         }
     }
 
+    #[crate::boxed]
     async fn files_of(&self, host: &Host) -> Result<Option<(FileTally, Option<String>)>, Error> {
         let (address, Some(other)) = (host.record.address, self.other_host(host)) else {
             return Ok(None);

@@ -3,6 +3,7 @@
 use crate::error::Error;
 use crate::service::Service;
 use futures::StreamExt as _;
+use futures::future::join;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,13 +45,14 @@ pub async fn run(service: Arc<Service>) {
 }
 
 async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
-    let friends = service.accounts.friends(&account).await?.into_iter();
-    let mut recipients: BTreeSet<AccountId> = friends.take(RECIPIENTS_MAX as usize).collect();
-    let (databases, joined) = (
-        &service.runtime.databases,
-        service.accounts.joined_rooms(&account).await?,
-    );
-    let rooms = databases.rooms(&joined).await?.into_iter().flatten();
+    let (friends, joined) = join(
+        service.accounts.friends(&account),
+        service.accounts.joined_rooms(&account),
+    )
+    .await;
+    let mut recipients = BTreeSet::from_iter(friends?.into_iter().take(RECIPIENTS_MAX as usize));
+    let databases = &service.runtime.databases;
+    let rooms = databases.rooms(&joined?).await?.into_iter().flatten();
     let mut rooms: Vec<_> = rooms.filter(|room| !room.cancelled).collect();
     rooms.sort_by_key(|room| room.members);
     let count = rooms_within_limits(rooms.iter().map(|room| room.members));

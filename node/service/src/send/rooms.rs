@@ -9,8 +9,10 @@ use crate::listing::list_room;
 use crate::principal::Principal;
 use crate::withdrawal;
 use bytes::Bytes;
+use futures::future::{OptionFuture, join, join3};
 use tim_core::conversation::{
     MAX_PROFILE_BYTES, Rank, Refusal, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile,
+    Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::placement;
@@ -115,34 +117,14 @@ impl SendPath {
             }
             self.addresses.require_consent(&from.account, &target).await?;
         }
-        if matches!(operation, Pull | Ban) {
-            self.accounts.require(&target).await?;
-        }
+        let mut invites = false;
         if matches!(operation, Join | Block | Pull | Ban)
             || (matches!(operation, Kick | Refuse) && !text.is_empty())
         {
-            // A room that does not exist must not enter a conversation list.
-            let found = self
-                .runtime
-                .databases
-                .rooms(std::slice::from_ref(&room))
-                .await?
-                .pop();
-            let found = found.flatten().ok_or(Error::NoSuchRoom(Some(operation)))?;
-            if self
-                .is_blocked(&from.account, (&found, &target), operation)
-                .await?
-                || (!text.is_empty() && Box::pin(self.is_silenced(from, &found)).await?)
-            {
-                text.clear();
-            }
-            if matches!(operation, Join | Pull) {
-                withdrawal::withdraw_if_ended(&self.runtime, &found, &target).await?;
-            }
-            Box::pin(self.list_outsider(&found, (&from.account, &target), operation)).await?;
+            invites = self
+                .check_membership(from, (&room, &target), operation, &mut text)
+                .await?;
         }
-        let invites =
-            operation == Pull && Box::pin(self.needs_consent(&from.account, (&room, &target))).await?;
         if matches!(operation, Join | Block | Pull) {
             list_room(&self.runtime.databases, &target, &room).await?;
         }
@@ -151,17 +133,60 @@ impl SendPath {
         Ok(Draft::in_room(from, (room, target), operation, sealed).marked_for(from))
     }
 
-    /// Whether a mute, or an administrator's closing of the room, removes the text of the sender's notices.
-    async fn is_silenced(&self, from: &Principal, room: &Room) -> Result<bool, Error> {
-        if from.is_administered {
-            return Ok(false);
+    /// Checks a change that lists the room or carries a text, and removes a text that must not be delivered. Returns whether the
+    /// change must be an invitation.
+    #[crate::boxed]
+    async fn check_membership(
+        &self,
+        from: &Principal,
+        (room, target): (&RoomId, &AccountId),
+        operation: RoomOperation,
+        text: &mut String,
+    ) -> Result<bool, Error> {
+        use RoomOperation::{Ban, Join, Pull};
+        let databases = &self.runtime.databases;
+        let (exists, found, row) = join3(
+            OptionFuture::from(matches!(operation, Pull | Ban).then(|| self.accounts.require(target))),
+            databases.rooms(std::slice::from_ref(room)),
+            OptionFuture::from(matches!(operation, Join | Pull).then(|| databases.room_member(room, target))),
+        )
+        .await;
+        exists.transpose()?;
+        // A room that does not exist must not enter a conversation list.
+        let found = found?.pop().flatten().ok_or(Error::NoSuchRoom(Some(operation)))?;
+        let row = row.transpose()?.flatten();
+        let may_silence = !text.is_empty() && !from.is_administered;
+        let sender_row = async {
+            match operation {
+                _ if !may_silence => Ok(None),
+                Join if *target == from.account => Ok(row.clone()),
+                _ => databases.room_member(room, &from.account).await,
+            }
+        };
+        let consent = (operation == Pull).then(|| self.needs_consent(&from.account, target));
+        let is_blocked = self.is_blocked(&from.account, (&found, target), operation);
+        let (is_blocked, sender_row, consent) =
+            join3(is_blocked, sender_row, OptionFuture::from(consent)).await;
+        // A mute, or an administrator's closing of the room, also removes the text.
+        if is_blocked? || sender_row?.is_some_and(|row| found.may_publish(&row, clock::wall_ms()).is_err()) {
+            text.clear();
         }
-        let row = self
-            .runtime
-            .databases
-            .room_member(&room.id, &from.account)
+        let is_pending = row.as_ref().is_some_and(|row| {
+            matches!(
+                row.standing,
+                Standing::MEMBER | Standing::APPLIED | Standing::INVITED
+            )
+        });
+        let is_withdrawn = withdrawal::withdraw_if_ended(&self.runtime, &found, row).await?;
+        self.list_outsider(&found, (&from.account, target), operation)
             .await?;
-        Ok(row.is_some_and(|row| room.may_publish(&row, clock::wall_ms()).is_err()))
+        let invites = consent.transpose()? == Some(true);
+        if invites && (is_withdrawn || !is_pending) {
+            let (of_invitee, of_room) =
+                join(self.limit_invitations(target), self.limit_key_holders(room)).await;
+            of_invitee.and(of_room)?;
+        }
+        Ok(invites)
     }
 
     /// Lists a room for an account that an operation records in it without making it a member. An account's deletion visits

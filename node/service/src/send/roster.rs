@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::listing::{list_both, list_direct};
 use crate::principal::Principal;
 use crate::withdrawal;
+use futures::future::{OptionFuture, join};
 use tim_core::conversation::{Operation, Refusal, Relation, Side};
 use tim_core::id::AccountId;
 use tim_core::placement;
@@ -39,16 +40,14 @@ impl SendPath {
             if from.is_bot && !from.is_administered {
                 Box::pin(self.require_friend_request(&peer, &from.account)).await?;
             }
-            self.accounts.require(&peer).await?;
+            let conversation = placement::direct_conversation(&from.account, &peer);
+            let state = (operation == Operation::AddFriend)
+                .then(|| self.runtime.databases.conversation_state(&conversation));
+            let (exists, state) = join(self.accounts.require(&peer), OptionFuture::from(state)).await;
+            exists?;
             let mut is_listed = false;
-            if operation == Operation::AddFriend {
-                let conversation = placement::direct_conversation(&from.account, &peer);
-                let relations = self
-                    .runtime
-                    .databases
-                    .conversation_state(&conversation)
-                    .await?
-                    .relations;
+            if let Some(state) = state {
+                let relations = state?.relations;
                 if !from.is_administered {
                     Box::pin(
                         self.open_requests

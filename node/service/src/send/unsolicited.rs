@@ -76,39 +76,27 @@ impl SendPath {
         Box::pin(self.limit_rooms((&from.account, owner), room, joins)).await
     }
 
-    /// Returns whether adding `invitee` to a room must be an invitation. Fails if that would exceed a limit.
-    pub(super) async fn needs_consent(
-        &self,
-        sender: &AccountId,
-        (room, invitee): (&RoomId, &AccountId),
-    ) -> Result<bool, Error> {
+    /// Returns whether adding `invitee` to a room must be an invitation.
+    pub(super) async fn needs_consent(&self, sender: &AccountId, invitee: &AccountId) -> Result<bool, Error> {
         let is_required = self.runtime.config.rooms.invitations_need_consent && sender != invitee;
         if !is_required || self.accounts.are_friends(invitee, sender).await? {
             return Ok(false);
         }
         self.access.require_feature(Feature::Invitations)?;
-        let known = self.runtime.databases.rooms_of(invitee).await?;
-        let standing = known
-            .iter()
-            .find(|(id, _)| id == room)
-            .map(|(_, standing)| *standing);
-        if !matches!(
-            standing,
-            Some(Standing::MEMBER | Standing::APPLIED | Standing::INVITED)
-        ) {
-            let open = known.into_iter().filter(|(_, standing)| standing.is_invited());
-            self.limit_invitations(open.map(|(room, _)| room).collect())
-                .await?;
-            self.limit_key_holders(room).await?;
-        }
         Ok(true)
     }
 
-    async fn limit_invitations(&self, open: Vec<RoomId>) -> Result<(), Error> {
+    /// Checks that an account may get one more invitation.
+    pub(super) async fn limit_invitations(&self, invitee: &AccountId) -> Result<(), Error> {
         let (key, value) = (
             "rooms.open_invitations_max",
             self.runtime.config.rooms.open_invitations_max,
         );
+        if self.runtime.databases.list_length(invitee).await? < u64::from(value) {
+            return Ok(());
+        }
+        let known = self.runtime.databases.rooms_of(invitee).await?.into_iter();
+        let open = Vec::from_iter(known.filter_map(|(room, standing)| standing.is_invited().then_some(room)));
         if open.len() < value as usize {
             return Ok(());
         }
@@ -133,7 +121,7 @@ impl SendPath {
     }
 
     /// In an encrypted room, each sender encrypts its keys for the invitees too.
-    async fn limit_key_holders(&self, room: &RoomId) -> Result<(), Error> {
+    pub(super) async fn limit_key_holders(&self, room: &RoomId) -> Result<(), Error> {
         let databases = &self.runtime.databases;
         if databases.key_epoch(&placement::room_conversation(room)).await? == 0 {
             return Ok(());
