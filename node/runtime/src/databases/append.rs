@@ -2,11 +2,27 @@
 
 use super::Databases;
 use tim_catalogue::Cause;
-use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
+use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome, MemberCursor, Operation};
 use tim_core::feature::Feature;
 use tim_core::home::Load;
-use tim_core::id::{ConversationId, DatabaseName, Epoch};
+use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
 use tim_store::{AppendTime, StoreError, batch_result};
+
+/// A friend request that creates its conversation finds no cursors, which to a home means that they are unknown. An explicit one
+/// saves the recipient's sessions from reading their position and the notice again.
+fn add_first_cursor(batch: &ConversationBatch, outcome: &mut ConversationOutcome) {
+    if let (ConversationOutcome::Done { cursors, .. }, [first, ..]) = (outcome, &batch.submissions[..])
+        && batch.expected_version == Version(0)
+        && first.operation == Operation::AddFriend
+        && cursors.is_empty()
+    {
+        cursors.push(MemberCursor {
+            account: first.sender.clone(),
+            class: first.sender_class,
+            cursor: Seq(0),
+        });
+    }
+}
 
 impl Databases {
     /// Loads the versions of conversations. Returns `None` if the database fails.
@@ -51,7 +67,7 @@ impl Databases {
             wall_ns: crate::clock::wall_ns(),
             event_ns: self.event_clock.now_ns(),
         };
-        let result = database.append_at(&conversations, now).await;
+        let mut result = database.append_at(&conversations, now).await;
         self.note(name, &result, true);
         let cause = result.as_ref().err().map(StoreError::cause);
         // A retry would keep the senders waiting until an administrator frees space.
@@ -66,7 +82,10 @@ impl Databases {
             // The range has moved or is closing. The refresh loads the new map, or aborts a stalled cutover.
             self.need_map.notify_one();
         }
-        if let Ok(outcomes) = &result {
+        if let Ok(outcomes) = &mut result {
+            for (batch, outcome) in conversations.iter().zip(&mut *outcomes) {
+                add_first_cursor(batch, outcome);
+            }
             self.queue_committed(&conversations, outcomes);
             let mut submissions = conversations.iter().flat_map(|batch| &batch.submissions);
             if submissions.any(|submission| submission.federated.is_some()) {
