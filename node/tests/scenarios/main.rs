@@ -200,7 +200,7 @@ mod privacy {
     mod fetch;
     mod keys;
     mod libolm;
-    mod mailboxes;
+    pub(crate) mod mailboxes;
     mod markers;
     mod private_contacts;
     mod push;

@@ -32,6 +32,7 @@ mod regressions;
 mod reports;
 mod retries;
 mod rewinds;
+mod round_trips;
 mod rows;
 mod rules;
 mod shrink;

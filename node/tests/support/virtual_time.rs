@@ -33,6 +33,8 @@ const CPU_MICROS_PER_STEP: i64 = 50_000;
 const ISOLATED: &str = "TIM_TEST_ISOLATED";
 const THREADS: &str = "/proc/self/task";
 
+type Pacer = Box<dyn FnMut(Duration) -> Duration + Send>;
+
 struct Shared {
     /// Virtual time since the clock started.
     elapsed: watch::Sender<Duration>,
@@ -46,6 +48,7 @@ struct Shared {
     coarse_until: Mutex<Duration>,
     /// The callers of [`block_until_idle`].
     waiting: Mutex<Vec<mpsc::Sender<()>>>,
+    pacer: Mutex<Option<Pacer>>,
 }
 
 static CLOCK: LazyLock<Shared> = LazyLock::new(|| {
@@ -57,6 +60,7 @@ static CLOCK: LazyLock<Shared> = LazyLock::new(|| {
         followers: Mutex::default(),
         coarse_until: Mutex::default(),
         waiting: Mutex::default(),
+        pacer: Mutex::default(),
     }
 });
 
@@ -160,6 +164,12 @@ pub fn block_until_idle() {
         .expect("a thread never becomes idle");
 }
 
+/// Hands the clock to `pacer`, which gets the elapsed time whenever all threads are idle, and returns the length of the next
+/// step. No time passes while it runs, so it can wait for another process.
+pub fn pace(pacer: impl FnMut(Duration) -> Duration + Send + 'static) {
+    *CLOCK.pacer.lock() = Some(Box::new(pacer));
+}
+
 /// [`block_until_idle`] in a test on virtual time.
 pub fn settle() {
     if PROGRESS.with_borrow(Weak::strong_count) > 0 {
@@ -197,7 +207,7 @@ fn drive() {
             !followers.is_empty() && progress.all(|progress| *progress.lock() >= now)
         };
         let waiting = CLOCK.waiting.lock().len();
-        if !may_step && waiting == 0 {
+        if !may_step && waiting == 0 && CLOCK.pacer.lock().is_none() {
             continue;
         }
         let (cpu, switches) = usage_of_others();
@@ -209,6 +219,11 @@ fn drive() {
         if is_idle && waiting > 0 {
             for waiter in CLOCK.waiting.lock().drain(..waiting) {
                 let _ = waiter.send(());
+            }
+        } else if let Some(pacer) = CLOCK.pacer.lock().as_mut() {
+            let step = if is_idle { pacer(now) } else { Duration::ZERO };
+            if may_step && !step.is_zero() {
+                CLOCK.elapsed.send_replace(now + step);
             }
         } else if may_step && (is_idle || cpu - cpu_at_step >= CPU_MICROS_PER_STEP) {
             cpu_at_step = cpu;

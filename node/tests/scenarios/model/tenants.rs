@@ -2,11 +2,11 @@
 //!
 //! [`histories`] adds outsiders to the model's histories, and [`sweep`] tries every operation and admin route.
 
-mod app;
-mod exchange;
+pub(super) mod app;
+pub(super) mod exchange;
 mod histories;
-mod sweep;
-mod table;
+pub(super) mod sweep;
+pub(super) mod table;
 
 use crate::model::coverage::CLUSTER_SEEDS;
 use crate::model::seeds_or;
@@ -14,10 +14,10 @@ use crate::support::administered::make_token;
 use histories::Caches;
 use sweep::Plan;
 
-const ENABLED: &str = "[tenants]\nenabled = true\n";
+pub(super) const ENABLED: &str = "[tenants]\nenabled = true\n";
 
 /// Returns an admin token and its section of the configuration.
-fn admin_token(name: &str, role: &str, tenant: Option<&str>) -> (String, String) {
+pub(super) fn admin_token(name: &str, role: &str, tenant: Option<&str>) -> (String, String) {
     let (token, lines) = make_token(name, role);
     let tenant = tenant.map(|tenant| format!("tenant = {tenant:?}\n"));
     let section = lines.replace("[[tokens", "[[admin.tokens") + tenant.as_deref().unwrap_or_default();

@@ -41,7 +41,7 @@ fn id(mailbox: u8) -> Bytes {
 }
 
 /// Returns the fields that create a mailbox, or the error's code.
-async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRequest, i32> {
+pub(crate) async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRequest, i32> {
     let blind = VoprfClient::<Ristretto255>::blind(&id(mailbox), &mut Random).unwrap();
     let fields = TimMailboxRequest {
         blinded: Some(vec![Bytes::copy_from_slice(&blind.message.serialize())]),
@@ -86,7 +86,7 @@ fn data(data: &[u8]) -> TimMailboxRequest {
     }
 }
 
-fn after(position: &Bytes, subscribe: Option<bool>) -> TimMailboxRequest {
+pub(crate) fn after(position: &Bytes, subscribe: Option<bool>) -> TimMailboxRequest {
     TimMailboxRequest {
         position: Some(position.clone()),
         subscribe,
@@ -95,7 +95,7 @@ fn after(position: &Bytes, subscribe: Option<bool>) -> TimMailboxRequest {
 }
 
 /// A connection without a login.
-struct Visitor {
+pub(crate) struct Visitor {
     raw: Raw,
     info: TimMailboxInfo,
     /// Of the last entry that it has received.
@@ -109,7 +109,7 @@ impl Visitor {
         Self::on(raw).await
     }
 
-    async fn on(mut raw: Raw) -> Self {
+    pub(crate) async fn on(mut raw: Raw) -> Self {
         let info = raw.call(request(op::MAILBOX_INFO)).await.mailbox_info.unwrap();
         let position = Bytes::new();
         Self { raw, info, position }
@@ -127,7 +127,7 @@ impl Visitor {
     }
 
     /// Returns the error's code, or 0.
-    async fn run(&mut self, op: &str, keys: (u8, u8), fields: TimMailboxRequest) -> i32 {
+    pub(crate) async fn run(&mut self, op: &str, keys: (u8, u8), fields: TimMailboxRequest) -> i32 {
         code(&self.raw.try_call(self.sign(op, keys, fields)).await)
     }
 
@@ -139,7 +139,7 @@ impl Visitor {
         assert_eq!(self.run(op::CREATE_MAILBOX, (mailbox, mailbox), fields).await, 0);
     }
 
-    async fn put(&mut self, mailbox: u8, entry: &[u8]) -> i32 {
+    pub(crate) async fn put(&mut self, mailbox: u8, entry: &[u8]) -> i32 {
         self.run(op::PUT, (mailbox, WRITER), data(entry)).await
     }
 
@@ -169,7 +169,7 @@ impl Visitor {
         self.run(op::PUT, (mailbox, WRITER), fields).await
     }
 
-    async fn fetch(&mut self, mailbox: u8, subscribe: Option<bool>) -> TimMailbox {
+    pub(crate) async fn fetch(&mut self, mailbox: u8, subscribe: Option<bool>) -> TimMailbox {
         let request = self.sign(op::FETCH, (mailbox, mailbox), after(&self.position, subscribe));
         self.raw.call(request).await.mailbox.unwrap()
     }

@@ -15,20 +15,20 @@ const ACTORS: [&str; 5] = ["me", "peer", "guest", "spare", "bot"];
 /// `$n` counts from here, so that it can be found in a response.
 const FIRST_NUMBER: u64 = 7_000_000;
 
-pub(super) struct App {
-    pub(super) values: Values,
+pub(crate) struct App {
+    pub(crate) values: Values,
     /// The token of the actor `api`.
-    pub(super) token: String,
+    pub(crate) token: String,
     root_token: String,
-    client_ports: Vec<u16>,
-    admin_port: u16,
+    pub(crate) client_ports: Vec<u16>,
+    pub(crate) admin_port: u16,
     clients: BTreeMap<&'static str, Raw>,
     deliveries: Frames,
     number: u64,
 }
 
 impl App {
-    pub(super) fn new(cluster: &TestCluster, domain: &str, root_token: &str, url: &str) -> Self {
+    pub(crate) fn new(cluster: &TestCluster, domain: &str, root_token: &str, url: &str) -> Self {
         Self {
             values: Values::from([
                 ("domain", domain.to_owned()),
@@ -46,7 +46,7 @@ impl App {
     }
 
     /// Runs a section of the table, which must succeed. `other` has the values of `@NAME`.
-    pub(super) async fn prepare(&mut self, section: &str, other: &Values) {
+    pub(crate) async fn prepare(&mut self, section: &str, other: &Values) {
         for line in table::section(section) {
             let request = table::expand(line.request, '@', other);
             let response = Box::pin(self.send(line.actor, &request, &Values::new())).await;
@@ -55,7 +55,7 @@ impl App {
         }
     }
 
-    pub(super) async fn log_in(&mut self) {
+    pub(crate) async fn log_in(&mut self) {
         for (index, actor) in ACTORS.into_iter().enumerate() {
             let auth = match actor {
                 "bot" => TimAuth {
@@ -74,7 +74,7 @@ impl App {
         }
     }
 
-    pub(super) fn capture(&mut self, line: &Line, response: &Frames) {
+    pub(crate) fn capture(&mut self, line: &Line, response: &Frames) {
         for &(name, pointer) in &line.captures {
             let value = match response.field(pointer) {
                 Some(Value::String(text)) => text,
@@ -86,7 +86,7 @@ impl App {
     }
 
     /// Sends a request of the table, with `foreign` in place of this tenant's values of the same names.
-    pub(super) async fn send(&mut self, actor: &str, request: &str, foreign: &Values) -> Frames {
+    pub(crate) async fn send(&mut self, actor: &str, request: &str, foreign: &Values) -> Frames {
         self.number += 1;
         let (mut values, number) = (self.values.clone(), self.number.to_string());
         values.extend(foreign.clone());
@@ -148,7 +148,7 @@ impl App {
     }
 
     /// Returns the frames other than responses that have reached any connection since the last call.
-    pub(super) async fn take_deliveries(&mut self) -> Frames {
+    pub(crate) async fn take_deliveries(&mut self) -> Frames {
         for (actor, mut client) in std::mem::take(&mut self.clients) {
             let frames = Box::pin(exchange::receive(&mut client)).await;
             if !frames.is_closed() {

@@ -12,7 +12,7 @@ use tim_wire::frame::{BigData, FLAG, client_frame};
 use tim_wire::{Command, Encoding, IdScheme, ServerFrame, TimAuth};
 
 /// A domain without accounts.
-pub(super) const NOWHERE: &str = "nowhere";
+pub(crate) const NOWHERE: &str = "nowhere";
 /// Higher than the IDs that [`Raw::send_request`] assigns.
 const REQUEST_ID: i64 = 1 << 40;
 /// Stands for the end of a connection among its frames.
@@ -31,24 +31,24 @@ const VOLATILE: [&str; 9] = [
 ];
 
 /// Returns a well-formed account or room ID that has never existed, and that differs for each `id`.
-pub(super) fn missing_id(id: &str) -> String {
+pub(crate) fn missing_id(id: &str) -> String {
     IdScheme::default().account_id(id, NOWHERE)
 }
 
 /// Changes one character of a link, or of an ID in hex or base 58.
-pub(super) fn missing_token(token: &str) -> String {
+pub(crate) fn missing_token(token: &str) -> String {
     let (start, end) = token.split_at(token.len() - 2);
     let other = if end.starts_with('2') { '3' } else { '2' };
     format!("{start}{other}{}", &end[1..])
 }
 
 /// Replaces the first text of each pair with the second.
-pub(super) fn replaced(text: &str, pairs: &[(String, String)]) -> String {
+pub(crate) fn replaced(text: &str, pairs: &[(String, String)]) -> String {
     let replace = |text: String, (from, to): &(String, String)| text.replace(from.as_str(), to);
     pairs.iter().fold(text.to_owned(), replace)
 }
 
-pub(super) fn text_of(payload: &[u8]) -> String {
+pub(crate) fn text_of(payload: &[u8]) -> String {
     String::from_utf8_lossy(payload).into_owned()
 }
 
@@ -58,36 +58,36 @@ fn json(text: &str) -> Value {
 
 /// Frames with their commands, or an HTTP body with its status.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct Frames(pub(super) Vec<(u16, String)>);
+pub(crate) struct Frames(pub(crate) Vec<(u16, String)>);
 
 impl Frames {
-    pub(super) fn is_success(&self) -> bool {
+    pub(crate) fn is_success(&self) -> bool {
         self.0.iter().all(|(code, text)| {
             let body = json(text);
             (1..300).contains(code) && body["ok"].as_bool() != Some(false) && body["error"].is_null()
         })
     }
 
-    pub(super) fn is_forbidden(&self) -> bool {
+    pub(crate) fn is_forbidden(&self) -> bool {
         self.0.iter().any(|(code, _)| *code == 403)
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.0.iter().any(|(code, _)| *code == CLOSED)
     }
 
-    pub(super) fn closed() -> Self {
+    pub(crate) fn closed() -> Self {
         Self(vec![(CLOSED, "closed".to_owned())])
     }
 
     /// Returns the value at a JSON pointer.
-    pub(super) fn field(&self, pointer: &str) -> Option<Value> {
+    pub(crate) fn field(&self, pointer: &str) -> Option<Value> {
         let mut bodies = self.0.iter().map(|(_, text)| json(text));
         bodies.find_map(|body| body.pointer(pointer).cloned())
     }
 
     /// Replaces IDs, and removes the volatile fields, the order of lists and the frame number in an error.
-    pub(super) fn comparable(&self, ids: &[(String, String)]) -> Self {
+    pub(crate) fn comparable(&self, ids: &[(String, String)]) -> Self {
         let comparable = |text: &str| {
             let mut text = replaced(text, ids);
             if let Some((start, end)) = text.split_once("(frame ") {
@@ -129,7 +129,7 @@ fn mask(value: &mut Value) {
 }
 
 /// The login of a named device with the extension. The default tenant's has no domain.
-pub(super) fn auth(name: &str, domain: &str) -> TimAuth {
+pub(crate) fn auth(name: &str, domain: &str) -> TimAuth {
     TimAuth {
         domain: (!domain.is_empty()).then(|| domain.to_owned()),
         ..messenger_auth(name, Some("phone"))
@@ -137,7 +137,7 @@ pub(super) fn auth(name: &str, domain: &str) -> TimAuth {
 }
 
 /// Returns a client that speaks JSON and has fetched its offline messages, and its connection ID.
-pub(super) async fn log_in(port: u16, auth: &TimAuth) -> (Raw, String) {
+pub(crate) async fn log_in(port: u16, auth: &TimAuth) -> (Raw, String) {
     let mut client = Box::pin(Raw::connect(port)).await;
     client.encoding = Encoding::Json;
     let ack = Box::pin(client.accepted(Command::Auth, auth)).await;
@@ -146,14 +146,14 @@ pub(super) async fn log_in(port: u16, auth: &TimAuth) -> (Raw, String) {
 }
 
 /// Returns a request of command 98.
-pub(super) fn operation(name: &str, body: &str) -> Value {
+pub(crate) fn operation(name: &str, body: &str) -> Value {
     let mut request: Value = serde_json::from_str(body).unwrap();
     request["id"] = Value::from(REQUEST_ID);
     request["op"] = Value::from(name);
     request
 }
 
-pub(super) fn extension_frame(payload: &Value) -> Bytes {
+pub(crate) fn extension_frame(payload: &Value) -> Bytes {
     let mut frame = vec![COMMAND | FLAG];
     frame.extend_from_slice(payload.to_string().as_bytes());
     Bytes::from(frame)
@@ -174,13 +174,13 @@ fn command_frame(command: Command, body: &str) -> Bytes {
 }
 
 /// Sends a command by its number, or an operation by its name. Returns the response, and the deliveries that came with it.
-pub(super) async fn send(client: &mut Raw, target: &str, body: &str) -> (Frames, Frames) {
+pub(crate) async fn send(client: &mut Raw, target: &str, body: &str) -> (Frames, Frames) {
     let command = target.parse::<u8>().ok().and_then(Command::from_number);
-    // A command may have no response. The node answers `info` once the command has taken effect.
+    // A command may have no response. The node answers `iceServers` once the command has taken effect, without a query.
     let request = match command {
         Some(command) => {
             client.send(command_frame(command, body)).await;
-            operation(op::INFO, "{}")
+            operation(op::ICE_SERVERS, "{}")
         }
         None => operation(target, body),
     };
@@ -205,7 +205,7 @@ pub(super) async fn send(client: &mut Raw, target: &str, body: &str) -> (Frames,
 }
 
 /// Returns the frames that have arrived.
-pub(super) async fn receive(client: &mut Raw) -> Frames {
+pub(crate) async fn receive(client: &mut Raw) -> Frames {
     let frames = arrived(client);
     confirm(client, frames).await
 }

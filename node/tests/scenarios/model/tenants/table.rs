@@ -13,17 +13,24 @@ const CLUSTER_WIDE: [&str; 4] = [
     "/cluster/",
 ];
 
+/// The commands that have several kinds of request, with the field and the module of constants that name the kind.
+pub(crate) const SUBCOMMANDS: [(u8, &str, &str); 3] = [
+    (22, "rtype", "virtual_room"),
+    (41, "rtype", "business"),
+    (42, "ntype", "node_kind"),
+];
+
 /// The values of the table's variables.
-pub(super) type Values = BTreeMap<&'static str, String>;
+pub(crate) type Values = BTreeMap<&'static str, String>;
 
 /// One line. The file's header explains its parts.
-pub(super) struct Line {
-    pub(super) actor: &'static str,
-    pub(super) flag: &'static str,
+pub(crate) struct Line {
+    pub(crate) actor: &'static str,
+    pub(crate) flag: &'static str,
     /// The target and the body.
-    pub(super) request: &'static str,
+    pub(crate) request: &'static str,
     /// Names and JSON pointers.
-    pub(super) captures: Vec<(&'static str, &'static str)>,
+    pub(crate) captures: Vec<(&'static str, &'static str)>,
 }
 
 impl Line {
@@ -41,7 +48,7 @@ impl Line {
     }
 
     /// Returns its variables, each once, in order.
-    pub(super) fn variables(&self) -> Vec<&'static str> {
+    pub(crate) fn variables(&self) -> Vec<&'static str> {
         let mut names = Vec::new();
         for name in self.request.split('$').skip(1).map(leading_name) {
             if !names.contains(&name) {
@@ -52,7 +59,7 @@ impl Line {
     }
 
     /// Whether it calls a route, with a variable for each ID in the path.
-    fn calls(&self, route: &Route) -> bool {
+    pub(crate) fn calls(&self, route: &Route) -> bool {
         let target = self.request.split([' ', '?']).next().unwrap();
         let template = format!("{}:{}", route.method, route.path);
         let fits = |(wanted, given): (&str, &str)| {
@@ -63,14 +70,17 @@ impl Line {
     }
 }
 
-pub(super) fn section(name: &str) -> Vec<Line> {
+pub(crate) fn section(name: &str) -> Vec<Line> {
+    section_of(include_str!("probes.txt"), name)
+}
+
+pub(crate) fn section_of(table: &'static str, name: &str) -> Vec<Line> {
     let header = format!("[{name}]");
-    let lines = include_str!("probes.txt").lines();
-    let lines = lines.skip_while(|line| *line != header).skip(1);
+    let lines = table.lines().skip_while(|line| *line != header).skip(1);
     let lines = lines.take_while(|line| !line.starts_with('['));
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let lines = Vec::from_iter(lines.map(Line::parse));
-    assert!(!lines.is_empty(), "probes.txt has no {header}");
+    assert!(!lines.is_empty(), "the table has no {header}");
     lines
 }
 
@@ -79,7 +89,7 @@ fn leading_name(text: &str) -> &str {
 }
 
 /// Replaces the variables that begin with `sigil`. Other names stay, such as the parts of a password hash.
-pub(super) fn expand(template: &str, sigil: char, values: &Values) -> String {
+pub(crate) fn expand(template: &str, sigil: char, values: &Values) -> String {
     let mut parts = template.split(sigil);
     let mut text = parts.next().unwrap().to_owned();
     for part in parts {
@@ -96,15 +106,15 @@ pub(super) fn expand(template: &str, sigil: char, values: &Values) -> String {
 }
 
 /// A route of the OpenAPI document.
-pub(super) struct Route {
-    pub(super) method: String,
+pub(crate) struct Route {
+    pub(crate) method: String,
     /// The template below `/api/v1`.
-    pub(super) path: String,
+    pub(crate) path: String,
     admits_bots: bool,
 }
 
 impl Route {
-    pub(super) fn all() -> Vec<Self> {
+    pub(crate) fn all() -> Vec<Self> {
         let api: Value = serde_json::from_str(&tim_node_admin::api_document()).unwrap();
         let mut routes = Vec::new();
         for (path, methods) in api["paths"].as_object().unwrap() {
@@ -119,13 +129,13 @@ impl Route {
         routes
     }
 
-    pub(super) fn is_cluster_wide(&self) -> bool {
+    pub(crate) fn is_cluster_wide(&self) -> bool {
         CLUSTER_WIDE.iter().any(|start| self.path.starts_with(*start))
     }
 }
 
-/// Returns the constants of a module of `tim_wire::structs`, which has no lists of them.
-fn constants(module: &str) -> Vec<&'static str> {
+/// Returns the names and values of the constants in a module of `tim_wire::structs`, which has no lists of them.
+pub(crate) fn constants(module: &str) -> Vec<(&'static str, &'static str)> {
     let source = concat!(
         include_str!("../../../../shared/wire/src/structs/request.rs"),
         include_str!("../../../../shared/wire/src/structs/nodes.rs"),
@@ -133,7 +143,12 @@ fn constants(module: &str) -> Vec<&'static str> {
     let header = format!("pub mod {module} {{");
     let lines = source.lines().skip_while(|line| *line != header);
     let lines = lines.take_while(|line| *line != "}");
-    let values = Vec::from_iter(lines.filter_map(|line| line.split_once(": i32 = ")?.1.strip_suffix(';')));
+    let values = Vec::from_iter(lines.filter_map(|line| {
+        line.trim()
+            .strip_prefix("pub const ")?
+            .strip_suffix(';')?
+            .split_once(": i32 = ")
+    }));
     assert!(!values.is_empty(), "{module} has moved");
     values
 }
@@ -155,12 +170,8 @@ fn every_operation_and_route_has_a_probe_or_an_exemption() {
             .iter()
             .map(|name| (Some("fetch"), (*name).to_owned())),
     );
-    for (command, key, module) in [
-        (22, "rtype", "virtual_room"),
-        (41, "rtype", "business"),
-        (42, "ntype", "node_kind"),
-    ] {
-        for value in constants(module) {
+    for (command, key, module) in SUBCOMMANDS {
+        for (_, value) in constants(module) {
             wanted.push((None, format!("{command} {{\"{key}\":{value}")));
         }
     }

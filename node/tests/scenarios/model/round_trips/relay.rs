@@ -1,0 +1,277 @@
+//! Runs a node and its database server in lockstep.
+//!
+//! Whenever the node is idle, the relay forwards all that it has sent, and returns all responses at once. That is one serial round
+//! trip. Virtual time passes only when nothing is left to forward, so no background job starts unless a request waits for a timer.
+
+use super::wire::{Flight, Session};
+use crate::support::virtual_time;
+use parking_lot::Mutex;
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tim_test_support::database::{Kind, Server};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::oneshot;
+
+/// One step ends a batcher's wait. Background work that starts with it runs beside the rest of the request, and adds nothing.
+const STEP: Duration = Duration::from_millis(50);
+/// The real time after which the relay checks whether a statement waits for a lock.
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What happened while the node was idle.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Wait {
+    /// The statements of each connection.
+    RoundTrip(Vec<Vec<String>>),
+    Timer,
+}
+
+#[derive(Default)]
+struct State {
+    waits: Vec<Wait>,
+    /// The length of `waits` when the node last wrote to a client.
+    answered: usize,
+    /// The caller of [`Relay::settle`].
+    settling: Option<oneshot::Sender<()>>,
+}
+
+pub(super) struct Relay {
+    pub(super) port: u16,
+    state: Arc<Mutex<State>>,
+}
+
+impl Relay {
+    /// `target` is the port of the server, or of a pooler in front of it.
+    pub(super) fn start(server: &Arc<Server>, kind: Kind, target: u16) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let relay = Self {
+            port: listener.local_addr().unwrap().port(),
+            state: Arc::default(),
+        };
+        let mut pump = Pump {
+            listener,
+            server: Arc::downgrade(server),
+            kind,
+            target,
+            keeps_statements: target == server.port(),
+            links: Vec::new(),
+            state: Arc::clone(&relay.state),
+            settles_at: None,
+        };
+        // Without its clock, the test would hang.
+        virtual_time::pace(move |now| {
+            catch_unwind(AssertUnwindSafe(|| pump.step(now))).unwrap_or_else(|_| std::process::abort())
+        });
+        relay
+    }
+
+    /// Jumps to the next whole second, and waits until the deferred and periodic work that is then due has ended.
+    pub(super) async fn settle(&self) {
+        let (sender, settled) = oneshot::channel();
+        self.state.lock().settling = Some(sender);
+        settled.await.unwrap();
+    }
+
+    /// Returns the waits since the last call, up to the node's last write to a [tapped](Self::tap) connection.
+    pub(super) fn take(&self) -> Vec<Wait> {
+        let mut state = std::mem::take(&mut *self.state.lock());
+        state.waits.truncate(state.answered);
+        state.waits
+    }
+
+    /// Returns a port that leads to one of the node's, and notes when the node writes.
+    pub(super) async fn tap(&self, port: u16) -> u16 {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let own = listener.local_addr().unwrap().port();
+        let state = Arc::clone(&self.state);
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(forward(client, port, Arc::clone(&state)));
+            }
+        });
+        own
+    }
+}
+
+async fn forward(client: tokio::net::TcpStream, port: u16, state: Arc<Mutex<State>>) -> std::io::Result<()> {
+    let node = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
+    client.set_nodelay(true)?;
+    node.set_nodelay(true)?;
+    let (mut from_client, mut to_client) = client.into_split();
+    let (mut from_node, mut to_node) = node.into_split();
+    tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+    let mut bytes = Vec::with_capacity(1 << 16);
+    while from_node.read_buf(&mut bytes).await? > 0 {
+        {
+            let mut state = state.lock();
+            state.answered = state.waits.len();
+        }
+        to_client.write_all(&bytes).await?;
+        bytes.clear();
+    }
+    Ok(())
+}
+
+/// The relay's part on the clock's thread.
+struct Pump {
+    listener: TcpListener,
+    server: Weak<Server>,
+    kind: Kind,
+    target: u16,
+    /// A warm connection has prepared its statements, except through a pooler.
+    keeps_statements: bool,
+    links: Vec<Link>,
+    state: Arc<Mutex<State>>,
+    settles_at: Option<Duration>,
+}
+
+impl Pump {
+    /// Returns how far the clock advances.
+    fn step(&mut self, now: Duration) -> Duration {
+        if self.exchange() {
+            return Duration::ZERO;
+        }
+        let mut state = self.state.lock();
+        if state.settling.is_none() {
+            state.waits.push(Wait::Timer);
+            return STEP;
+        }
+        let left = *self
+            .settles_at
+            .get_or_insert(Duration::from_secs(now.as_secs() + 1))
+            - now;
+        if left.is_zero() {
+            self.settles_at = None;
+            let _ = state.settling.take().unwrap().send(());
+        }
+        left
+    }
+
+    /// Returns whether there was anything to forward.
+    fn exchange(&mut self) -> bool {
+        while let Ok((node, _)) = self.listener.accept() {
+            self.links.extend(Link::open(node, self.target, self.kind));
+        }
+        self.links.retain_mut(Link::read_request);
+        let is_free = |link: &Link| {
+            self.keeps_statements
+                && link
+                    .held
+                    .as_ref()
+                    .is_some_and(|flight| flight.statements.is_empty())
+        };
+        // These go first, so that they do not put their connection a round trip behind the others.
+        let has_free = self.links.iter().any(is_free);
+        let due = self.links.iter_mut().filter(|link| is_free(link) == has_free);
+        let statements = Vec::from_iter(due.filter_map(Link::send));
+        if !has_free && !statements.is_empty() {
+            self.state.lock().waits.push(Wait::RoundTrip(statements));
+        }
+        let is_active = self.links.iter().any(|link| link.sent.is_some());
+        loop {
+            let running = self
+                .links
+                .iter_mut()
+                .map(Link::is_running)
+                .filter(|is_running| *is_running)
+                .count();
+            if running == 0 || running <= self.lock_waits() {
+                break;
+            }
+        }
+        self.links.iter_mut().for_each(Link::respond);
+        is_active
+    }
+
+    /// Returns how many statements cannot end before another connection's next round trip.
+    fn lock_waits(&self) -> usize {
+        let query = match self.kind {
+            Kind::Postgres => "SELECT count(*) FROM pg_locks WHERE NOT granted",
+            Kind::MariaDb => {
+                "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'"
+            }
+        };
+        let count = self.server.upgrade().and_then(|server| server.sql(query).ok());
+        count.map_or(0, |count| count.trim().parse().unwrap())
+    }
+}
+
+/// One database connection.
+struct Link {
+    node: TcpStream,
+    server: TcpStream,
+    session: Session,
+    request: Vec<u8>,
+    held: Option<Flight>,
+    sent: Option<Flight>,
+    response: Vec<u8>,
+    is_open: bool,
+}
+
+impl Link {
+    fn open(node: TcpStream, port: u16, kind: Kind) -> std::io::Result<Self> {
+        let server = TcpStream::connect(("127.0.0.1", port))?;
+        node.set_nodelay(true)?;
+        node.set_nonblocking(true)?;
+        server.set_nodelay(true)?;
+        server.set_read_timeout(Some(LOCK_CHECK_INTERVAL))?;
+        Ok(Self {
+            node,
+            server,
+            session: Session::new(kind),
+            request: Vec::new(),
+            held: (kind == Kind::MariaDb).then(Flight::greeting),
+            sent: None,
+            response: Vec::new(),
+            is_open: true,
+        })
+    }
+
+    /// Returns whether the connection is still open.
+    fn read_request(&mut self) -> bool {
+        let read = self.node.read_to_end(&mut self.request);
+        if !self.request.is_empty() && self.held.is_none() && self.sent.is_none() {
+            self.held = self
+                .session
+                .flight(&self.request)
+                .inspect(|_| self.request.clear());
+        }
+        self.is_open && read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
+    fn send(&mut self) -> Option<Vec<String>> {
+        let flight = self.sent.insert(self.held.take()?);
+        self.is_open &= self.server.write_all(&flight.bytes).is_ok();
+        Some(flight.statements.clone())
+    }
+
+    /// Reads the response, and returns `true` if the server pauses before its end.
+    fn is_running(&mut self) -> bool {
+        let mut buffer = [0; 1 << 14];
+        while self.is_open
+            && let Some(flight) = &self.sent
+        {
+            if self.session.is_answered(flight, &self.response) {
+                self.sent = None;
+                break;
+            }
+            match self.server.read(&mut buffer).map_err(|error| error.kind()) {
+                Err(ErrorKind::WouldBlock | ErrorKind::Interrupted) => return true,
+                Ok(0) | Err(_) => self.is_open = false,
+                Ok(length) => self.response.extend_from_slice(&buffer[..length]),
+            }
+        }
+        false
+    }
+
+    fn respond(&mut self) {
+        if self.sent.is_none() && !self.response.is_empty() {
+            self.node.set_nonblocking(false).unwrap();
+            self.is_open &= self.node.write_all(&std::mem::take(&mut self.response)).is_ok();
+            self.node.set_nonblocking(true).unwrap();
+        }
+    }
+}
