@@ -112,6 +112,7 @@ impl Database {
         batches: &[ConversationBatch],
         now: AppendTime,
     ) -> Result<Vec<ConversationOutcome>, StoreError> {
+        let _timer = self.inner.latency.start();
         let span = tracing::debug_span!(
             "append",
             tim.database.name = self.name().as_str(),

@@ -60,6 +60,7 @@ pub mod rotation;
 mod sent;
 mod sql;
 mod statistics;
+mod throttle;
 pub mod token;
 
 #[cfg(feature = "explain")]
@@ -112,4 +113,5 @@ pub use sql::planted::PlantedBug;
 pub use sql::queue::{Permit, Priority, Scoped};
 pub use sql::usage::{ConnectionObserver, ConnectionUse, PoolSize};
 pub use store::{Database, Store, StoreConfig};
+pub use throttle::Throttle;
 pub use token::TokenRow;

@@ -21,6 +21,7 @@ use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::key_state::KeyState;
+use crate::sql::latency::Latency;
 use crate::sql::lookup::lateral_joins;
 use crate::sql::queue::Queues;
 use crate::sql::state_cache::StateCache;
@@ -96,6 +97,7 @@ pub(crate) struct Inner {
     pub(crate) connections: Connections,
     pub(crate) limits: Limits,
     pub(crate) queues: Queues,
+    pub(crate) latency: Latency,
     pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
@@ -306,6 +308,7 @@ impl Database {
         Self {
             inner: Arc::new(Inner {
                 queues: Queues::new(&connections),
+                latency: Latency::default(),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
                 timeline,
                 connections,

@@ -5,6 +5,7 @@
 //! prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
+mod bulk;
 mod journal;
 mod pipeline;
 mod select;
