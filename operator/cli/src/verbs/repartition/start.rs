@@ -19,6 +19,10 @@ use tokio::time::Instant;
 /// Without `--timeout`, how long running nodes may take to report the partition map.
 const MAP_WAIT_MAX: Duration = Duration::from_secs(30);
 const MAP_INTERVAL: Duration = Duration::from_millis(500);
+/// The rate of a copy that no node has estimated, in rows per second.
+const ASSUMED_RATE: u64 = 10_000;
+/// The space of a short message with its indexes.
+const ASSUMED_ROW_BYTES: u64 = 500;
 
 impl Context<'_> {
     pub(super) async fn split(&self, arguments: &SplitArguments) -> Outcome {
@@ -196,6 +200,7 @@ pub(super) fn details(
     if request.movement.moves_data() {
         let source = &request.movement.source;
         rows.push(("Estimate", size(observed, request, estimate)));
+        rows.extend(needs(observed, request, options, estimate).into_iter().flatten());
         if options.rows_per_second > 0 {
             rows.push((
                 "Throttle",
@@ -246,6 +251,37 @@ fn has_unknown_standbys(observed: &Observation, request: &Request, estimate: &Es
         None => told.any(|database| database.standbys_unknown),
     };
     is_unknown && request.movement.moves_data()
+}
+
+/// Returns the duration and the disk space. If only the rows or the bytes are known, the other follows from it.
+fn needs(
+    observed: &Observation,
+    request: &Request,
+    options: &StartOptions,
+    estimate: &Estimate,
+) -> Option<[(&'static str, String); 2]> {
+    let share = request.approximate_bytes(observed);
+    let rows = estimate.rows.or(share.map(|share| share / ASSUMED_ROW_BYTES))?;
+    let space = share.unwrap_or(rows.saturating_mul(ASSUMED_ROW_BYTES));
+    let limit = u64::from(options.rows_per_second);
+    let unlimited = estimate
+        .seconds
+        .filter(|_| limit == 0)
+        .unwrap_or(rows / ASSUMED_RATE);
+    let copy = rows.checked_div(limit).unwrap_or(0).max(unlimited);
+    // Verification and cleanup have no rate limit. Together they take up to twice as long as the copy.
+    let total = long_duration((copy + 2 * unlimited).max(1));
+    let target = &request.movement.target;
+    Some([
+        (
+            "Duration",
+            format!("about {total} with verification and cleanup; longer on a busy database"),
+        ),
+        (
+            "Disk",
+            format!("about {} in {target}, plus its write-ahead log", bytes(space)),
+        ),
+    ])
 }
 
 fn size(observed: &Observation, request: &Request, estimate: &Estimate) -> String {
