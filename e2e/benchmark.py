@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from benchmarks.aged import JOBS, JOBS_BESIDE, aged
 from benchmarks.app import app, choice
 from benchmarks.app_load import CLIENTS
-from benchmarks.backup import backup
 from benchmarks.bots import send_hook
 from benchmarks.clusters import clusters
 from benchmarks.counts import counts
@@ -35,7 +35,6 @@ from benchmarks.node import fresh_site
 from benchmarks.private_contacts import private_contacts
 from benchmarks.push import push
 from benchmarks.repartition import repartition
-from benchmarks.rotation import rotation
 from benchmarks.streams import streams
 from benchmarks.support import Figures, free_port, rate, run, spread
 from benchmarks.syncs import syncs
@@ -279,29 +278,28 @@ def parse() -> argparse.Namespace:
     part.add_argument("--conversations", type=positive, default=50, help="of each idle session")
     part.add_argument("--seconds", type=positive, default=15, help="of each measurement")
     part.add_argument("--runs", type=positive, default=3, help="of the idle measurement")
-    part = parts.add_parser("repartition", parents=[common], help="split, roll back and move a range under load")
+    part = parts.add_parser("repartition", parents=[cli], help="split, roll back and move a range under load")
     part.set_defaults(part=repartition)
     part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
-    part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the range")
-    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
-    part.add_argument("--rate", type=positive, default=1_000, help="messages/s sent during splits and moves")
-    part.add_argument("--rows-per-second", type=positive, default=5_000, help="limit of the throttled copy")
-    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part.add_argument("--workloads", nargs="+", choices=["cutovers", "saturated"], default=["cutovers", "saturated"])
+    part.add_argument("--rate", type=positive, default=1_000, help="messages/s sent during the cutovers")
     part.add_argument("--cutovers", type=positive, default=30, help="samples of the write pause")
-    part = parts.add_parser("rotation", parents=[common], help="rotate the storage key under load")
-    part.set_defaults(part=rotation)
-    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
-    part.add_argument("--messages", type=positive, default=200_000, help="stored before the first rotation")
-    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
-    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
-    part = parts.add_parser("backup", parents=[common], help="back up under load, and restore")
-    part.set_defaults(part=backup)
-    workloads = ["restore", "load"]
-    part.add_argument("--workloads", nargs="*", choices=workloads, default=workloads, help="after an idle backup")
-    part.add_argument("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
-    part.add_argument("--messages", nargs="+", type=positive, default=[1_000_000, 10_000_000], help="stored messages")
-    part.add_argument("--conversations", type=positive, default=256, help="that hold the stored messages")
-    part.add_argument("--runs", type=positive, default=3, help="of each throughput measurement")
+    part.add_argument("--pairs", type=positive, default=500, help="that saturate a PostgreSQL source")
+    part.add_argument("--source-percent", type=positive, default=25, help="of a core, for that source")
+    part.add_argument("--seconds", type=positive, default=180, help="for which they go on after the split has begun")
+    part = parts.add_parser("aged", parents=[cli], help="split, back up and delete in a year of history")
+    part.set_defaults(part=aged, has_own_keys=True)
+    part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    part.add_argument("--messages", type=positive, default=10_000_000, help="in the history")
+    part.add_argument("--cache", type=Path, default=Path.home() / ".cache/timcluster/aged", help="keeps the history")
+    part.add_argument("--database-delay", type=float, default=2, metavar="MILLIS", help="per round trip (default: 2)")
+    part.add_argument("--alone", nargs="*", choices=JOBS, default=list(JOBS), help="jobs to run without clients")
+    part.add_argument("--beside", nargs="*", choices=JOBS_BESIDE, default=JOBS_BESIDE, help="jobs to run beside the app")
+    part.add_argument("--sessions", type=positive, default=256, help="of the app, a multiple of 32")
+    part.add_argument("--rate", type=positive, default=100, help="messages/s of the app")
+    part.add_argument("--seconds", type=positive, default=5, help="of each phase of the app's traffic")
+    part.add_argument("--highest-rate", type=positive, metavar="RATE", help="compare with an empty database, from RATE")
+    part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
     part = parts.add_parser("datacenters", parents=[common], help="replicate between two data centres")
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")

@@ -2,9 +2,6 @@
 
 import argparse
 import json
-import math
-import os
-import re
 import sys
 import tempfile
 import time
@@ -14,7 +11,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from .databases import DATABASES, Database
-from .support import Figures, free_port, rate, run
+from .support import Figures, free_port, run
 
 NAME = "bench"
 WAIT_SECONDS_MAX = 900
@@ -62,16 +59,6 @@ class Cluster:
             self.started = False
             self.tim("down")
 
-    def fill(self, messages: int, conversations: int) -> None:
-        """Sends at least that many messages and restarts the node. A repartition would reject SQL filler rows as corrupt."""
-        seconds = 1.0
-        while (missing := messages - self.source.count("tim_message")) > 0:
-            figures = self.bench(f"direct --chain --pairs {conversations} --window 8 --duration {math.ceil(seconds)}s")
-            seconds = min(30, max(1, (missing - figures["operations"]) / rate(figures)))
-        self.down()
-        os.sync()
-        self.up()
-
     def bench(self, arguments: str) -> Figures:
         """Exits if a message is lost, duplicated, reordered or refused."""
         figures: Figures = json.loads(self.tim(f"bench {arguments} -o json"))["figures"]
@@ -93,10 +80,6 @@ class Cluster:
                 sys.exit(f"timed out; the node's status is {json.dumps(status)}")
             time.sleep(0.05)
         return status
-
-    def peak_mebibytes(self) -> float:
-        status = Path(f"/proc/{self.node['pid']}/status").read_text()
-        return int(re.findall(r"VmHWM:\s+(\d+) kB", status)[0]) / 1024
 
 
 @contextmanager

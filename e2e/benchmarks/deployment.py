@@ -137,9 +137,12 @@ class Deployment:
 
     def start(self) -> None:
         in_parallel(self.start_database, range(self.shape.databases + self.shape.empty_databases))
+        self.processes.callback(self.stop_nodes)
+        self.start_nodes()
+
+    def start_nodes(self) -> None:
         path = self.directory / "bench.yaml"
         path.write_text(manifest(self.shape, self.databases))
-        self.processes.callback(self.stop_nodes)
         run(self.program, "--dir", self.directory, "up", path, "--detach", "--port", free_port())
         self.settle()
 

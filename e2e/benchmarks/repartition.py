@@ -1,23 +1,25 @@
-"""Measures repartitions under checked load: duration, rollback, memory, cost to chat, and write pause."""
+"""Measures the cutovers of repartitions under checked load: rollback, write pause, and a saturated source."""
 
 import argparse
 import json
 import math
 import statistics
-import sys
 import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
+from .cgroups import Cgroup
 from .cluster import NAME, Cluster, fresh_cluster
-from .support import Figures, rate, spread
+from .databases import Postgres
+from .support import Figures, rate
+from .usage import children
 
-# Every slot but the first moves, so that the range holds all stored messages.
-SPLIT = f"split {NAME} --at 1 --to d1 --yes"
 HALF = 2**19
+SPLIT = f"split {NAME} --at {HALF} --to d1 --yes"
+SATURATED_SECONDS = 20
 PAIRS = 32
 LOAD = f"direct --pairs {PAIRS}"
 
@@ -54,92 +56,50 @@ def steady_load(cluster: Cluster, options: argparse.Namespace) -> Iterator[list[
             running.result()
 
 
-def split_and_roll_back(cluster: Cluster, options: argparse.Namespace) -> None:
-    title = f"{cluster.source.count('tim_message'):,} messages"
-    before = cluster.bench(f"{LOAD} --rate {options.rate} --duration {options.duration}")
-    memory_before = cluster.peak_mebibytes()
-    with steady_load(cluster, options) as runs:
-        started = time.monotonic()
-        cluster.tim(f"{SPLIT} --rollback-window 1h")
-        cluster.until(lambda status: phase(status) not in ("", "preparing"))
-        copy_started = time.monotonic()
-        cluster.until(lambda status: phase(status) != "copying")
-        copy_seconds = time.monotonic() - copy_started
-        split = cluster.until(lambda status: phase(status) in ("switched", ""))["repartition"]
-        if split is None:
-            sys.exit(f"the split failed:\n{cluster.tim(f'repartition status {NAME}')}")
-        split_seconds = time.monotonic() - started
-        cluster.tim(f"repartition status {NAME} --wait")
-
+def roll_back(cluster: Cluster, options: argparse.Namespace) -> None:
+    with steady_load(cluster, options):
+        cluster.tim(f"{SPLIT} --rollback-window 1h --wait")
         started = time.monotonic()
         cluster.tim(f"repartition rollback {NAME} --yes")
         cluster.until(lambda status: all(each["database"] == "d0" for each in status["partitions"]["ranges"]))
-        rollback_seconds = time.monotonic() - started
+        row("Rollback, until the source serves", f"{time.monotonic() - started:.1f} s", "5 s")
         cluster.until(lambda status: phase(status) == "")
-        cleanup_seconds = time.monotonic() - started - rollback_seconds
-    verified = f"{split_seconds:.1f} s, {split['rowsVerified']:,} rows verified"
-    row(f"{title}: split at {options.rate:,} messages/s, until the cutover", verified, "300 s")
-    row(f"{title}: copy rate with default pacing", f"{split['rowsCopied'] / copy_seconds:,.0f} rows/s")
-    row(f"{title}: rollback, until the source serves", f"{rollback_seconds:.1f} s", "5 s")
-    row(f"{title}: cleanup after the rollback", f"{cleanup_seconds:.1f} s")
-    row(f"{title}: echo p99 before → during, ms", f"{echo([before], 'p99')[0]:.1f} → {spread(echo(runs, 'p99'))}", "2×")
-    row(f"{title}: node peak memory before → after", f"{memory_before:.0f} → {cluster.peak_mebibytes():.0f} MiB")
 
 
-def copy_at_full_speed(cluster: Cluster) -> None:
-    """Copies an idle cluster with a rate limit that is never reached, then cancels the split."""
-    cluster.tim(f"{SPLIT} --cutover manual --rows-per-second 10000000")
-    cluster.until(lambda status: phase(status) not in ("", "preparing"))
-    started = time.monotonic()
-    copied = cluster.until(lambda status: phase(status) != "copying")["repartition"]["rowsCopied"]
-    row("Idle, copy at full speed", f"{copied / (time.monotonic() - started):,.0f} rows/s", "20,000 (PostgreSQL)")
-    cluster.tim(f"repartition cancel {NAME} --yes")
-    cluster.until(lambda status: phase(status) == "")
+def split_saturated(cluster: Cluster, options: argparse.Namespace, group: Cgroup) -> None:
+    """Splits what clients wrote in 20 s, while they go on sending as fast as the limited source allows."""
+    assert isinstance(cluster.source, Postgres)
+    load = f"direct --pairs {options.pairs} --window 1"
+    cluster.bench(f"{load} --duration 1s")
+    for pid in (cluster.source.pid, *children(cluster.source.pid)):
+        group.add(pid)
+    seen: list[Figures] = []
 
+    def has_moved(status: Figures) -> bool:
+        seen.extend(filter(None, [status["repartition"]]))
+        return len(status["partitions"]["ranges"]) > 1
 
-def runs_while_copying(cluster: Cluster, options: argparse.Namespace) -> tuple[list[Figures], float]:
-    """Returns the saturated runs that ended before the copy did, and the copy rate during them."""
-    runs: list[Figures] = []
-    started, first = time.monotonic(), cluster.status()["repartition"]["rowsCopied"]
-    rows_per_second = 0.0
-    for _ in range(options.runs):
-        figures = cluster.bench(f"{LOAD} --duration {options.duration}")
-        status = cluster.status()
-        if phase(status) != "copying":
-            break
-        runs.append(figures)
-        rows_per_second = (status["repartition"]["rowsCopied"] - first) / (time.monotonic() - started)
-    return runs, rows_per_second
-
-
-def throttle(cluster: Cluster, limit: int) -> None:
-    cluster.tim(f"repartition throttle {NAME} --rows-per-second {limit}")
-    cluster.until(lambda status: status["repartition"]["rowsPerSecondLimit"] == limit)
-
-
-def saturate(cluster: Cluster, options: argparse.Namespace) -> None:
-    before = [cluster.bench(f"{LOAD} --duration {options.duration}") for _ in range(options.runs)]
-    row("Saturated, no repartition: messages/s", spread([rate(figures) for figures in before]))
-    row("Saturated, no repartition: echo p99, ms", spread(echo(before, "p99")))
-    cluster.tim(f"{SPLIT} --cutover manual --rows-per-second {options.rows_per_second}")
-    cluster.until(lambda status: phase(status) not in ("", "preparing"))
-    for limit in (options.rows_per_second, 0):
-        throttle(cluster, limit)
-        runs, rows_per_second = runs_while_copying(cluster, options)
-        title = "Saturated, " + (f"copy limited to {limit:,} rows/s" if limit else "default pacing")
-        if not runs:
-            row(title, "the copy ended during the first run; raise --messages")
-            continue
-        rates = [rate(figures) for figures in runs]
-        share = statistics.median(rates) / statistics.median(map(rate, before))
-        growth = statistics.median(echo(runs, "p99")) / statistics.median(echo(before, "p99"))
-        row(f"{title}: messages/s", f"{spread(rates)}, {share:.0%}, {len(runs)} runs", "80%")
-        row(f"{title}: echo p99, ms", f"{spread(echo(runs, 'p99'))}, {growth:.1f}×", "2×")
-        row(f"{title}: copy rate", f"{rows_per_second:,.0f} rows/s")
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(cluster.bench, f"{load} --no-friends --duration {SATURATED_SECONDS + options.seconds}s")
+        cluster.until(lambda status: status["sessions"] >= 2 * options.pairs or running.done())
+        group.limit(options.source_percent)
+        time.sleep(SATURATED_SECONDS)
+        started = time.monotonic()
+        cluster.tim(SPLIT)
+        cluster.until(lambda status: has_moved(status) or running.done())
+        seconds = time.monotonic() - started
+        result = f"{seconds:.0f} s" if seconds < options.seconds else "not before the load ended"
+    group.limit(None)
+    rows, backlog = (max((each[key] for each in seen), default=0) for key in ("rowsCopied", "changesPending"))
+    is_slowed = any("TIM-R131" in (each["waitsFor"] or "") for each in seen)
+    row(f"Saturated source: split of {rows:,} rows, until the cutover", result, "180 s")
+    row("Saturated source: largest backlog", f"{backlog:,}{', writers slowed' * is_slowed}")
+    figures = running.result()
+    row("Saturated source: chat", f"{rate(figures):,.0f} messages/s, slowest echo {echo([figures], 'max')[0]:,.0f} ms")
 
 
 def write_pauses(cluster: Cluster, options: argparse.Namespace) -> None:
-    cluster.tim(f"split {NAME} --at {HALF} --to d1 --yes --wait")
+    cluster.tim(f"{SPLIT} --wait")
     pauses: list[float] = []
     with steady_load(cluster, options) as runs:
         for number in range(options.cutovers):
@@ -154,12 +114,10 @@ def write_pauses(cluster: Cluster, options: argparse.Namespace) -> None:
 def repartition(options: argparse.Namespace, root: Path) -> None:
     for engine in options.databases:
         print(f"\n| Workload ({engine}) | Result | Target |\n|---|---|---|")
-        for messages in sorted(options.messages):
+        if "cutovers" in options.workloads:
             with fresh_cluster(options, root, engine) as cluster:
-                cluster.fill(messages, options.conversations)
-                split_and_roll_back(cluster, options)
-                if messages == max(options.messages):
-                    copy_at_full_speed(cluster)
-                    saturate(cluster, options)
-        with fresh_cluster(options, root, engine) as cluster:
-            write_pauses(cluster, options)
+                roll_back(cluster, options)
+                write_pauses(cluster, options)
+        if "saturated" in options.workloads and engine == "postgres":
+            with closing(Cgroup()) as group, fresh_cluster(options, root, engine) as cluster:
+                split_saturated(cluster, options, group)
