@@ -12,9 +12,9 @@
 //! A reversible plan keeps the source up to date after the cutover, and a rollback is a second cutover on
 //! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each step does to the fences.
 
+mod backlog;
 mod cutover;
 mod machine;
-mod pacing;
 mod plan;
 mod progress;
 mod step;
@@ -111,8 +111,12 @@ pub struct Config {
     pub cutover_backlog: u64,
     /// The number of verification mismatches at which the repartition fails.
     pub max_mismatches: u32,
-    /// Share of the time that copy, verification and cleanup may spend in steps, from 1 to 100.
-    pub duty_percent: u64,
+    /// How long the copy or the verification runs between drains, and the longest that it waits for them, in milliseconds.
+    pub turn_ms: u64,
+    /// The shortest time for which the backlog must fail to fall before writers are slowed, in milliseconds.
+    pub stall_ms: u64,
+    /// How often the position of the verification is persisted, in milliseconds.
+    pub checkpoint_ms: u64,
     /// Wait between catch-up steps before approval and during the rollback window, in milliseconds.
     pub follow_interval_ms: u64,
     /// How long the target may keep failing before a cancelled or failed repartition ends without cleaning it, in
@@ -129,7 +133,9 @@ impl Default for Config {
             retry_max_ms: 5_000,
             cutover_backlog: 200,
             max_mismatches: 3,
-            duty_percent: 33,
+            turn_ms: 2_000,
+            stall_ms: 10_000,
+            checkpoint_ms: 10_000,
             follow_interval_ms: 200,
             abandon_target_ms: 15_000,
         }

@@ -153,6 +153,7 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         n_rows_copied: status.rows_copied,
         n_rows_verified: status.rows_verified,
         n_changes_pending: status.changes_pending,
+        backlog_growth_per_second: status.backlog_growth_per_second,
         n_rows_mismatched: status.mismatches.into(),
         percent: status.percent,
         eta_seconds: status.eta_seconds,

@@ -107,6 +107,7 @@ impl Driver {
             self.recorder.clone(),
             max_pause,
         ));
+        steps.apply(known.settings);
         let mut coordinator = Coordinator::new(config);
         let mut tasks = JoinSet::new();
         let mut events = VecDeque::from([Event::Lead {
@@ -146,7 +147,7 @@ impl Driver {
                         return;
                     };
                     if held.settings != known.settings {
-                        steps.reset_rate();
+                        steps.apply(held.settings);
                         events.push_back(Event::Settings(held.settings));
                     }
                     events.extend((held.cancel && !known.cancel).then_some(Event::Cancel));

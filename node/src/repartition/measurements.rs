@@ -36,6 +36,8 @@ pub(crate) struct Measurements {
     pub(super) rows_per_second: u64,
     /// Keys in the change table after the last catch-up step.
     pub(super) changes_pending: u64,
+    /// How fast they have recently changed; negative while they fall.
+    pub(super) backlog_growth_per_second: Option<i64>,
     /// Write pause of the last cutover, in milliseconds.
     pub(super) write_pause_ms: u64,
     /// Why the last step failed, starting with the error code.
@@ -105,15 +107,15 @@ impl Recorder {
     }
 }
 
-/// The copy rate, sampled when chunks complete so that the waits of a throttle do not make it oscillate.
+/// The rate at which a number changes, sampled when steps complete so that the waits of a throttle do not make it oscillate.
 #[derive(Debug, Default)]
 pub(super) struct Rate {
     samples: VecDeque<(Instant, u64)>,
 }
 
 impl Rate {
-    /// Records the total of copied rows. Returns the rate in rows per second, once there are two samples.
-    pub(super) fn sample(&mut self, now: Instant, rows: u64) -> Option<u64> {
+    /// Records a number of rows. Returns its change per second, once there are two samples.
+    pub(super) fn sample(&mut self, now: Instant, rows: u64) -> Option<i64> {
         let age = |sample: &(Instant, u64)| now.saturating_duration_since(sample.0);
         if self
             .samples
@@ -134,7 +136,8 @@ impl Rate {
             .front()
             .filter(|first| age(first) >= SAMPLE_INTERVAL)?;
         let millis = u64::try_from(age(first).as_millis()).ok()?;
-        Some((rows.saturating_sub(first.1) * 1_000).div_ceil(millis))
+        let rate = i64::try_from((rows.abs_diff(first.1) * 1_000).div_ceil(millis)).ok()?;
+        Some(if rows < first.1 { -rate } else { rate })
     }
 }
 
@@ -155,6 +158,7 @@ mod tests {
         assert!(rate.samples.len() <= 42);
         // Chunks that are further apart than the window still give a rate.
         assert_eq!(rate.sample(at(80_000), 301_000), Some(50));
+        assert_eq!(rate.sample(at(90_000), 300_000), Some(-100));
     }
 
     #[test]

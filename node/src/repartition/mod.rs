@@ -6,6 +6,7 @@
 mod driver;
 mod fail_point;
 mod measurements;
+mod pacing;
 mod planning;
 mod preflight;
 mod requests;

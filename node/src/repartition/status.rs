@@ -44,6 +44,8 @@ pub(crate) struct Status {
     /// Estimated time until the copy is complete.
     pub(crate) eta_seconds: Option<u64>,
     pub(crate) changes_pending: u64,
+    /// How fast `changes_pending` has recently changed; negative while it falls.
+    pub(crate) backlog_growth_per_second: Option<i64>,
     pub(crate) mismatches: u32,
     pub(crate) write_pause_ms: u64,
     pub(crate) rollback_deadline_unix_ms: Option<i64>,
@@ -122,6 +124,7 @@ impl Status {
                 .filter(|_| is_copying && rows_estimated > 0)
                 .map(|rate| (rows_estimated - rows_copied + rows_awaited).div_ceil(rate)),
             changes_pending: measured.changes_pending,
+            backlog_growth_per_second: measured.backlog_growth_per_second.filter(|_| is_current),
             mismatches: progress.mismatches,
             write_pause_ms: statistics.write_pause_ms,
             rollback_deadline_unix_ms: progress.rollback_deadline_ms(&held.settings),
@@ -154,6 +157,7 @@ fn reason(held: &Repartition, failure: Option<String>) -> Option<String> {
         Phase::CatchingUp if held.progress.cutovers > 0 && failure.is_none() => {
             Some(pause_exceeded(Duration::from_millis(limits(held).max_pause_ms)))
         }
+        _ if held.is_paused() => failure.filter(|reason| !reason.starts_with(causes::SLOWING_WRITERS.code)),
         _ => failure,
     }
 }

@@ -1,6 +1,7 @@
 //! Runs the coordinator's steps at the databases, within a time limit, and measures them.
 
 use super::measurements::{Rate, Recorder};
+use super::pacing::Pacing;
 use super::standbys::StandbyWait;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use tim_catalogue::repartition as causes;
 use tim_core::backoff::Backoff;
 use tim_core::id::Term;
-use tim_core::repartition::{Done, Plan, Step, StepError};
+use tim_core::repartition::{Done, Plan, Settings, Step, StepError};
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
 use tim_store::repartition::step_result;
@@ -38,9 +39,16 @@ struct State {
     counted: bool,
     /// Consecutive timeouts.
     timeouts: u32,
-    /// Why the last step has done nothing.
+    /// Why the last step has done nothing, or has made writers wait.
     delay: Option<String>,
     rate: Rate,
+    backlog: Rate,
+    /// A rate limit replaces the pacing of the copy.
+    is_limited: bool,
+    /// Absent while a step is sampling the databases.
+    pacing: Option<Pacing>,
+    /// The last drain has blocked the source's writers.
+    slows_writers: bool,
 }
 
 impl Steps {
@@ -55,17 +63,23 @@ impl Steps {
         }
     }
 
-    /// Discards the samples of the copy rate, after a pause or a new limit.
-    pub(super) fn reset_rate(&self) {
-        self.state.lock().rate = Rate::default();
-        self.recorder.update(|measured| measured.rows_per_second = 0);
+    /// Applies new settings, which outdate the measured rates.
+    pub(super) fn apply(&self, settings: Settings) {
+        let mut state = self.state.lock();
+        state.is_limited = settings.rows_per_second > 0;
+        state.rate = Rate::default();
+        state.backlog = Rate::default();
+        self.recorder.update(|measured| {
+            measured.rows_per_second = 0;
+            measured.backlog_growth_per_second = None;
+        });
     }
 
     pub(super) async fn run(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StepError> {
         if matches!(step, Step::Close { .. }) {
             self.state.lock().closed.get_or_insert_with(Instant::now);
         }
-        let limit = self.limit(step);
+        let (limit, started) = (self.limit(step), Instant::now());
         let result = match tokio::time::timeout(limit, Box::pin(self.execute(plan, term, step))).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
@@ -77,7 +91,10 @@ impl Steps {
             }
         };
         match &result {
-            Ok(done) => self.succeeded(step, done),
+            Ok(done) => {
+                self.succeeded(plan, step, done);
+                self.pace(plan, step, done, started.elapsed()).await;
+            }
             Err(StepError::Retry(reason) | StepError::Never(reason)) => {
                 let code = reason.split(' ').next();
                 tracing::warn!(code, tim.repartition.id = plan.operation.0, ?step, "{reason}");
@@ -89,11 +106,45 @@ impl Steps {
         result
     }
 
+    fn is_rate_limited(&self, step: &Step) -> bool {
+        *step == Step::CopyChunk && self.state.lock().is_limited
+    }
+
+    fn streams(&self, plan: &Plan, step: &Step) -> usize {
+        if self.is_rate_limited(step) {
+            return 1;
+        }
+        let state = self.state.lock();
+        state
+            .pacing
+            .as_ref()
+            .map_or(1, |pacing| pacing.streams(plan, step))
+    }
+
+    /// Waits between two chunks.
+    async fn pace(&self, plan: &Plan, step: &Step, done: &Done, worked: Duration) {
+        let continues = matches!(
+            done,
+            Done::Copied { finished: false, .. }
+                | Done::Verified { next: Some(_), .. }
+                | Done::Cleaned { finished: false }
+        );
+        if !continues || self.is_rate_limited(step) {
+            return;
+        }
+        let mut pacing = self.state.lock().pacing.take().unwrap_or_default();
+        let pause = pacing.pause(self.databases.store(), plan, step, worked).await;
+        self.state.lock().pacing = Some(pacing);
+        tokio::time::sleep(pause).await;
+    }
+
     fn limit(&self, step: &Step) -> Duration {
         let state = self.state.lock();
         match (step, state.closed) {
             // A hanging target must not prolong the write pause.
-            (Step::DrainChanges, Some(closed)) => self.max_pause.saturating_sub(closed.elapsed()),
+            (Step::DrainChanges | Step::DrainExclusively { .. }, Some(closed)) => {
+                self.max_pause.saturating_sub(closed.elapsed())
+            }
             _ => STEP_TIMEOUT.delay(state.timeouts),
         }
     }
@@ -106,7 +157,13 @@ impl Steps {
                 return Ok(Done::Cleaned { finished: false });
             }
         }
-        let done = Box::pin(self.databases.store().run_step(plan, term, step)).await?;
+        let streams = self.streams(plan, step);
+        let done = Box::pin(
+            self.databases
+                .store()
+                .run_step_in_streams(plan, term, step, streams),
+        )
+        .await?;
         if let Done::Copied { rows, finished } = done {
             Box::pin(self.count(plan, rows, finished)).await?;
         }
@@ -133,6 +190,7 @@ impl Steps {
         let mut state = self.state.lock();
         state.counted = true;
         let rate = state.rate.sample(Instant::now(), total);
+        let rate = rate.and_then(|rate| u64::try_from(rate).ok());
         self.recorder.update(|measured| {
             measured.rows_copied = total;
             measured.chunk_rows = rows;
@@ -141,7 +199,31 @@ impl Steps {
         Ok(())
     }
 
-    fn succeeded(&self, step: &Step, done: &Done) {
+    fn drained(&self, plan: &Plan, step: &Step, left: u64) {
+        let mut state = self.state.lock();
+        let is_exclusive = matches!(step, Step::DrainExclusively { .. });
+        if is_exclusive {
+            let (code, source) = (causes::SLOWING_WRITERS.code, &plan.source);
+            let reason = format!(
+                "{code} writes to the range in database {source} are slowed; {left} changes are waiting"
+            );
+            if !state.slows_writers {
+                tracing::warn!(code, tim.repartition.id = plan.operation.0, "{reason}");
+            }
+            state.delay = Some(reason);
+        }
+        state.slows_writers = is_exclusive;
+        let growth = state.backlog.sample(Instant::now(), left);
+        self.recorder.update(|measured| {
+            measured.changes_pending = left;
+            measured.backlog_growth_per_second = growth.filter(|_| left > 0);
+        });
+    }
+
+    fn succeeded(&self, plan: &Plan, step: &Step, done: &Done) {
+        if let Done::Drained { left } = done {
+            self.drained(plan, step, *left);
+        }
         let aborted = matches!(step, Step::Reopen { .. }) && *done != Done::Moved(true);
         // After a successful cutover, writes resume only when the target opens.
         let resumed =
@@ -152,9 +234,6 @@ impl Steps {
             measured.failure = None;
             if let Some(reason) = aborted.then(|| pause_exceeded(self.max_pause)).or(delay) {
                 measured.fail(&reason);
-            }
-            if let Done::Drained { left } = done {
-                measured.changes_pending = *left;
             }
             if let Some(closed) = closed {
                 measured.write_pause_ms = u64::try_from(closed.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -177,7 +256,9 @@ fn timed_out(plan: &Plan, step: &Step) -> String {
     let (source, target) = (&plan.source, &plan.target);
     let work = match step {
         Step::PrepareTarget => format!("preparing database {target}"),
-        Step::CopyChunk | Step::DrainChanges => format!("copying from database {source} to {target}"),
+        Step::CopyChunk | Step::DrainChanges | Step::DrainExclusively { .. } => {
+            format!("copying from database {source} to {target}")
+        }
         Step::Verify { .. } => format!("comparing databases {source} and {target}"),
         Step::MarkSource
         | Step::UnmarkSource

@@ -14,11 +14,13 @@
 //!   recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the rollback window.
 
 mod changes;
+mod checkpoint;
 mod clean;
 mod compatibility;
 mod copy;
 mod count;
 mod cutover;
+mod delete;
 mod join;
 mod marks;
 mod open;
@@ -26,7 +28,10 @@ mod prepare;
 mod recovery;
 mod rewind;
 mod standbys;
+mod sweep;
 mod verify;
+
+use std::time::Duration;
 
 use tim_catalogue::repartition as causes;
 use tim_core::id::{DatabaseName, Slot, Term};
@@ -93,6 +98,8 @@ struct Move<'a> {
     source: Option<Database>,
     target: Option<Database>,
     store: &'a Store,
+    /// How many batches may be processed at once.
+    streams: usize,
 }
 
 impl Store {
@@ -102,7 +109,21 @@ impl Store {
     /// [`StoreError::StaleTerm`] if the coordinator was replaced, [`StoreError::StepRefused`] if the fences do not
     /// match the plan, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or an error of either database.
     pub async fn run_step(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
-        let moving = self.start_move(plan, term);
+        self.run_step_in_streams(plan, term, step, 1).await
+    }
+
+    /// [`Self::run_step`] with the number of streams that a [`Throttle`](crate::Throttle) allows. More streams make larger steps.
+    pub async fn run_step_in_streams(
+        &self,
+        plan: &Plan,
+        term: Term,
+        step: &Step,
+        streams: usize,
+    ) -> Result<Done, StoreError> {
+        let moving = Move {
+            streams: streams.max(1),
+            ..self.start_move(plan, term)
+        };
         let result = Box::pin(moving.run(step)).instrument(span(plan, step)).await;
         result.map_err(|error| step_error(plan, error))
     }
@@ -129,6 +150,7 @@ impl Store {
             source: self.database(&plan.source).ok(),
             target: self.database(&plan.target).ok(),
             store: self,
+            streams: 1,
         }
     }
 }
@@ -144,7 +166,7 @@ fn span(plan: &Plan, step: &Step) -> tracing::Span {
         Step::PrepareTarget => "tim.repartition prepare",
         Step::MarkSource => "tim.repartition mark",
         Step::CopyChunk => "tim.repartition copy",
-        Step::DrainChanges => "tim.repartition catch-up",
+        Step::DrainChanges | Step::DrainExclusively { .. } => "tim.repartition catch-up",
         Step::Verify { .. } => "tim.repartition verify",
         Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget | Step::Join => {
             "tim.repartition cutover"
@@ -168,7 +190,10 @@ impl Move<'_> {
             Step::PrepareTarget => self.prepare_target().await,
             Step::MarkSource => self.mark_source().await,
             Step::CopyChunk => self.copy_chunk().await,
-            Step::DrainChanges => self.drain_changes().await,
+            Step::DrainChanges => self.drain_changes(None).await,
+            Step::DrainExclusively { millis } => {
+                self.drain_changes(Some(Duration::from_millis(*millis))).await
+            }
             Step::Verify { after } => self.verify(after).await,
             Step::Close { attempt } => self.close(u64::from(*attempt)).await,
             Step::Move { attempt } => self.move_source(u64::from(*attempt)).await,

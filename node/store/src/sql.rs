@@ -11,6 +11,7 @@ pub(crate) mod conditional;
 pub mod connection;
 pub(crate) mod contents;
 pub(crate) mod decode;
+pub(crate) mod drain;
 pub mod dsn;
 pub(crate) mod entity;
 pub(crate) mod entry;

@@ -133,6 +133,8 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         rows_total: operation.n_rows_total,
         rows_copied: operation.n_rows_copied,
         rows_verified: operation.n_rows_verified,
+        backlog: operation.n_changes_pending,
+        backlog_growth_per_second: operation.backlog_growth_per_second,
         fencing_epoch: operation.fencing_epoch,
         cutovers: operation.n_cutovers,
         rows_mismatched: operation.n_rows_mismatched,

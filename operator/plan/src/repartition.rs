@@ -90,6 +90,10 @@ pub struct OperationReport {
     pub rows_copied: u64,
     /// Rows compared by the last verification.
     pub rows_verified: u64,
+    /// Changed rows that have yet to be copied.
+    pub backlog: u64,
+    /// Negative while the backlog falls; `None` if the node does not report it.
+    pub backlog_growth_per_second: Option<i64>,
     /// Epoch of the moved range after the cutover; 0 if the node does not report it.
     pub fencing_epoch: u64,
     /// Number of cutover attempts.

@@ -3,6 +3,9 @@
 use super::machine::Running;
 use super::{Done, Phase, Rollback, Step};
 
+/// After this many cutovers, the last drain also blocks the slots that stay, whose writers may be what slows it down.
+const SHARED_ATTEMPTS: u32 = 3;
+
 /// The next step of a cutover.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Cutover {
@@ -26,7 +29,9 @@ impl Running {
 
     pub(super) fn begin_cutover(&mut self) {
         self.progress.cutovers += 1;
+        let is_exclusive = self.position.backlog.is_exclusive || self.progress.cutovers > SHARED_ATTEMPTS;
         self.enter(self.directed(Phase::CuttingOver, Rollback::CuttingOver));
+        self.position.backlog.is_exclusive = is_exclusive;
     }
 
     pub(super) fn run_cutover_step(&mut self) {
@@ -38,7 +43,7 @@ impl Running {
         }
         self.run(match self.position.cutover {
             Cutover::Close => Step::Close { attempt },
-            Cutover::Drain => Step::DrainChanges,
+            Cutover::Drain => self.drain_step(),
             Cutover::Move => Step::Move { attempt },
             Cutover::Open => Step::OpenTarget,
             Cutover::Reopen => Step::Reopen { attempt },

@@ -1,7 +1,7 @@
 //! The coordinator's event loop: its waits and timers. [`super::transitions`] decides each action.
 
+use super::backlog::Backlog;
 use super::cutover::Cutover;
-use super::pacing::Chunk;
 use super::{Config, Effect, Event, Phase, Progress, Settings, Step, StepError};
 use crate::backoff::Backoff;
 use crate::id::Term;
@@ -18,8 +18,8 @@ pub(super) enum Waiting {
     Publish,
     /// A retry or the next catch-up step.
     Until(Moment),
-    /// The pacing after a chunk.
-    Pace(Chunk),
+    /// The rate limit, after a chunk of the copy. The wait is computed on demand, so that a new limit applies to it.
+    Pace { started: Moment, rows: u64 },
     /// A resume or an approval.
     Settings,
 }
@@ -29,8 +29,9 @@ pub(super) enum Waiting {
 pub(super) struct Position {
     /// The phase's first part is done: the verification, opening the target, the join, or unmarking the source.
     pub(super) first_part_done: bool,
-    /// The verification's cursor.
-    pub(super) verified_to: Vec<u8>,
+    /// When the oldest chunk of the verification began that has not been persisted.
+    pub(super) unsaved_since: Option<Moment>,
+    pub(super) backlog: Backlog,
     pub(super) cutover: Cutover,
     /// When the phase's first [`Step::Close`] began.
     pub(super) closed_at: Option<Moment>,
@@ -175,7 +176,10 @@ impl Running {
     fn deadline(&self) -> Option<Moment> {
         match &self.waiting {
             Waiting::Until(moment) => Some(*moment),
-            Waiting::Pace(chunk) => Some(chunk.next_start(&self.config, &self.settings)),
+            Waiting::Pace { started, rows } => Some(match self.settings.rows_per_second {
+                0 => *started,
+                limit => started.plus_ms(rows.saturating_mul(1_000).div_ceil(limit)),
+            }),
             _ => None,
         }
     }
@@ -187,7 +191,7 @@ impl Running {
             // These two would leave a fence behind if they landed after the undo. Any other late step is refused.
             Waiting::Step(Step::PrepareTarget | Step::MarkSource, _) => false,
             Waiting::Step(..) => self.progress.phase.can_cancel(),
-            Waiting::Until(_) | Waiting::Pace(_) => true,
+            Waiting::Until(_) | Waiting::Pace { .. } => true,
             Waiting::Settings => return self.proceed(),
         };
         if interruptible && let Some(phase) = self.requested_phase() {
@@ -200,6 +204,7 @@ impl Running {
         if let Some(phase) = self.requested_phase() {
             self.enter(phase);
         } else if self.settings.paused && self.progress.phase.can_pause() {
+            self.position.backlog = Backlog::default();
             self.waiting = Waiting::Settings;
         } else {
             self.act();
@@ -230,13 +235,16 @@ impl Running {
 
     /// Begins a phase once the control group has stored it.
     pub(super) fn enter(&mut self, phase: Phase) {
+        if phase.is_final() {
+            self.progress.verified_to.clear();
+        }
         self.progress.phase = phase;
         self.progress.revision += u64::from(!self.progress.plan.is_plain_split());
         self.position = Position::default();
         self.persist();
     }
 
-    fn persist(&mut self) {
+    pub(super) fn persist(&mut self) {
         self.waiting = Waiting::Persist;
         self.effects.push(Effect::Persist(self.progress.clone()));
     }

@@ -137,7 +137,7 @@ pub struct Settings {
     pub manual_cutover: bool,
     /// Allows a manual cutover.
     pub approved: bool,
-    /// Average rate limit of the copy. With 0 the copy is paced by a duty cycle, as verification and cleanup always are.
+    /// Average rate limit of the copy. With 0 the copy follows the databases' health, as verification and cleanup always do.
     pub rows_per_second: u64,
     /// Length of the rollback window, counted from the cutover. Above 0 only for a reversible plan. Setting it to 0 closes
     /// the window, and abandons a rollback that has not switched back yet.

@@ -11,11 +11,11 @@ pub enum Phase {
     Preparing,
     /// The source's fence row is marked as being copied, so that every writer maintains the change table.
     Marking,
-    /// Rows are copied in key order.
+    /// Rows are copied in the order in which they are stored.
     Copying,
     /// Rows that changed during the copy are copied, until few are left.
     CatchingUp,
-    /// Counts and checksums are compared; then the changes made meanwhile are copied.
+    /// The rows of both sides are compared; then the changes made meanwhile are copied.
     Verifying,
     /// A manual cutover waits for approval. Changes are still copied.
     ReadyToCutOver,
@@ -125,6 +125,10 @@ pub struct Progress {
     /// reports the first release must apply identically; its steps tolerate progress of any age.
     #[serde(default, skip_serializing_if = "is_default")]
     pub revision: u64,
+    /// The verification's cursor. It stays at the last chunk, which is repeated after an aborted cutover. A release that drops it
+    /// verifies from the start.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verified_to: Vec<u8>,
 }
 
 /// Measurements of a repartition; 0 means not measured yet.
@@ -155,6 +159,7 @@ impl Progress {
             switched_ms: 0,
             target_abandoned: false,
             revision: 0,
+            verified_to: Vec::new(),
         }
     }
 

@@ -34,9 +34,14 @@ pub enum Step {
     /// On a reverse plan this is the reverse copy, which writes under the target's `moved` fence. It returns
     /// [`Done::WindowClosed`] if the source is no longer marked.
     DrainChanges,
+    /// [`Self::DrainChanges`] under the exclusive lock of the source's fence, so that no writer can add changes meanwhile.
+    DrainExclusively {
+        /// It begins no further batch after this time.
+        millis: u64,
+    },
     /// Compares one chunk of the range and repairs any difference. Returns [`Done::Verified`].
     Verify {
-        /// The store's cursor, empty at the start. It is not persisted, so a new coordinator starts again.
+        /// The store's cursor, empty at the start.
         after: Vec<u8>,
     },
     /// Source: `open` → `closing(n)`. On a reverse plan, returns [`Done::WindowClosed`] if the source is no longer marked.

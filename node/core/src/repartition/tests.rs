@@ -1,3 +1,4 @@
+mod backlog;
 mod rollback;
 mod settings;
 
@@ -136,7 +137,7 @@ fn well(step: &Step, number: usize) -> Result<Done, StepError> {
             rows: 10,
             finished: number > 2,
         },
-        Step::DrainChanges => Done::Drained { left: 0 },
+        Step::DrainChanges | Step::DrainExclusively { .. } => Done::Drained { left: 0 },
         Step::Verify { .. } => verified(true, None),
         Step::Move { .. } => Done::Moved(true),
         Step::CleanSource | Step::CleanTarget => Done::Cleaned {
@@ -337,6 +338,32 @@ fn verification_follows_its_cursor_and_repeats_a_repaired_chunk() {
     assert_eq!(drive.steps[..3], cursors);
     assert_eq!(drive.persisted.statistics.rows_verified, 14);
     assert_eq!(drive.persisted.phase, Phase::Completed);
+}
+
+#[test]
+fn verification_resumes_after_a_new_leader_and_after_an_aborted_cutover() {
+    let mut drive = Drive {
+        step_ms: 1_000,
+        ..Drive::new()
+    };
+    drive.persisted.phase = Phase::Verifying;
+    let mut chunks = 0;
+    let mut answer = |step: &Step, _| match step {
+        Step::Verify { after } => {
+            chunks += 1;
+            let done = after.first().unwrap_or(&0) + 1;
+            Ok(verified(true, (done < 100).then(|| vec![done])))
+        }
+        Step::Move { attempt: 1 } => Ok(Done::Moved(false)),
+        step => well(step, 99),
+    };
+    let effects = drive.lead(1);
+    assert!(!drive.run(effects, 120, &mut answer));
+    drive.step_ms = 0;
+    let effects = drive.lead(2);
+    assert!(drive.run(effects, 1_000, &mut answer));
+    assert_eq!(drive.persisted.cutovers, 2);
+    assert!((101..=111).contains(&chunks), "{chunks}");
 }
 
 #[test]

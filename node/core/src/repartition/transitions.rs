@@ -1,7 +1,6 @@
 //! Each phase's next step, and the phase that follows its result.
 
 use super::machine::{Running, Waiting};
-use super::pacing::Chunk;
 use super::{Done, Effect, Ending, Kind, MapChange, Phase, Rollback, Step};
 use crate::time::Moment;
 
@@ -42,15 +41,15 @@ impl Running {
             }
             Phase::Preparing => Step::PrepareTarget,
             Phase::Marking => Step::MarkSource,
-            Phase::Copying => Step::CopyChunk,
-            Phase::Verifying if first_part => Step::Verify {
-                after: self.position.verified_to.clone(),
-            },
+            Phase::Copying => self.in_turns(Step::CopyChunk),
+            Phase::Verifying if first_part => self.in_turns(Step::Verify {
+                after: self.progress.verified_to.clone(),
+            }),
             Phase::CatchingUp
             | Phase::Verifying
             | Phase::ReadyToCutOver
             | Phase::Switched
-            | Phase::RollingBack(Rollback::CatchingUp) => Step::DrainChanges,
+            | Phase::RollingBack(Rollback::CatchingUp) => self.drain_step(),
             Phase::CuttingOver | Phase::RollingBack(Rollback::CuttingOver) => return self.run_cutover_step(),
             Phase::Publishing | Phase::RollingBack(Rollback::Publishing) if first_part => Step::OpenTarget,
             Phase::Publishing => return self.publish(MapChange::Move),
@@ -107,12 +106,6 @@ impl Running {
     }
 
     pub(super) fn step_succeeded(&mut self, done: Done, started: Moment) {
-        let finished = self.now;
-        let chunk = |copied| Chunk {
-            started,
-            finished,
-            copied,
-        };
         match (self.progress.phase.clone(), done) {
             // The fence decides between a rollback and the end of the window, and between a cutover and a cancellation.
             (_, Done::WindowClosed) => self.enter(self.after_window()),
@@ -124,12 +117,12 @@ impl Running {
                 self.progress.rows_copied += rows;
                 match finished {
                     true => self.enter(Phase::CatchingUp),
-                    false => self.wait(Waiting::Pace(chunk(Some(rows)))),
+                    false => self.wait(Waiting::Pace { started, rows }),
                 }
             }
             (_, Done::Verified { equal: false, .. }) => self.mismatch(),
-            (_, Done::Verified { rows, next, .. }) => self.verified(rows, next, chunk(None)),
-            (_, Done::Cleaned { finished: false }) => self.wait(Waiting::Pace(chunk(None))),
+            (_, Done::Verified { rows, next, .. }) => self.verified(rows, next, started),
+            (_, Done::Cleaned { finished: false }) => self.proceed(),
             (Phase::Preparing, Done::Ok) => self.enter(Phase::Marking),
             (Phase::Marking, _) => self.enter(Phase::Copying),
             (Phase::ClosingWindow, _) => self.enter(self.after_window()),
@@ -143,33 +136,22 @@ impl Running {
         }
     }
 
-    /// Catching up is not paced, because it must outrun the writers.
-    fn drained(&mut self, left: u64) {
-        let interrupted =
-            self.requested_phase().is_some() || (self.settings.paused && self.progress.phase.can_pause());
-        if left > self.config.cutover_backlog || interrupted {
+    fn verified(&mut self, rows: u64, next: Option<Vec<u8>>, started: Moment) {
+        let total = &mut self.progress.statistics.rows_verified;
+        if self.progress.verified_to.is_empty() {
+            *total = 0;
+        }
+        *total = total.saturating_add(rows);
+        match next {
+            Some(next) => self.progress.verified_to = next,
+            None => self.position.first_part_done = true,
+        }
+        let since = *self.position.unsaved_since.get_or_insert(started);
+        if self.now.since_ms(since) < self.config.checkpoint_ms {
             return self.proceed();
         }
-        match self.progress.phase {
-            Phase::CatchingUp => self.enter(Phase::Verifying),
-            Phase::Verifying | Phase::ReadyToCutOver if self.settings.allows_cutover() => {
-                self.begin_cutover()
-            }
-            Phase::Verifying => self.enter(Phase::ReadyToCutOver),
-            Phase::RollingBack(_) => self.begin_cutover(),
-            _ => self.wait(Waiting::Until(self.now.plus_ms(self.config.follow_interval_ms))),
-        }
-    }
-
-    fn verified(&mut self, rows: u64, next: Option<Vec<u8>>, chunk: Chunk) {
-        let total = &mut self.progress.statistics.rows_verified;
-        *total = match self.position.verified_to.is_empty() {
-            true => rows,
-            false => total.saturating_add(rows),
-        };
-        self.position.first_part_done = next.is_none();
-        self.position.verified_to = next.unwrap_or_default();
-        self.wait(Waiting::Pace(chunk));
+        self.position.unsaved_since = None;
+        self.persist();
     }
 
     /// Counts a mismatch. The step has repaired the chunk, so it is compared again unless the limit is reached.
@@ -185,6 +167,11 @@ impl Running {
     /// Handles a failed step. `permanent` is the reason if a retry cannot fix the failure.
     pub(super) fn step_failed(&mut self, permanent: Option<String>) {
         let since = *self.position.failing_since.get_or_insert(self.now);
+        // Writers must not wait for a target that fails, or for the backlog of an outage.
+        self.position.backlog.is_exclusive = false;
+        if self.now.since_ms(since) >= self.config.stall_ms {
+            self.position.backlog.period = None;
+        }
         let gives_up = self.now.since_ms(since) >= self.config.abandon_target_ms;
         match (self.progress.phase.clone(), permanent) {
             (_, permanent) if self.is_cutting_over() => self.cutover_step_failed(permanent.is_some()),

@@ -302,4 +302,14 @@ causes! {
         remedy: "let the standby catch up or drop its replication slot; on PostgreSQL, grant pg_read_all_stats to the nodes' user",
         severity: Retried,
     }
+
+    SLOWING_WRITERS = "TIM-R131" {
+        name: "repartition_slowing_writers",
+        reason: "SlowingWriters",
+        what: "The repartition is slowing down the writers of the source range.",
+        why: "The backlog of changed rows did not fall far enough for a cutover.",
+        meaning: "Writes to the range wait while changes are copied, until the cutover. No message is lost.",
+        remedy: "wait for the cutover, or pause the repartition and resume it when there is less traffic",
+        severity: Retried,
+    }
 }

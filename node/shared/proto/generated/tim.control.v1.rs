@@ -506,7 +506,7 @@ pub struct StartRepartitionRequest {
     /// Longest write pause at cut-over. 0 means 1000; a node never pauses for more than 2000.
     #[prost(uint32, tag = "6")]
     pub write_pause_max_ms: u32,
-    /// Copy rate limit; with 0 the copy is paced by a duty cycle.
+    /// Copy rate limit; with 0 the copy follows the health of the databases.
     #[prost(uint64, tag = "7")]
     pub rows_per_second: u64,
     /// Wait in READY_TO_CUT_OVER until the cutover is approved.
@@ -527,7 +527,7 @@ pub struct UpdateRepartitionRequest {
     /// Allows a manual cutover. May be set before READY_TO_CUT_OVER.
     #[prost(bool, tag = "3")]
     pub approved: bool,
-    /// Copy rate limit; with 0 the copy is paced by a duty cycle.
+    /// Copy rate limit; with 0 the copy follows the health of the databases.
     #[prost(uint64, tag = "4")]
     pub rows_per_second: u64,
     /// Counted from the cutover; 0 closes the window. Must stay 0 if the repartition started without a window.
@@ -656,6 +656,9 @@ pub struct Repartition {
     /// The database that serves `from` now. After a rewind (TIM-R129), the target can serve it although the phase is FAILED.
     #[prost(string, tag = "61")]
     pub serving_database: ::prost::alloc::string::String,
+    /// How fast `n_changes_pending` has recently changed; negative while it falls. Absent until it has been measured.
+    #[prost(sint64, optional, tag = "65")]
+    pub backlog_growth_per_second: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockAccountRequest {

@@ -3,28 +3,51 @@
 //! With the sides swapped, this is also the reverse copy during a rollback window.
 
 use std::collections::BTreeMap;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
+use tim_core::id::Slot;
 use tim_core::repartition::Done;
+use tokio::time::Instant;
 
 use super::Move;
 use super::copy::Batch;
-use crate::connection::Isolation;
-use crate::error::StoreError;
+use crate::connection::{Isolation, within};
+use crate::error::{DriverError, StoreError};
 use crate::fence::Access;
 use crate::schema::{CHANGE, Table};
+use crate::sql::drain::DrainPosition;
 use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS, SlotRange};
 use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
-/// Most change records that are counted, so that a large backlog does not slow down every step.
-const COUNTED_CHANGES_MAX: u64 = 100_000;
+/// Most change records in a batch that writers do not wait for.
+const BATCH_RECORDS: usize = 4 * MAX_PIECE_ROWS;
+/// Most change records that one statement counts.
+const COUNTED_AT_ONCE: u64 = 50_000;
+/// A larger backlog is reported as this.
+const COUNTED_MAX: u64 = 10_000_000;
+/// How long the source's writers may wait for one write to the target.
+const EXCLUSIVE_WRITE_LIMIT: Duration = Duration::from_secs(2);
+
+/// Change records, and the rows that they refer to.
+struct Changes {
+    records: Vec<Row>,
+    batches: Vec<Batch>,
+    /// Where the next batch begins; `None` at the end of the range.
+    next: Option<Slot>,
+    /// Whether the range had no other records.
+    is_all: bool,
+}
 
 impl Move<'_> {
-    /// Copies one batch of changed rows, removes their change records, and returns how many records remain.
+    /// Copies one batch of changed rows, removes their change records, and returns how many records remain. With
+    /// `exclusive`, it blocks the source's writers and continues for that long.
     ///
     /// Fails if the target could not take over the range, also when there is nothing to copy.
-    pub(super) async fn drain_changes(&self) -> Result<Done, StoreError> {
+    #[tim_macros::boxed]
+    pub(super) async fn drain_changes(&self, exclusive: Option<Duration>) -> Result<Done, StoreError> {
         let source = self.source()?;
         let fence = self.announce_source().await?;
         if self.has_moved(&fence) {
@@ -35,32 +58,74 @@ impl Move<'_> {
             return Ok(Done::WindowClosed);
         }
         self.announce_copy(&fence).await?;
-        let (records, batches) = if self.plan.is_reverse() {
+        if let Some(duration) = exclusive {
+            let left = self.drain_exclusively(duration).await?;
+            return Ok(Done::Drained { left });
+        }
+        let changes = if self.plan.is_reverse() {
             // After a rewind, the target may serve the reverse copy as it is, so each slot gets the rows of one moment.
             let transaction = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
-            let changed = transaction.changed_rows(self.range()).await;
+            let changed = transaction.changed_rows(self.range(), BATCH_RECORDS).await;
             transaction.rollback().await;
             changed?
         } else {
             source
                 .transact(Access::Read, async |transaction| {
-                    transaction.changed_rows(self.range()).await
+                    transaction.changed_rows(self.range(), BATCH_RECORDS).await
                 })
                 .await?
         };
-        if records.is_empty() {
+        if changes.is_all && changes.records.is_empty() {
             return Ok(Done::Drained { left: 0 });
         }
-        for (table, rows) in &batches {
-            source.authenticate(table, rows)?;
-        }
-        self.write_target(&batches, None).await?;
-        let left = self.remove_records(&records).await?;
+        self.copy_changes(&changes).await?;
+        let left = self.remove_records(&changes).await?;
         Ok(Done::Drained { left })
     }
 
-    /// Removes the records whose version is still the one that was copied, and counts the remaining ones.
-    async fn remove_records(&self, records: &[Row]) -> Result<u64, StoreError> {
+    /// Writers queue at the fence meanwhile. The lock ends with the transaction, so a coordinator that fails cannot keep it.
+    async fn drain_exclusively(&self, duration: Duration) -> Result<u64, StoreError> {
+        let (source, target) = (self.source()?, self.target()?);
+        let drain = source.transact(Access::Write, async |transaction| {
+            let fence = self.raised_source(transaction).await?;
+            if self.has_moved(&fence) {
+                return Ok(true);
+            }
+            self.check_marked(&fence)?;
+            let started = Instant::now();
+            loop {
+                let changes = transaction.changed_rows(self.range(), MAX_PIECE_ROWS).await?;
+                let copied = within(EXCLUSIVE_WRITE_LIMIT, self.copy_changes(&changes)).await;
+                copied.ok_or_else(|| target.driver_error(DriverError::timeout()))??;
+                transaction.remove_changes(&changes).await?;
+                if changes.is_all || started.elapsed() >= duration {
+                    return Ok(changes.is_all);
+                }
+            }
+        });
+        if drain.await? {
+            return Ok(0);
+        }
+        source
+            .transact(Access::Read, async |transaction| {
+                transaction.change_backlog(self.range()).await
+            })
+            .await
+    }
+
+    #[tim_macros::boxed]
+    async fn copy_changes(&self, changes: &Changes) -> Result<(), StoreError> {
+        if changes.batches.is_empty() {
+            return Ok(());
+        }
+        for (table, rows) in &changes.batches {
+            self.source()?.authenticate(table, rows)?;
+        }
+        self.write_target(&changes.batches).await
+    }
+
+    /// Removes the copied records, and returns the number of the remaining ones.
+    async fn remove_records(&self, changes: &Changes) -> Result<u64, StoreError> {
         self.source()?
             .transact(Access::Write, async |transaction| {
                 let fence = transaction.hold_at(self.plan.from).await?;
@@ -69,34 +134,77 @@ impl Move<'_> {
                     return Ok(0);
                 }
                 self.check_marked(&fence)?;
-                transaction.delete_unchanged(&CHANGE, records).await?;
-                transaction.changes_left(self.range()).await
+                transaction.remove_changes(changes).await?;
+                transaction.change_backlog(self.range()).await
             })
             .await
     }
 }
 
 impl Transaction {
-    /// Counts the change records of a range, up to [`COUNTED_CHANGES_MAX`].
-    pub(super) async fn changes_left(&self, range: SlotRange) -> Result<u64, StoreError> {
+    fn drain_position(&self) -> MutexGuard<'_, DrainPosition> {
+        self.database
+            .inner
+            .drain
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Removes the records whose version is still the one that was copied.
+    async fn remove_changes(&self, changes: &Changes) -> Result<(), StoreError> {
+        self.delete_unchanged(&CHANGE, &changes.records).await?;
+        let mut position = self.drain_position();
+        position.next = changes.next;
+        position.removed += changes.records.len() as u64;
+        Ok(())
+    }
+
+    /// Returns the number of change records, which is an estimate if it is large.
+    async fn change_backlog(&self, range: SlotRange) -> Result<u64, StoreError> {
+        let estimate = self.drain_position().estimate();
+        if let Some(estimate) = estimate {
+            return Ok(estimate);
+        }
+        let counted = self.changes_left(range).await?;
+        let mut position = self.drain_position();
+        position.counted = counted;
+        position.removed = 0;
+        Ok(counted)
+    }
+
+    /// Counts the change records of a range. It omits the rest of each slot in which a statement has reached its limit.
+    pub(super) async fn changes_left(&self, mut range: SlotRange) -> Result<u64, StoreError> {
         let text = format!(
-            "SELECT COUNT(*) FROM \
-             (SELECT slot FROM tim_change WHERE slot >= ? AND slot < ? LIMIT {COUNTED_CHANGES_MAX}) counted"
+            "SELECT COUNT(*), {} FROM \
+             (SELECT slot FROM tim_change WHERE slot >= ? AND slot < ? ORDER BY slot LIMIT {COUNTED_AT_ONCE}) counted",
+            self.as_integer("COALESCE(MAX(slot), 0)")
         );
-        self.number(&CHANGE, &text, range.values()).await
+        let mut total = 0;
+        loop {
+            let found: Option<(u64, u64)> = self.first(CHANGE.select(), &text, range.values()).await?;
+            let (counted, last_slot) = found.unwrap_or_default();
+            total += counted;
+            if counted < COUNTED_AT_ONCE || total >= COUNTED_MAX {
+                return Ok(total);
+            }
+            range.from = Slot(last_slot as u32 + 1);
+        }
     }
 
     /// Reads the next change records and then their rows, which are therefore at least as new.
-    async fn changed_rows(&self, range: SlotRange) -> Result<(Vec<Row>, Vec<Batch>), StoreError> {
+    #[tim_macros::boxed]
+    async fn changed_rows(&self, range: SlotRange, limit: usize) -> Result<Changes, StoreError> {
+        let from = self.drain_position().next.unwrap_or(range.from).max(range.from);
         let text = format!(
             "SELECT {} FROM tim_change WHERE slot >= ? AND slot < ? \
-             ORDER BY slot, table_code, row_key LIMIT {MAX_PIECE_ROWS}",
+             ORDER BY slot, table_code, row_key LIMIT {limit}",
             CHANGE.column_list()
         );
-        let results = self.rows(CHANGE.select(), &text, range.values()).await?;
+        let rest = SlotRange { from, ..range };
+        let results = self.rows(CHANGE.select(), &text, rest.values()).await?;
         let mut records = self.database.decode_rows(&CHANGE, &results)?;
-        if records.len() == MAX_PIECE_ROWS {
-            cut(&mut records, MAX_PIECE_ROWS - 1);
+        if records.len() == limit {
+            cut(&mut records, limit - 1);
         }
         while records.len() > 1 && self.changed_bytes(&records).await? > MAX_PIECE_BYTES {
             let half = records.len() / 2;
@@ -106,7 +214,14 @@ impl Transaction {
         for (table, keys) in keys_by_table(&self.database, &records)? {
             batches.push((table, self.rows_by_key(table, &keys).await?));
         }
-        Ok((records, batches))
+        let last = records.last().filter(|_| records.len() < results.len());
+        let next = last.map(|record| Slot(record[0].as_number() as u32));
+        Ok(Changes {
+            records,
+            batches,
+            next,
+            is_all: from == range.from && next.is_none(),
+        })
     }
 
     async fn changed_bytes(&self, records: &[Row]) -> Result<u64, StoreError> {
@@ -125,7 +240,8 @@ fn cut(records: &mut Vec<Row>, count: usize) {
     records.truncate(if whole > count / 2 { whole } else { count });
 }
 
-/// Returns the primary keys that change records refer to. Fails on an unknown table, whose row could not be copied.
+/// Returns the primary keys that change records refer to, in pieces for one statement each. Fails on an unknown table,
+/// whose row could not be copied.
 fn keys_by_table(source: &Database, records: &[Row]) -> Result<Vec<Batch>, StoreError> {
     let mut tables: BTreeMap<i16, Batch> = BTreeMap::new();
     for record in records {
@@ -137,7 +253,10 @@ fn keys_by_table(source: &Database, records: &[Row]) -> Result<Vec<Batch>, Store
         let (_, keys) = tables.entry(code).or_insert_with(|| (table, Vec::new()));
         keys.push(key);
     }
-    Ok(tables.into_values().collect())
+    let pieces = tables
+        .values()
+        .flat_map(|(table, keys)| keys.chunks(MAX_PIECE_ROWS).map(|keys| (*table, keys.to_vec())));
+    Ok(pieces.collect())
 }
 
 #[cfg(test)]

@@ -2,18 +2,12 @@
 
 use tim_core::repartition::Done;
 
+use super::sweep::Budget;
 use super::{Move, refuse};
-use crate::dsn::Engine;
-use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{CHANGE, Table};
-use crate::sql::lookup::target_row;
-use crate::sql::rows::SlotRange;
-use crate::transaction::{Transaction, summary};
-
-/// Most rows that one step deletes.
-const MAX_CLEAN_ROWS: u64 = 2_048;
+use crate::schema::CHANGE;
+use crate::sql::scan::Position;
 
 impl Move<'_> {
     /// Source: deletes a batch of the moved rows. The fence stays and points to their new database.
@@ -32,7 +26,9 @@ impl Move<'_> {
                 }
                 transaction.check_known_schema(self.range()).await?;
                 transaction.end_retention(fence.epoch).await?;
-                let finished = transaction.delete_range(self.range()).await?;
+                let finished = transaction
+                    .delete_range(self.range(), fence.epoch, self.streams)
+                    .await?;
                 Ok(Done::Cleaned { finished })
             })
             .await
@@ -81,7 +77,9 @@ impl Move<'_> {
                 };
                 self.check_term(target.name(), &fence)?;
                 transaction.check_known_copies(&self.plan.operation.0).await?;
-                let finished = transaction.delete_range(self.range()).await?;
+                let finished = transaction
+                    .delete_range(self.range(), fence.epoch, self.streams)
+                    .await?;
                 if finished {
                     transaction.delete_checkpoints(&self.plan.operation.0).await?;
                     transaction.delete_fence(fence.from).await?;
@@ -117,78 +115,18 @@ impl Move<'_> {
     /// Deletes the change records of an unmarked source, in batches that do not block its writers.
     pub(super) async fn purge_changes(&self) -> Result<(), StoreError> {
         let source = self.source()?;
-        loop {
-            let finished = source
-                .transact(Access::Write, async |transaction| {
-                    let fence = transaction.hold_at(self.plan.from).await?;
-                    Ok(
-                        fence.is_none_or(|fence| fence.copying || fence.to < self.plan.until)
-                            || transaction.delete_some(&[&CHANGE], self.range()).await?,
-                    )
-                })
-                .await?;
-            if finished {
-                return Ok(());
-            }
+        let scan = Budget::new(1).scan(&CHANGE, self.range());
+        let mut next = Some(Position::Start);
+        while let Some(position) = next {
+            let purge = source.transact(Access::Write, async |transaction| {
+                let fence = transaction.hold_at(self.plan.from).await?;
+                if fence.is_none_or(|fence| fence.copying || fence.to < self.plan.until) {
+                    return Ok(None);
+                }
+                Ok(transaction.delete_batch(scan, &position).await?.1)
+            });
+            next = purge.await?;
         }
-    }
-}
-
-impl Transaction {
-    /// Deletes a batch of the range's rows and change records; true when none is left.
-    pub(super) async fn delete_range(&self, range: SlotRange) -> Result<bool, StoreError> {
-        Ok(self.delete_some(&MOVING, range).await? && self.delete_some(&[&CHANGE], range).await?)
-    }
-
-    /// Deletes up to [`MAX_CLEAN_ROWS`] rows of the range; true when none is left.
-    async fn delete_some(&self, tables: &[&'static Table], range: SlotRange) -> Result<bool, StoreError> {
-        let mut room = MAX_CLEAN_ROWS;
-        for table in tables {
-            let text = delete_text(self.engine(), table, room);
-            room -= self.run(table.delete(), &text, range.values()).await?.min(room);
-            if room == 0 {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    pub(super) async fn delete_checkpoints(&self, operation: &str) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_copy WHERE operation = ?";
-        self.run(summary("DELETE", "tim_copy"), text, vec![operation.into()])
-            .await?;
         Ok(())
-    }
-}
-
-/// Returns a DELETE of at most `rows` rows. Only MySQL supports `LIMIT` there; the other engines get a subquery.
-fn delete_text(engine: Engine, table: &Table, rows: u64) -> String {
-    let name = table.name;
-    let key = table
-        .key()
-        .iter()
-        .map(|column| column.name)
-        .collect::<Vec<_>>()
-        .join(", ");
-    match engine {
-        Engine::MySql => {
-            format!("DELETE FROM {name} WHERE slot >= ? AND slot < ? ORDER BY {key} LIMIT {rows}")
-        }
-        Engine::Postgres => {
-            let equal: Vec<String> = table
-                .key()
-                .iter()
-                .map(|column| format!("t.{0} = k.{0}", column.name))
-                .collect();
-            format!(
-                "DELETE FROM {name} t USING \
-                 (SELECT {key} FROM {name} WHERE slot >= ? AND slot < ? ORDER BY {key} LIMIT {rows}) k WHERE {}",
-                target_row(name, "t", &equal.join(" AND "))
-            )
-        }
-        Engine::Sqlite => format!(
-            "DELETE FROM {name} WHERE ({key}) IN \
-             (SELECT {key} FROM {name} WHERE slot >= ? AND slot < ? ORDER BY {key} LIMIT {rows})"
-        ),
     }
 }

@@ -5,6 +5,7 @@
 //! and it has a `slot` column; other tables in the database are ignored.
 
 use super::Move;
+use super::checkpoint::CHECKPOINTS;
 use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
@@ -14,9 +15,6 @@ use crate::schema::CHANGE;
 use crate::sql::rows::SlotRange;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
-
-/// Has a `slot` column, but holds the checkpoints of a copy rather than data.
-const CHECKPOINTS: &str = "tim_copy";
 
 impl Move<'_> {
     /// Checks both schemas, and that the target will not skip a backfill that the copied rows still need.

@@ -57,7 +57,7 @@ impl Store {
     pub async fn copied_rows(&self, plan: &Plan) -> Result<u64, StoreError> {
         let moving = self.start_move(plan, Term(0));
         let checkpoints = moving.checkpoints().await?;
-        Ok(checkpoints.iter().map(|(_, checkpoint)| checkpoint.rows).sum())
+        Ok(checkpoints.iter().map(|checkpoint| checkpoint.rows).sum())
     }
 }
 

@@ -77,6 +77,7 @@ impl Move<'_> {
         }
         // Left by an earlier repartition of the same name, they would make the copy skip rows.
         transaction.delete_checkpoints(&plan.operation.0).await?;
+        transaction.restart_cleanups().await?;
         let incoming = Fence {
             from: plan.from,
             to: plan.until,
@@ -115,7 +116,9 @@ impl Move<'_> {
             from: fence.from.max(self.plan.from),
             until: fence.to.min(self.plan.until),
         };
-        let finished = transaction.delete_range(overlap).await?;
+        let finished = transaction
+            .delete_range(overlap, fence.epoch, self.streams)
+            .await?;
         if finished {
             transaction.delete_checkpoints(&other.operation).await?;
         }

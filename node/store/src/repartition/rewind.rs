@@ -136,7 +136,7 @@ impl Database {
             transaction.check_absence_trusted()?;
             transaction.check_known_schema(slots(seen)).await?;
             transaction.end_retention(seen.epoch).await?;
-            let finished = transaction.delete_range(slots(seen)).await?;
+            let finished = transaction.delete_range(slots(seen), seen.epoch, 1).await?;
             if finished && seen.state == FenceState::Incoming {
                 transaction.delete_fence(seen.from).await?;
             }

@@ -1,72 +1,73 @@
-//! Compares source and target row by row, a few pieces per step, and repairs the target where they differ.
+//! Compares source and target row by row, and repairs the target where they differ.
 //!
-//! Writes and drains may run concurrently. The target is read before the source, and no row is deleted while a range is
-//! being copied, so a correct copy is either identical or, if the source has a change record for it, older or missing.
+//! Each table takes two passes. Each pass scans one side in its stored order, and looks the rows up in the other. The copy has kept
+//! the source's order, so those lookups are nearly sequential too.
+//!
+//! Writes may run concurrently, so a row that differs is read again, first in the target. No row is deleted while a range is being
+//! copied. A correct copy is therefore either identical or, if the source has a change record for it, older or missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use futures::future::join;
+use futures::FutureExt as _;
 use tim_core::repartition::Done;
 
-use super::copy::read_ahead_from;
+use super::sweep::{Columns, Swept};
 use super::{Move, refuse};
 use crate::connection::Isolation;
 use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{CHANGE, Table};
-use crate::sql::rows::{Behind, Piece};
+use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS};
+use crate::sql::scan::Position;
 use crate::statement::{Cell, Row};
 use crate::transaction::Transaction;
 
-/// The position of a verification: a table, and the last key compared in it.
-#[derive(Debug, PartialEq, Eq)]
+/// The position of a verification.
+#[derive(Debug, Default, PartialEq, Eq)]
 struct Cursor {
-    /// Index into [`MOVING`].
-    table: usize,
-    behind: Behind,
+    /// The number of complete passes. An even pass compares the target's rows, and an odd one looks for missing rows. In this order,
+    /// a wrong row is deleted before the right one needs its unique keys.
+    pass: u16,
+    position: Position,
 }
 
 impl Cursor {
-    /// Encodes the table's index (1 byte) and, unless it is at the table's start, the slot (8 bytes) and the row key.
+    /// Returns `None` after the last table.
+    fn table(&self) -> Option<&'static Table> {
+        MOVING.get(usize::from(self.pass / 2)).copied()
+    }
+
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![self.table as u8];
-        if let Some(key) = &self.behind.0 {
-            bytes.extend(key[0].as_number().to_be_bytes());
-            bytes.extend(MOVING[self.table].row_key(key));
-        }
-        bytes
+        let position = self.table().map(|table| self.position.encode(table));
+        [self.pass.to_be_bytes().to_vec(), position.unwrap_or_default()].concat()
     }
 
     /// An empty cursor is the start of the first table.
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (table, key) = bytes
-            .split_first()
-            .map_or((0, bytes), |(table, key)| (usize::from(*table), key));
-        let schema = MOVING.get(table)?;
-        let behind = match key.split_first_chunk() {
-            Some((slot, key)) => Some(schema.parse_key(i64::from_be_bytes(*slot), key)?),
-            None if key.is_empty() => None,
-            None => return None,
-        };
-        let behind = Behind(behind);
-        Some(Self { table, behind })
-    }
-
-    /// Returns the position after `last_key`, or the start of the next table; `None` after the last table.
-    fn advance(&self, last_key: Option<Row>) -> Option<Self> {
-        let table = self.table + usize::from(last_key.is_none());
-        let behind = Behind(last_key);
-        (table < MOVING.len()).then_some(Self { table, behind })
+        let mut cursor = Self::default();
+        if !bytes.is_empty() {
+            let (pass, position) = bytes.split_first_chunk()?;
+            cursor.pass = u16::from_be_bytes(*pass);
+            if !position.is_empty() {
+                cursor.position = Position::decode(cursor.table()?, position)?;
+            }
+        }
+        Some(cursor)
     }
 }
 
-/// The result of comparing one piece.
+/// What the streams of one step have found.
+#[derive(Debug, Default)]
+struct Findings {
+    identical: AtomicU64,
+    repaired: AtomicBool,
+}
+
+/// The differences among some rows.
 #[derive(Debug, Default)]
 struct Comparison {
-    /// The last key compared, or `None` if both sides were read to the end of the table.
-    last_key: Option<Row>,
-    identical: u64,
     /// Source rows whose copy is older or missing.
     lagging: Vec<Row>,
     /// Source rows whose copy is wrong.
@@ -82,9 +83,10 @@ impl Comparison {
 }
 
 impl Move<'_> {
-    /// Compares the pieces that follow the cursor `after`.
+    /// Compares the batches that follow the cursor `after`, up to the end of the first table that has rows.
+    #[tim_macros::boxed]
     pub(super) async fn verify(&self, after: &[u8]) -> Result<Done, StoreError> {
-        let cursor = Cursor::decode(after)
+        let mut cursor = Cursor::decode(after)
             .ok_or_else(|| refuse(&self.plan.source, "the verification cursor is invalid"))?;
         let fence = self.announce_source().await?;
         if self.has_moved(&fence) {
@@ -96,67 +98,156 @@ impl Move<'_> {
             });
         }
         self.announce_copy(&fence).await?;
-        let table = MOVING[cursor.table];
-        let comparison = Box::pin(self.compare_pieces(table, cursor.behind.clone())).await?;
-        if comparison.differs() {
-            self.repair(table, &comparison).await?;
+        if cursor.table().is_none() {
+            // The last check of both sides comes here, because the cutover that follows has a time limit.
+            self.check_compatible().await?;
+            return Ok(Done::Verified {
+                equal: true,
+                rows: 0,
+                next: None,
+            });
+        }
+        let findings = Findings::default();
+        while let Some(table) = cursor.table() {
+            let swept = self.continue_pass(table, &cursor, &findings).await?;
+            if let Some(position) = swept.next {
+                cursor.position = position;
+                break;
+            }
+            cursor.pass += 1;
+            cursor.position = Position::Start;
+            if swept.rows > 0 && cursor.pass.is_multiple_of(2) {
+                break;
+            }
+        }
+        if findings.repaired.into_inner() {
             return Ok(Done::Verified {
                 equal: false,
                 rows: 0,
-                next: Some(cursor.encode()),
+                next: Some(after.to_vec()),
             });
-        }
-        let next = cursor.advance(comparison.last_key);
-        if next.is_none() {
-            // The last check of both sides comes here, because the cutover that follows has a time limit.
-            self.check_compatible().await?;
         }
         Ok(Done::Verified {
             equal: true,
-            rows: comparison.identical,
-            next: next.map(|next| next.encode()),
+            rows: findings.identical.into_inner(),
+            next: Some(cursor.encode()),
         })
     }
 
-    /// Returns the comparison of the step's last piece, with the identical rows of all. A difference ends the step.
-    async fn compare_pieces(
+    async fn continue_pass(
         &self,
         table: &'static Table,
-        mut behind: Behind,
-    ) -> Result<Comparison, StoreError> {
-        let target = self.target()?;
-        let mut copy = self.read_piece(target, table, &behind).await?;
-        let (mut number, mut identical) = (1, 0);
-        loop {
-            let ahead = read_ahead_from(table, &copy, number);
-            let read = self.read_ahead(target, table, ahead.as_ref());
-            let (comparison, next) = join(self.compare_piece(table, &behind, copy), read).await;
-            let mut comparison = comparison?;
-            comparison.identical += identical;
-            match ahead.zip(next?) {
-                // The source's piece ends earlier if the target lags.
-                Some((ahead, next)) if ahead.0 == comparison.last_key && !comparison.differs() => {
-                    (behind, copy, number, identical) = (ahead, next, number + 1, comparison.identical);
-                }
-                _ => return Ok(comparison),
-            }
+        cursor: &Cursor,
+        findings: &Findings,
+    ) -> Result<Swept, StoreError> {
+        let from = cursor.position.clone();
+        if cursor.pass.is_multiple_of(2) {
+            let check = move |copies| self.check_copies(table, copies, findings).boxed();
+            self.sweep(self.target()?, table, Columns::All, from, &check)
+                .await
+        } else {
+            let check = move |keys| self.check_present(table, keys, findings).boxed();
+            self.sweep(self.source()?, table, Columns::Key, from, &check)
+                .await
         }
     }
 
-    async fn compare_piece(
+    /// Compares rows of the target with the source. Only equal versions are read, which are no larger than the batch.
+    async fn check_copies(
         &self,
         table: &'static Table,
-        behind: &Behind,
-        copy: Piece,
-    ) -> Result<Comparison, StoreError> {
-        let source = self.source()?;
-        let snapshot = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
-        let original = snapshot.read_piece(table, self.range(), behind).await?;
-        let mut comparison = compare(table, original, copy);
-        let lagging = std::mem::take(&mut comparison.lagging);
-        let lost = snapshot.without_change_record(table, lagging).await?;
+        mut copies: Vec<Row>,
+        findings: &Findings,
+    ) -> Result<(), StoreError> {
+        copies.sort_unstable();
+        let read = self.source()?.transact(Access::Read, async |transaction| {
+            let mut originals = Vec::new();
+            for piece in copies.chunks(MAX_PIECE_ROWS) {
+                originals.extend(transaction.rows_by_version(table, piece).await?);
+            }
+            Ok(originals)
+        });
+        let mut originals = read.await?;
+        originals.sort_unstable();
+        let mut suspects = Vec::new();
+        if originals != copies {
+            let different = copies
+                .iter()
+                .filter(|copy| originals.binary_search(copy).is_err());
+            suspects.extend(different.map(|copy| table.key_of(copy).to_vec()));
+        }
+        findings
+            .identical
+            .fetch_add((copies.len() - suspects.len()) as u64, Ordering::Relaxed);
+        self.recheck(table, &suspects, findings).await
+    }
+
+    /// Checks that the target has a row for each of the source's keys.
+    async fn check_present(
+        &self,
+        table: &'static Table,
+        mut keys: Vec<Row>,
+        findings: &Findings,
+    ) -> Result<(), StoreError> {
+        keys.sort_unstable();
+        let read = self.target()?.transact(Access::Read, async |transaction| {
+            let mut suspects = Vec::new();
+            for piece in keys.chunks(MAX_PIECE_ROWS) {
+                if transaction.count_by_key(table, piece).await? < piece.len() as u64 {
+                    suspects.extend_from_slice(piece);
+                }
+            }
+            Ok(suspects)
+        });
+        self.recheck(table, &read.await?, findings).await
+    }
+
+    /// Repairs those of the rows with these keys whose difference no drain is going to remove.
+    #[tim_macros::boxed]
+    async fn recheck(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+        findings: &Findings,
+    ) -> Result<(), StoreError> {
+        let mut pieces: Vec<&[Row]> = keys.chunks(MAX_PIECE_ROWS).collect();
+        while let Some(keys) = pieces.pop() {
+            match self.compare_keys(table, keys).await? {
+                None => pieces.extend(keys.chunks(keys.len().div_ceil(2))),
+                Some(comparison) if comparison.differs() => {
+                    self.repair(table, &comparison).await?;
+                    findings.repaired.store(true, Ordering::Relaxed);
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the rows are too large to be read together.
+    async fn compare_keys(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+    ) -> Result<Option<Comparison>, StoreError> {
+        let read = self.target()?.transact(Access::Read, async |transaction| {
+            transaction.piece_by_key(table, keys).await
+        });
+        let Some(copies) = read.await? else {
+            return Ok(None);
+        };
+        let snapshot = self
+            .source()?
+            .begin_isolated(Access::Read, Isolation::Snapshot)
+            .await?;
+        let originals = snapshot.piece_by_key(table, keys).await?;
+        let mut comparison = originals.map(|originals| compare(table, originals, copies));
+        if let Some(comparison) = &mut comparison {
+            let lagging = std::mem::take(&mut comparison.lagging);
+            let lost = snapshot.without_change_record(table, lagging).await?;
+            comparison.to_write.extend(lost);
+        }
         snapshot.rollback().await;
-        comparison.to_write.extend(lost);
         Ok(comparison)
     }
 
@@ -182,21 +273,16 @@ impl Move<'_> {
     }
 }
 
-/// Compares two pieces that start at the same key, up to the end of the shorter one.
-fn compare(table: &Table, original: Piece, copy: Piece) -> Comparison {
-    let ends = [&original, &copy]
+/// Compares the rows that both sides have for the same keys.
+fn compare(table: &Table, originals: Vec<Row>, copies: Vec<Row>) -> Comparison {
+    let mut copies: BTreeMap<Row, Row> = copies
         .into_iter()
-        .filter(|piece| !piece.last)
-        .filter_map(|piece| piece.rows.last());
-    let last_key = ends.map(|row| table.key_of(row).to_vec()).min();
-    let is_compared = |row: &Row| last_key.as_deref().is_none_or(|last| table.key_of(row) <= last);
-    let mut copies: BTreeMap<Row, Row> = (copy.rows.into_iter().filter(is_compared))
         .map(|row| (table.key_of(&row).to_vec(), row))
         .collect();
     let mut comparison = Comparison::default();
-    for row in original.rows.into_iter().filter(is_compared) {
+    for row in originals {
         match copies.remove(table.key_of(&row)) {
-            Some(copy) if copy == row => comparison.identical += 1,
+            Some(copy) if copy == row => {}
             // The last column is the version.
             Some(copy) if copy.last() >= row.last() => {
                 comparison.to_delete.push(copy);
@@ -206,11 +292,22 @@ fn compare(table: &Table, original: Piece, copy: Piece) -> Comparison {
         }
     }
     comparison.to_delete.extend(copies.into_values());
-    comparison.last_key = last_key;
     comparison
 }
 
 impl Transaction {
+    /// Reads the rows with the given primary keys, unless they are several and exceed a piece.
+    async fn piece_by_key(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+    ) -> Result<Option<Vec<Row>>, StoreError> {
+        if keys.len() > 1 && self.bytes_by_key(table, keys).await? > MAX_PIECE_BYTES {
+            return Ok(None);
+        }
+        self.rows_by_key(table, keys).await.map(Some)
+    }
+
     /// Returns those of `rows` that no drain is going to copy.
     async fn without_change_record(
         &self,
@@ -244,35 +341,27 @@ mod tests {
     }
 
     #[test]
-    fn comparison_classifies_rows_up_to_the_end_of_the_shorter_piece() {
-        let original = Piece {
-            rows: [1, 2, 3, 4, 5, 7].map(|slot| row(slot, 0, 2)).to_vec(),
-            last: true,
-        };
-        let copy = Piece {
-            rows: vec![
-                row(1, 0, 2),
-                row(2, 0, 1),
-                row(4, 9, 2),
-                row(5, 0, 3),
-                row(6, 0, 2),
-            ],
-            last: false,
-        };
-        let found = compare(&TRIMMED, original, copy);
-        assert_eq!(found.identical, 1);
+    fn comparison_tells_lagging_copies_from_wrong_ones() {
+        let originals = [1, 2, 3, 4, 5].map(|slot| row(slot, 0, 2)).to_vec();
+        let copies = vec![
+            row(1, 0, 2),
+            row(2, 0, 1),
+            row(4, 9, 2),
+            row(5, 0, 3),
+            row(6, 0, 2),
+        ];
+        let found = compare(&TRIMMED, originals, copies);
         assert_eq!(found.lagging, [row(2, 0, 2), row(3, 0, 2)]);
         assert_eq!(found.to_write, [row(4, 0, 2), row(5, 0, 2)]);
         assert_eq!(found.to_delete, [row(4, 9, 2), row(5, 0, 3), row(6, 0, 2)]);
-        assert_eq!(found.last_key.unwrap()[0], Cell::Number(6));
     }
 
     proptest! {
         #[test]
-        fn cursor_is_rejected_or_round_trips(table in 0_u8..16, key in prop::collection::vec(any::<u8>(), 0..48)) {
-            let bytes = [&[table], key.as_slice()].concat();
+        fn cursor_is_rejected_or_round_trips(pass in 0_u8..80, key in prop::collection::vec(any::<u8>(), 0..48)) {
+            let bytes = [&[0, pass], key.as_slice()].concat();
             if let Some(cursor) = Cursor::decode(&bytes) {
-                prop_assert_eq!(cursor.encode(), bytes);
+                prop_assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));
             }
         }
     }

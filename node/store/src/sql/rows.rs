@@ -8,7 +8,7 @@ use crate::error::StoreError;
 use crate::model::Model;
 use crate::schema::{Column, Kind, Table};
 use crate::sql::lookup::target_row;
-use crate::statement::{Cell, KeyColumn, KeyRows, Row, join, key_rows};
+use crate::statement::{Cell, Row, join, row_source};
 use crate::transaction::Transaction;
 
 /// Most rows in one piece.
@@ -144,13 +144,30 @@ impl Transaction {
         table: &'static Table,
         keys: &[Row],
     ) -> Result<Vec<Row>, StoreError> {
-        self.read_by_key(table, keys, "").await
+        self.read_matching(table, table.key(), keys.to_vec(), "").await
     }
 
-    async fn read_by_key(
+    /// Reads the rows that have the primary key and the version of one of `rows`, in any order.
+    pub(crate) async fn rows_by_version(
         &self,
         table: &'static Table,
-        keys: &[Row],
+        rows: &[Row],
+    ) -> Result<Vec<Row>, StoreError> {
+        let (columns, keys) = versioned(table, rows);
+        self.read_matching(table, &columns, keys, "").await
+    }
+
+    /// Returns how many of the given primary keys exist.
+    pub(crate) async fn count_by_key(&self, table: &'static Table, keys: &[Row]) -> Result<u64, StoreError> {
+        let (text, values) = self.select_matching(table, "COUNT(*)", table.key(), keys.to_vec());
+        self.number(table, &text, values).await
+    }
+
+    async fn read_matching(
+        &self,
+        table: &'static Table,
+        matched: &[Column],
+        keys: Vec<Row>,
         lock: &str,
     ) -> Result<Vec<Row>, StoreError> {
         let columns: Vec<String> = table
@@ -158,9 +175,8 @@ impl Transaction {
             .iter()
             .map(|column| format!("t.{}", column.name))
             .collect();
-        let text = self.select_by_key(table, &columns.join(", ")) + lock;
-        let values = vec![key_parameter(keys)];
-        let rows = self.rows(table.select(), &text, values).await?;
+        let (text, values) = self.select_matching(table, &columns.join(", "), matched, keys);
+        let rows = self.rows(table.select(), &(text + lock), values).await?;
         self.database.decode_rows(table, &rows)
     }
 
@@ -180,7 +196,7 @@ impl Transaction {
             Engine::Postgres => " FOR UPDATE OF t",
             Engine::Sqlite | Engine::MySql => self.row_lock(),
         };
-        self.read_by_key(table, &keys, lock).await
+        self.read_matching(table, table.key(), keys, lock).await
     }
 
     /// Returns the encrypted bytes in the rows with the given primary keys.
@@ -188,14 +204,24 @@ impl Transaction {
         let Some(length) = encrypted_length(table) else {
             return Ok(0);
         };
-        let text = self.select_by_key(table, &self.as_integer(&format!("COALESCE(SUM({length}), 0)")));
-        self.number(table, &text, vec![key_parameter(keys)]).await
+        let sum = self.as_integer(&format!("COALESCE(SUM({length}), 0)"));
+        let (text, values) = self.select_matching(table, &sum, table.key(), keys.to_vec());
+        self.number(table, &text, values).await
     }
 
-    fn select_by_key(&self, table: &Table, selected: &str) -> String {
-        let (keys, equal) = key_join(self.engine(), table.key().iter());
-        let join = join(self.engine());
-        format!("SELECT {selected} FROM {keys} {join} {} t ON {equal}", table.name)
+    fn select_matching(
+        &self,
+        table: &Table,
+        selected: &str,
+        matched: &[Column],
+        keys: Vec<Row>,
+    ) -> (String, Vec<Value>) {
+        let (keys, values) = row_source(self.engine(), matched, keys);
+        let (join, equal) = (join(self.engine()), equality(matched));
+        (
+            format!("SELECT {selected} FROM {keys} {join} {} t ON {equal}", table.name),
+            values,
+        )
     }
 
     /// Deletes those of `rows` that still have the same version.
@@ -207,8 +233,9 @@ impl Transaction {
         if rows.is_empty() {
             return Ok(());
         }
-        let columns = || table.key().iter().chain(table.columns.last());
-        let (name, (keys, equal)) = (table.name, key_join(self.engine(), columns()));
+        let (columns, keys) = versioned(table, rows);
+        let (keys, values) = row_source(self.engine(), &columns, keys);
+        let (name, equal) = (table.name, equality(&columns));
         let text = match self.engine() {
             Engine::MySql => format!("DELETE t FROM {keys} STRAIGHT_JOIN {name} t ON {equal}"),
             Engine::Postgres => format!(
@@ -216,19 +243,14 @@ impl Transaction {
                 target_row(name, "t", &equal)
             ),
             Engine::Sqlite => {
-                let names: Vec<&str> = columns().map(|column| column.name).collect();
+                let names: Vec<&str> = columns.iter().map(|column| column.name).collect();
                 format!(
                     "DELETE FROM {name} WHERE ({}) IN (SELECT * FROM {keys})",
                     names.join(", ")
                 )
             }
         };
-        let versioned: Vec<Row> = rows
-            .iter()
-            .map(|row| table.key_of(row).iter().chain(row.last()).cloned().collect())
-            .collect();
-        self.run(table.delete(), &text, vec![key_parameter(&versioned)])
-            .await?;
+        self.run(table.delete(), &text, values).await?;
         Ok(())
     }
 }
@@ -262,27 +284,17 @@ pub(crate) fn encrypted_length(table: &Table) -> Option<String> {
     (!lengths.is_empty()).then(|| lengths.join(" + "))
 }
 
-/// Returns the key rows `k` with these columns, and the condition that joins them to a table `t`.
-fn key_join<'a>(engine: Engine, columns: impl Iterator<Item = &'a Column>) -> (String, String) {
-    let (keys, equal): (Vec<KeyColumn>, Vec<String>) = columns
-        .map(|column| (column.as_key_column(), format!("t.{0} = k.{0}", column.name)))
-        .unzip();
-    (key_rows(engine, &keys), equal.join(" AND "))
+/// Returns the condition that joins the key rows `k` to a table `t`.
+fn equality(columns: &[Column]) -> String {
+    let terms = columns.iter().map(|column| format!("t.{0} = k.{0}", column.name));
+    terms.collect::<Vec<_>>().join(" AND ")
 }
 
-fn key_parameter(keys: &[Row]) -> Value {
-    let mut rows = KeyRows::new();
-    for key in keys {
-        rows.row();
-        for cell in key {
-            match cell {
-                Cell::Number(number) => rows.number(*number),
-                Cell::Bytes(bytes) => rows.bytes(bytes),
-                Cell::Nothing => rows.nothing(),
-            };
-        }
-    }
-    rows.finish()
+/// Reduces a table's columns and rows to the primary key and the version.
+fn versioned(table: &Table, rows: &[Row]) -> (Vec<Column>, Vec<Row>) {
+    let columns = table.key().iter().chain(table.columns.last());
+    let key = |row: &Row| table.key_of(row).iter().chain(row.last()).cloned().collect();
+    (columns.copied().collect(), rows.iter().map(key).collect())
 }
 
 /// Returns the condition for the rows of a range after a position, in a form that can use the index. MySQL uses no

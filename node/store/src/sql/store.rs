@@ -20,6 +20,7 @@ use crate::fence::Fence;
 use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
+use crate::sql::drain::DrainPosition;
 use crate::sql::key_state::KeyState;
 use crate::sql::latency::Latency;
 use crate::sql::lookup::lateral_joins;
@@ -98,6 +99,7 @@ pub(crate) struct Inner {
     pub(crate) limits: Limits,
     pub(crate) queues: Queues,
     pub(crate) latency: Latency,
+    pub(crate) drain: Mutex<DrainPosition>,
     pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
@@ -309,6 +311,7 @@ impl Database {
             inner: Arc::new(Inner {
                 queues: Queues::new(&connections),
                 latency: Latency::default(),
+                drain: Mutex::default(),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
                 timeline,
                 connections,

@@ -11,6 +11,7 @@ mod over_earlier_moves;
 mod recovery;
 mod rewind;
 mod rollback;
+mod scans;
 mod writers;
 
 use tim_core::id::{Epoch, Slot, Term};
@@ -133,6 +134,8 @@ async fn a_range_moves_while_people_write(split: Split) {
     for _ in 0..5 {
         split.step(&store, Step::DrainChanges).await;
     }
+    // The writers wait without an error, and add nothing to the backlog.
+    while split.step(&store, Step::DrainExclusively { millis: 0 }).await != (Done::Drained { left: 0 }) {}
     writers.set(Load::OnePerHalf);
     assert!(split.is_equal(&store).await);
     writers.await_all().await;
@@ -186,6 +189,7 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     )
     .await;
     twice(Step::DrainChanges, Done::Drained { left: 0 }).await;
+    twice(Step::DrainExclusively { millis: 0 }, Done::Drained { left: 0 }).await;
     let first = Step::Verify { after: Vec::new() };
     let verified = store.run_step(&split.plan, Term(5), &first).await.unwrap();
     assert!(matches!(verified, Done::Verified { equal: true, .. }));

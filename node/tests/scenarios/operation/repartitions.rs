@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
-use crate::support::load::Pair;
+use crate::support::load::{Pair, more_of_each};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::{TestCluster, operator, replace_file};
 use std::time::Duration;
@@ -351,4 +351,32 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
     assert_eq!(start(&mut control, split_request("again", 1, 0)).await, None);
     until_phase(&mut control, "again", RepartitionPhase::Succeeded).await;
     pair.check_stored(&cluster, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn split_on_mariadb_cuts_over_while_clients_send_without_a_pause() {
+    let mut server = Server::start(Kind::MariaDb).unwrap();
+    // With a binary log, the cleanup would wait five minutes for possible replicas.
+    server.restart_with(&["--skip-log-bin"]).unwrap();
+    let cluster = TestCluster::prepare(2, &["d0", "d1"]);
+    for file in ["dsn/d0", "dsn/d1"] {
+        let dsn = server.dsn(&server.create_database().unwrap());
+        replace_file(&cluster.directory.path().join(file), &dsn);
+    }
+    let cluster = run(cluster).await;
+    let pairs = (0..4).map(|number| Pair::begin(&cluster, number, Duration::ZERO));
+    let pairs = futures::future::join_all(pairs).await;
+    more_of_each(&pairs, 100).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    assert_eq!(start(&mut control, split_request("split", 1, 0)).await, None);
+    let done = until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    assert!(
+        done.n_rows_verified >= 400 && done.n_rows_mismatched == 0,
+        "{done:?}"
+    );
+    more_of_each(&pairs, 10).await;
+    for (number, pair) in pairs.into_iter().enumerate() {
+        pair.check_stored(&cluster, number).await;
+    }
 }

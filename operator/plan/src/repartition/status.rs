@@ -175,7 +175,7 @@ fn follow(
     let reason = match (&report.cause, unapplied) {
         (Some((code, details)), _) => format!("{code} {details}"),
         (None, Some(refusal)) => refusal.condition_message(),
-        (None, None) => reason(report),
+        (None, None) => reason(report) + &backlog(report).unwrap_or_default(),
     };
     status.phase_reason = Some(reason.chars().take(REASON_CHARACTERS_MAX).collect());
     let at = Request::of(&observed.repartition.spec.operation).map_or(0, |request| request.from);
@@ -267,6 +267,21 @@ fn reason(report: &OperationReport) -> String {
         Phase::Canceled => format!("{source} still serves the range"),
         Phase::Failed => format!("{source} still serves the range"),
     }
+}
+
+/// Describes the backlog in the phases that it can prolong.
+fn backlog(report: &OperationReport) -> Option<String> {
+    let matters = matches!(
+        shown_phase(report),
+        Phase::Copying | Phase::CatchingUp | Phase::Verifying | Phase::RollingBack
+    );
+    let trend = match report.backlog_growth_per_second {
+        None => String::new(),
+        Some(0) => ", steady".to_owned(),
+        Some(growth @ 1..) => format!(", rising by {growth}/s"),
+        Some(growth) => format!(", falling by {}/s", growth.unsigned_abs()),
+    };
+    (matters && report.backlog > 0).then(|| format!("; backlog of {} changes{trend}", report.backlog))
 }
 
 /// Returns whether it finished before the end of its rollback window. Closing the window on request sets its length to 0.

@@ -672,6 +672,25 @@ fn status_names_the_serving_database_and_a_lost_window_after_a_rewind() {
     }
 }
 
+#[test]
+fn status_shows_the_backlog_and_whether_it_falls() {
+    for (growth, trend) in [
+        (None, ""),
+        (Some(-40), ", falling by 40/s"),
+        (Some(7), ", rising by 7/s"),
+    ] {
+        let status = after_cutover(RepartitionPhase::RollingBack, |report| {
+            report.backlog = 900;
+            report.backlog_growth_per_second = growth;
+        });
+        let reason = status.phase_reason.unwrap();
+        assert!(
+            reason.ends_with(&format!("; backlog of 900 changes{trend}")),
+            "{reason}"
+        );
+    }
+}
+
 /// Writes the annotation, as the operator does before it plans.
 fn annotate(object: &mut TimRepartition) {
     if let Some(record) = missing_annotation(object) {

@@ -1,19 +1,6 @@
-//! Pacing, pausing and manual cutover.
+//! The rate limit, pausing and manual cutover.
 
 use super::*;
-
-#[test]
-fn copy_and_cleanup_follow_the_duty_cycle_but_the_cutover_does_not() {
-    let mut drive = Drive {
-        step_ms: 33,
-        ..Drive::new()
-    };
-    let effects = drive.lead(1);
-    assert!(drive.run(effects, 100, well));
-    let gaps: Vec<u64> = drive.times.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    // The first copy chunk, the verification and the first cleanup chunk are followed by a wait.
-    assert_eq!(gaps, [33, 33, 100, 33, 33, 100, 33, 33, 33, 33, 33, 100]);
-}
 
 #[test]
 fn new_rate_limit_applies_to_the_wait_in_progress() {

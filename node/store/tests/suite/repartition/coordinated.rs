@@ -119,7 +119,6 @@ impl Coordination {
         self.term += 1;
         let term = Term(self.term);
         let mut coordinator = Coordinator::new(Config {
-            duty_percent: 100,
             cutover_retry_ms: 10,
             ..Config::default()
         });
@@ -190,7 +189,7 @@ async fn move_completes_despite_repeated_coordinator_changes(engine: Engine) {
         let pair = Pair::new(&format!("w{number}"), &format!("v{number}"));
         writers.add(split.node().await, pair).await;
     }
-    // Each coordinator verifies from the start. The writers pause for the part that its predecessors verified under load.
+    // These coordinators die before they store a position. The writers pause for the part that its predecessors verified under load.
     let mut verified = BTreeSet::new();
     let mut set_load = |step: &Step| {
         let is_repeated = matches!(step, Step::Verify { after } if !verified.insert(after.clone()));

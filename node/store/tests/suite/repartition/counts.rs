@@ -54,21 +54,23 @@ async fn copy_and_verification_are_bounded_within_one_conversation(engine: Engin
             append_one(&source, pair.batch(version, messages)).await;
         }
     };
-    send(17).await;
+    send(28).await;
     split.step(&store, Step::PrepareTarget).await;
     split.step(&store, Step::MarkSource).await;
-    let mut pieces = split.copied_pieces(&store).await;
-    pieces.retain(|rows| *rows > 10);
-    assert_eq!(pieces, [4_096, 156]);
+    // A step ends with the batch that reaches 4,096 rows. On PostgreSQL, a batch is 64 pages.
+    let most = if engine == Engine::Postgres { 6_800 } else { 4_096 };
+    let assert_bounded = |pieces: Vec<u64>, messages: u64| {
+        assert!(pieces.iter().all(|rows| *rows <= most), "{pieces:?}");
+        assert_eq!(pieces.iter().sum::<u64>(), messages + 1);
+    };
+    assert_bounded(split.copied_pieces(&store).await, 7_002);
     send(5).await;
-    // Of 5,502 messages, the target has the first 4,252, and later 5,275.
+    // Of 8,252 messages, the target has the first 7,002, and later 8,024.
     assert!(split.is_equal(&store).await);
-    split.step(&store, Step::DrainChanges).await;
+    split.step(&store, Step::DrainExclusively { millis: 0 }).await;
     assert!(split.is_equal(&store).await);
     split.drain_all(&store).await;
-    let mut pieces = verify(&store, &split.plan).await.unwrap().unwrap();
-    pieces.retain(|rows| *rows > 1);
-    assert_eq!(pieces, [4_096, 1_406]);
+    assert_bounded(verify(&store, &split.plan).await.unwrap().unwrap(), 8_252);
 
     for seq in [1_025, 4_096, 5_121] {
         let damage = format!("DELETE FROM tim_message WHERE seq = {seq}");

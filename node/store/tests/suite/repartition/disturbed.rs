@@ -21,6 +21,7 @@ on_every_engine!(
     verification_skips_rows_with_change_records,
     change_record_is_removed_only_for_the_copied_version,
     raising_a_fence_waits_for_running_transactions,
+    exclusive_drain_waits_for_the_fence_before_it_copies,
     a_stale_copy_does_not_overwrite,
     copier_writes_nothing_after_a_takeover_within_its_step,
     any_node_aborts_the_cutover_of_a_dead_coordinator,
@@ -207,6 +208,27 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     assert_eq!(mark.await.unwrap().unwrap(), Done::Ok);
     split.copy_all(&store).await;
     assert!(split.is_equal(&store).await);
+}
+
+async fn exclusive_drain_waits_for_the_fence_before_it_copies(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let store = split.node().await;
+    split.copied(&store).await;
+    moving_pair().befriend(&split.source.node().await).await;
+    let mut writer = Raw::open(&split.source).await;
+    writer
+        .run(match engine {
+            Engine::Sqlite => "BEGIN IMMEDIATE",
+            Engine::Postgres => "BEGIN; SELECT pg_advisory_xact_lock_shared(1414090054, 0)",
+            Engine::MariaDb => "BEGIN; SELECT from_slot FROM tim_fence LOCK IN SHARE MODE",
+        })
+        .await;
+    let mut drain = Box::pin(split.step(&store, Step::DrainExclusively { millis: 0 }));
+    assert!(timeout(Duration::from_millis(300), drain.as_mut()).await.is_err());
+    assert_eq!(upper_rows(&split.target).await, 0);
+    writer.run("COMMIT").await;
+    assert_eq!(drain.await, Done::Drained { left: 0 });
+    assert_eq!(upper_rows(&split.target).await, 3);
 }
 
 async fn a_stale_copy_does_not_overwrite(engine: Engine) {

@@ -298,11 +298,16 @@ impl World {
             self.wait_for_holders(life, step.clone(), since);
             return None;
         }
-        Some(if matches!(step, Step::CopyChunk | Step::DrainChanges) {
-            step::read(&mut self.databases, &side, term, step)
-        } else {
-            step::run(&mut self.databases, &side, term, step).map(Read::Nothing)
-        })
+        Some(
+            if matches!(
+                step,
+                Step::CopyChunk | Step::DrainChanges | Step::DrainExclusively { .. }
+            ) {
+                step::read(&mut self.databases, &side, term, step)
+            } else {
+                step::run(&mut self.databases, &side, term, step).map(Read::Nothing)
+            },
+        )
     }
 
     /// Retries a step until the fence is free or [`RAISE_LIMIT`] has passed.

@@ -80,7 +80,9 @@ pub(super) fn run(
         Step::UnmarkSource => unmark(&mut databases[side.source], side, term),
         Step::CleanTarget => clean_target(databases, side, term),
         Step::Join => Err(refused("this model has a single range")),
-        Step::CopyChunk | Step::DrainChanges => Err(refused("a step of several transactions")),
+        Step::CopyChunk | Step::DrainChanges | Step::DrainExclusively { .. } => {
+            Err(refused("a step of several transactions"))
+        }
     }
 }
 

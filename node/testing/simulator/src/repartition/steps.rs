@@ -60,7 +60,7 @@ impl Move<'_> {
             Step::PrepareTarget => self.prepare(),
             Step::MarkSource => self.mark(),
             Step::CopyChunk => self.copy(),
-            Step::DrainChanges => self.drain(),
+            Step::DrainChanges | Step::DrainExclusively { .. } => self.drain(),
             Step::Verify { after } => self.verify(after.first().map_or(0, |done| usize::from(*done))),
             Step::Close { attempt } => self.close(*attempt),
             Step::Move { attempt } => self.move_source(*attempt),
