@@ -27,7 +27,6 @@ mod open;
 mod prepare;
 mod recovery;
 mod rewind;
-mod standbys;
 mod sweep;
 mod verify;
 
@@ -44,9 +43,9 @@ use crate::sql::rows::SlotRange;
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
 
+pub use crate::sql::standbys::Standbys;
 pub use count::Estimate;
 pub use rewind::FenceRepair;
-pub use standbys::Standbys;
 
 /// Attempts to find a fence that is being split concurrently.
 const MAX_LOOKS: u32 = 3;

@@ -40,6 +40,7 @@ pub(crate) mod rows;
 pub(crate) mod scan;
 pub(crate) mod schema;
 pub mod seal;
+pub(crate) mod standbys;
 pub(crate) mod state_cache;
 pub(crate) mod statement;
 pub mod store;

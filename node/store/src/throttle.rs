@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
-use crate::repartition::Standbys;
+use crate::sql::standbys::Standbys;
 use crate::store::Database;
 use crate::transaction::summary;
 use pace::{Health, Pace};
