@@ -7,6 +7,7 @@
 //! A missing server never skips a test: the error names the package to install.
 
 mod patroni;
+mod pgbackrest;
 mod pgbouncer;
 mod redis;
 mod seaweed;

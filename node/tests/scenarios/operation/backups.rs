@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::support::database::{Kind, Server};
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::{Pair, client};
+use crate::support::person::{DIRECT_HISTORY, texts};
+use crate::support::rewind::await_repaired;
 use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -139,5 +142,57 @@ async fn restored_data_center_is_unready_until_it_has_caught_up() {
     deployment.ready(WEST).await;
     for name in ["alice", "bob"] {
         west.login(0, name).await.close().await;
+    }
+}
+
+/// Follows `docs/how-to/point-in-time-recovery.md`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn full_two_servers_are_recovered_to_one_time_with_pgbackrest() {
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    let mut servers = ["d0", "d1"].map(|name| {
+        let mut server = Server::start(Kind::Postgres).unwrap();
+        replace_file(
+            &cluster.directory.path().join("dsn").join(name),
+            &server.dsn("postgres"),
+        );
+        server.enable_archiving().unwrap();
+        server.pgbackrest(&["--type=full", "backup"]).unwrap();
+        server
+    });
+    cluster.run_all().await;
+    let has_messages = |server: &Server| server.sql("SELECT count(*) FROM tim_message").unwrap() != "0";
+    let mut chats = Vec::new();
+    while !servers.iter().all(has_messages) {
+        let sender = format!("sender{}", chats.len());
+        let (_, receiver) = cluster
+            .friends(&sender, &format!("receiver{}", chats.len()))
+            .await;
+        cluster.login(0, &sender).await.send_text(&receiver, "kept").await;
+        chats.push((sender, receiver));
+    }
+    // pgBackRest chooses a backup that ended in an earlier second.
+    let target = servers[0]
+        .sql("SELECT clock_timestamp() FROM pg_sleep(1)")
+        .unwrap();
+    for (sender, receiver) in &chats {
+        cluster.login(0, sender).await.send_text(receiver, "lost").await;
+    }
+
+    cluster.kill(0);
+    for server in &mut servers {
+        server.sql("SELECT txid_current()").unwrap();
+        server.pgbackrest(&["check"]).unwrap();
+        server.recover_to(&target).unwrap();
+        server.sql("UPDATE tim_timeline SET server = 'restored'").unwrap();
+    }
+    cluster.run_all().await;
+    await_repaired(&cluster, 0).await;
+    for (sender, receiver) in &chats {
+        let mut client = cluster.login(0, sender).await;
+        client.send_text(receiver, "new").await;
+        let mut history = texts(client.newest(DIRECT_HISTORY, receiver, 10).await);
+        history.sort();
+        assert_eq!(history, ["kept", "new"]);
     }
 }
