@@ -22,8 +22,7 @@ const EMPTY_WRITES: [&str; 4] = [
 const STATE: &str = "b.cluster, b.name, b.key_check, b.schema_minimum, s.required, s.active, s.completed, \
     (SELECT version FROM tim_account_deletion LIMIT 1), \
     (SELECT version FROM tim_account_keys WHERE pending = 1 LIMIT 1), \
-    (SELECT NULLIF(COUNT(*), 0) FROM tim_data_center) \
-    FROM tim_timeline t CROSS JOIN tim_binding b LEFT JOIN tim_storage_key s ON s.id = 1 WHERE t.id = 1 AND b.id = 1";
+    (SELECT NULLIF(COUNT(*), 0) FROM tim_data_center)";
 
 /// Rows that a task waits for. The probe looks for them, so that the task need not poll.
 #[derive(Debug, Clone, Copy)]
@@ -87,9 +86,12 @@ impl Database {
 impl Transaction {
     /// Takes one statement, except on MySQL.
     async fn probe(&self) -> Result<(), StoreError> {
-        let (database, mut text) = (
-            &self.database,
-            format!("SELECT {}, {STATE}", self.timeline_columns()),
+        let database = &self.database;
+        let mut text = format!(
+            "SELECT {}, {STATE} FROM (SELECT * {}) t CROSS JOIN tim_binding b \
+             LEFT JOIN tim_storage_key s ON s.id = 1 WHERE b.id = 1",
+            self.timeline_columns(),
+            timeline::current_row(self.engine())
         );
         match self.engine() {
             Engine::Sqlite => {}

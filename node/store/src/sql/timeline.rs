@@ -34,11 +34,23 @@ fn server_id(engine: Engine) -> &'static str {
     }
 }
 
+/// Returns the clause that selects the only row.
+///
+/// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The mark only rises, so the
+/// current version comes first in a descending scan of `tim_timeline_mark`.
+pub(crate) fn current_row(engine: Engine) -> &'static str {
+    match engine {
+        Engine::Postgres => "FROM tim_timeline ORDER BY mark DESC LIMIT 1",
+        Engine::Sqlite | Engine::MySql => "FROM tim_timeline WHERE id = 1",
+    }
+}
+
 /// Returns a column for the fence query: the mark, or null on another server.
 pub(crate) fn mark_column(engine: Engine) -> String {
     format!(
-        "(SELECT mark FROM tim_timeline WHERE id = 1 AND server = {})",
-        server_id(engine)
+        "(SELECT CASE WHEN server = {} THEN mark END {})",
+        server_id(engine),
+        current_row(engine)
     )
 }
 
@@ -319,8 +331,9 @@ impl Transaction {
 
     async fn find_timeline(&self) -> Result<Option<(Timeline, Server)>, StoreError> {
         let text = format!(
-            "SELECT {} FROM tim_timeline WHERE id = 1",
-            self.timeline_columns()
+            "SELECT {} {}",
+            self.timeline_columns(),
+            current_row(self.engine())
         );
         let row = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
         Ok(row.map(|row| self.decode_timeline(row)))
