@@ -87,6 +87,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
     observe_u64(&names::PARTITION_EPOCH_METRIC, of(epochs));
     observe_u64(&names::DATABASE_REACHABLE, of(reachable));
+    observe_u64(&names::DATABASE_SNAPSHOT_AGE, of(snapshot_ages));
     observe_u64(&names::JOURNAL_LAG, of(journal_lag));
     observe_u64(
         &names::DRAIN_SESSION_REMAINING,
@@ -232,6 +233,15 @@ fn journal_lag(node: &Layers) -> Readings {
     let lags = node.journal.lag_seconds().into_iter();
     lags.map(|(name, lag)| (lag, vec![attribute(&names::DATABASE_NAME, name.to_string())]))
         .collect()
+}
+
+fn snapshot_ages(node: &Layers) -> Readings {
+    let mut readings = Vec::new();
+    for name in node.databases.store().databases() {
+        let seconds = node.databases.figures(&name).snapshot_age.as_secs();
+        readings.push((seconds, vec![attribute(&names::DATABASE_NAME, name.to_string())]));
+    }
+    readings
 }
 
 fn reachable(node: &Layers) -> Readings {

@@ -79,6 +79,8 @@ pub enum Component {
     Drain,
     /// The latency of a database's commits.
     Commits(String),
+    /// The oldest open snapshot in a database.
+    Snapshot(String),
     /// The new value of a setting, by its configuration key.
     Input(String),
     /// The services that other nodes reach and this one does not.
@@ -165,6 +167,7 @@ impl fmt::Display for Component {
             Self::Links => formatter.write_str("peer links"),
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
+            Self::Snapshot(name) => write!(formatter, "snapshots of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),
         }
     }

@@ -44,6 +44,7 @@ pub mod load;
 pub mod mailbox;
 mod member_state;
 pub mod migration;
+pub mod old_snapshot;
 pub mod outbox;
 mod peer;
 mod probe;

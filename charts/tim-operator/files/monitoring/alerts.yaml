@@ -182,6 +182,15 @@ groups:
       description: Database {{ $labels.tim_database_name }} is unavailable to {{ $value }} nodes of {{ $labels.namespace }}/{{ $labels.timcluster }}.
       runbook: docs/how-to/alerts.md#timdatabaseunreachable
 
+  - alert: TimDatabaseSnapshotOld
+    expr: max by (namespace, timcluster, tim_database_name) (tim_database_snapshot_age_seconds{job="tim-node"}) > 1800
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: An old snapshot slows a database down.
+      description: A snapshot has been open in database {{ $labels.tim_database_name }} of {{ $labels.namespace }}/{{ $labels.timcluster }} for {{ $value | humanizeDuration }}.
+      runbook: docs/how-to/alerts.md#timdatabasesnapshotold
+
   - alert: TimCommitLatencyHigh
     expr: |-
       histogram_quantile(0.99,

@@ -736,6 +736,22 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimBackupFailedOrOverdue", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
 
+- name: one snapshot stays open, and another ends after 32 minutes
+  interval: 1m
+  input_series:
+  - series: 'tim_database_snapshot_age_seconds{job="tim-node", namespace="n", timcluster="chat", tim_database_name="d0"}'
+    values: 0+60x40
+  - series: 'tim_database_snapshot_age_seconds{job="tim-node", namespace="n", timcluster="chat", tim_database_name="d1"}'
+    values: 0+60x32 0x7
+  promql_expr_test:
+  - expr: &snapshot sum without (alertstate, severity) (ALERTS{alertstate="firing", timcluster="chat"})
+    eval_time: 35m
+    exp_samples: []
+  - expr: *snapshot
+    eval_time: 36m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseSnapshotOld", namespace="n", timcluster="chat", tim_database_name="d0"}', value: 1}
+
 - name: a Secret is wrong for 20 minutes while all nodes stay ready, and the reason changes
   interval: 1m
   input_series:

@@ -94,7 +94,7 @@ struct Failure {
 /// The current failure of each database.
 #[derive(Debug)]
 pub(super) struct DatabaseHealth {
-    registry: Arc<HealthRegistry>,
+    pub(super) registry: Arc<HealthRegistry>,
     failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,

@@ -42,6 +42,7 @@ mod member_states;
 mod memberships;
 mod network;
 mod new_classes;
+mod old_snapshot;
 mod presence;
 mod push;
 mod reachability;

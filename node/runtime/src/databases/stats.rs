@@ -1,6 +1,7 @@
 //! Database statistics for `tim status` and for the query planner, polled in the background.
 
 use super::Databases;
+use super::old_snapshot::SnapshotWatch;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub struct DatabaseStats {
     /// The number of messages when this node opened the database.
     pub messages: Option<u64>,
     pub standbys: Option<Standbys>,
+    /// The age of the oldest open snapshot, or zero.
+    pub snapshot_age: Duration,
 }
 
 /// Statistics by database.
@@ -79,11 +82,18 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
         let messages = ok_or_log(&name, database.message_count(QUERY_TIMEOUT).await).flatten();
         known.change(&name, |stats| stats.messages = messages);
     }
+    let mut snapshots = SnapshotWatch::new(&databases.health.registry, &name);
     loop {
         let size_bytes = size(&databases, &name).await;
         known.change(&name, |stats| stats.size_bytes = size_bytes);
         let standbys = Box::pin(standbys(&databases, &name)).await;
         known.change(&name, |stats| stats.standbys = standbys);
+        if let Ok(database) = databases.store.database(&name)
+            && databases.error_at(&name).is_none()
+            && let Some(age) = ok_or_log(&name, snapshots.check(&database).await)
+        {
+            known.change(&name, |stats| stats.snapshot_age = age);
+        }
         tokio::time::sleep(SIZE_INTERVAL).await;
     }
 }
@@ -138,6 +148,7 @@ mod tests {
             schema: Some(1),
             messages: None,
             standbys: None,
+            snapshot_age: Duration::ZERO,
         };
         assert_eq!(known.of(&name), expected);
     }

@@ -473,6 +473,16 @@ causes! {
         severity: Retried,
     }
 
+    OLD_SNAPSHOT = "TIM-S183" {
+        name: "old_snapshot",
+        reason: "OldSnapshot",
+        what: "A snapshot has been open in a database for more than 30 minutes.",
+        why: "A dump, a backup, a forgotten transaction or a query on a standby keeps PostgreSQL from removing old row versions.",
+        meaning: "Chat works, but busy conversations get slower and the database grows until the snapshot ends.",
+        remedy: "let the named process finish, or end it with SELECT pg_terminate_backend(PID)",
+        severity: Retried,
+    }
+
     PROTECTION_OMITTED = "TIM-S190" {
         name: "protection_omitted",
         reason: "ProtectionOmitted",

@@ -45,6 +45,7 @@ mod marks;
 mod member_state;
 mod message_index;
 mod model;
+mod old_snapshot;
 mod online_migration;
 mod outbox;
 mod plans;

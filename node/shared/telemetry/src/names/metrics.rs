@@ -744,6 +744,12 @@ metrics! {
         attributes: [DATABASE_NAME],
     }
 
+    DATABASE_SNAPSHOT_AGE: Gauge = "tim.database.snapshot.age" {
+        unit: "s",
+        description: "age of the oldest open snapshot in a PostgreSQL database; 0 without one, and on other engines",
+        attributes: [DATABASE_NAME],
+    }
+
     REWIND_EPOCH: Gauge = "tim.rewind.epoch" {
         unit: "s",
         description: "Unix time of the latest restore, or failover that may have lost commits; 0 if there has been none",
