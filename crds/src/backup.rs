@@ -73,7 +73,7 @@ pub struct TimBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub node: Option<String>,
-    /// Number of attempts started. Each starts from the beginning.
+    /// Number of attempts started. Each continues the previous one.
     #[serde(default)]
     pub attempts: i32,
     /// Amount of data written.

@@ -11,6 +11,7 @@ pub(crate) fn cluster(config: &NodeConfig, federation_id: Option<String>) -> Clu
         id: config.node.cluster_id.clone(),
         attachments: config.attachments.clone(),
         federation_id,
+        tuning: tim_backup::Tuning::default(),
         data_center: Arc::new(move |copies: &[String]| {
             tim_node_border::link::restored_record(copies, &data_center)
         }),

@@ -27,6 +27,9 @@ pub(crate) enum BackupCommand {
         /// A new directory, or `s3://BUCKET/PREFIX` with the endpoint and credentials of backup.s3.
         #[arg(long, value_name = "PLACE")]
         to: String,
+        /// Copy only the changes since the latest incremental backup beside PLACE, as with backup.incremental.
+        #[arg(long)]
+        incremental: bool,
     },
     /// List the backups at PLACE and in its direct subdirectories.
     ListBackups {
@@ -90,11 +93,18 @@ impl Output {
 impl BackupCommand {
     /// Points `config.backup` at the command's place, and checks the sections that the command uses.
     pub(crate) fn configure(&self, mut config: NodeConfig) -> Result<NodeConfig, LoadError> {
-        let (Self::Backup { to: place }
+        let (Self::Backup { to: place, .. }
         | Self::ListBackups { from: place }
         | Self::VerifyBackup { from: place, .. }
         | Self::Restore { from: place, .. }) = self;
         config.backup = config.backup.at(place)?;
+        config.backup.incremental |= matches!(
+            self,
+            Self::Backup {
+                incremental: true,
+                ..
+            }
+        );
         if !matches!(self, Self::ListBackups { .. } | Self::VerifyBackup { .. }) {
             config.validate()?;
         }
@@ -204,7 +214,8 @@ fn cluster(config: &NodeConfig) -> Result<Cluster, Report> {
 
 fn limits(config: &NodeConfig) -> Limits {
     Limits {
-        connections: 2,
+        // A restore's streams, and its lease.
+        connections: 5,
         connect: Duration::from_millis(config.storage.connect_timeout_millis),
         statement: Duration::from_millis(config.storage.statement_timeout_millis),
     }

@@ -19,6 +19,7 @@ pub struct Cluster {
     pub federation_id: Option<String>,
     /// See [`DataCenterRule`].
     pub data_center: DataCenterRule,
+    pub tuning: crate::Tuning,
 }
 
 impl Cluster {

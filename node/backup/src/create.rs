@@ -1,71 +1,65 @@
-//! Takes a backup: the rows from a snapshot, and then the attachments' files.
+//! Takes a backup: it makes a catalogue's [`rows`] equal to one snapshot, and then copies the [`files`] that it lacks.
 //!
-//! Copying files can take hours, during which a snapshot would make the databases grow. So the attachments' rows wait in a
-//! spool of temporary segments, and each is written after its file.
+//! The catalogue starts empty, from a checkpoint, or from an earlier backup. Nothing else distinguishes a full, a resumed and an
+//! incremental backup. `docs/design/backups.md` has the reasons.
+
+mod files;
+mod rows;
+mod run;
 
 use crate::cluster::Cluster;
-use crate::loss::{Findings, check_whole};
-use crate::objects::{Objects, if_found};
+use crate::loss::check_whole;
 use crate::place::Place;
-use crate::segments::{self, Reader, Writer, to_batch, to_record};
-use futures::TryStreamExt as _;
+use run::Run;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tim_backup_format::{FORMAT, Key, Manifest, Record, hex};
-use tim_blobs::Check;
+use tim_backup_format::{Manifest, RunId};
 use tim_catalogue::{Report, storage};
 use tim_store::Store;
-use tim_store::attachment::{StoredFile, object_name};
-use tim_store::backup::{Batch, Settings, Snapshot};
-use tim_telemetry::{Kind, Span, attribute, counter, gauge, names};
-use tokio::time::{Instant, sleep, timeout};
+use tim_telemetry::{Kind, Span, attribute, counter, names};
+use tokio::time::timeout;
 
-/// After reading rows, the backup waits this many times as long, which leaves the databases and the CPU to chat.
-const PAUSE_FACTOR: u32 = 3;
-const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Larger files are split into records of about this size.
-const CONTENT_BYTES: usize = 256 << 10;
 /// Limits the clean-up after the place has failed, which would otherwise be retried for minutes again.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The progress of a running backup.
-#[derive(Debug, Default)]
-pub struct Progress {
-    /// Rows.
-    pub rows: AtomicU64,
-    /// Attachment files.
-    pub attachments: AtomicU64,
-    /// Bytes of segments.
-    pub bytes: AtomicU64,
+/// The sizes and intervals of a backup. Tests shrink them.
+#[derive(Debug, Clone, Copy)]
+pub struct Tuning {
+    /// The approximate size of a chunk.
+    pub chunk_bytes: u64,
+    /// The most work that an interruption repeats.
+    pub checkpoint_interval: Duration,
+    /// A snapshot is replaced once its streams together have copied rows for longer.
+    pub copy_time_max: Duration,
+    /// A backup holds no row that was deleted or changed this long before its point in time.
+    pub removed_age_max: Duration,
 }
 
-impl Progress {
-    fn update(&self, writer: &Writer<'_>) {
-        let stream = &writer.stream;
-        self.rows.store(stream.tally.rows, Ordering::Relaxed);
-        self.attachments.store(stream.tally.files, Ordering::Relaxed);
-        let before = self.bytes.swap(stream.sequence.bytes, Ordering::Relaxed);
-        if stream.sequence.bytes > before {
-            counter(&names::BACKUP_WRITTEN).add(stream.sequence.bytes - before, &[]);
+impl Default for Tuning {
+    fn default() -> Self {
+        Self {
+            chunk_bytes: 4 << 20,
+            checkpoint_interval: Duration::from_secs(30),
+            copy_time_max: Duration::from_secs(120),
+            removed_age_max: Duration::from_secs(7 * 24 * 60 * 60),
         }
     }
 }
 
-fn milliseconds(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+/// The progress of a running backup.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// Copied rows.
+    pub rows: AtomicU64,
+    /// Copied attachment files.
+    pub attachments: AtomicU64,
+    /// Bytes of written segments.
+    pub bytes: AtomicU64,
+    pub snapshots: AtomicU64,
+    pub checkpoints: AtomicU64,
 }
 
-/// One attempt at a backup.
-struct Attempt<'a> {
-    cluster: &'a Cluster,
-    store: &'a Store,
-    place: &'a Place,
-    progress: &'a Progress,
-    id: String,
-    spool_id: String,
-}
-
-/// Backs a cluster up while it runs. If the future is dropped, the next backup to this place deletes the remains.
+/// Backs a cluster up while it runs. After an error, or if the future is dropped, the next backup to this place continues it.
 ///
 /// Lost or damaged data does not stop a backup. The manifest counts it; see [`check_whole`].
 ///
@@ -79,25 +73,7 @@ pub async fn create(
     progress: &Progress,
 ) -> Result<Manifest, Report> {
     let mut span = Span::root_always(&names::BACKUP_CREATE, Kind::Internal);
-    let attempt = Attempt {
-        cluster,
-        store,
-        place,
-        progress,
-        id: hex(&rand::random::<[u8; 16]>()),
-        spool_id: hex(&rand::random::<[u8; 16]>()),
-    };
-    let result = Box::pin(attempt.run()).await;
-    let clean_up = Box::pin(attempt.clean_up(result.is_ok()));
-    let cleaned = match &result {
-        Err(report) if *report.cause() == storage::BACKUP_STORE => {
-            timeout(CLEAN_UP_TIMEOUT, clean_up).await.unwrap_or(Ok(()))
-        }
-        _ => clean_up.await,
-    };
-    if let Err(report) = cleaned {
-        tracing::debug!("failed to delete unused segments: {report}");
-    }
+    let result = attempt(cluster, store, place, progress).await;
     let mut attributes = Vec::new();
     let problem = match &result {
         Ok(manifest) => check_whole(place, manifest).err(),
@@ -111,197 +87,53 @@ pub async fn create(
     result
 }
 
-impl Attempt<'_> {
-    async fn run(&self) -> Result<Manifest, Report> {
-        self.place.check_unused().await?;
-        let files = self.cluster.attachment_store()?;
-        let (mut snapshot, settings) = Box::pin(self.store.backup_snapshot()).await?;
-        gauge(&names::BACKUP_WRITE_PAUSE).record(snapshot.write_pause.as_secs_f64(), &[]);
-        let described = self.describe(&snapshot, &settings);
-        // A data centre that could not be restored is refused now, not when the backup is needed.
-        (self.cluster.data_center)(&described.data_center)?;
-        let mut writer = self.writer(&self.id, &settings)?;
-        let mut spool = self.writer(&self.spool_id, &settings)?;
-        let mut findings = Findings::default();
-        let copied = Box::pin(self.copy_rows(&mut snapshot, &mut writer, &mut spool, &mut findings)).await;
-        snapshot.close().await;
-        copied?;
-        let spooled = spool.into_reader().await?;
-        let deleted =
-            Box::pin(self.copy_attachments(spooled, files.as_ref(), &mut writer, &mut findings)).await?;
-        writer.flush().await?;
-        self.progress.update(&writer);
-        let manifest = Manifest {
-            finished_unix_ms: milliseconds(tim_environment::clock::unix_time()),
-            rows: writer.stream.tally.rows,
-            attachments: writer.stream.tally.files,
-            attachments_missing: deleted + findings.0.lost_attachments,
-            loss: Some(findings.0),
-            segments: writer.stream.sequence.count,
-            bytes: writer.stream.sequence.bytes,
-            digest: writer.stream.sequence.digest(),
-            ..described
-        };
-        Box::pin(self.place.publish(&manifest, &writer.cipher)).await?;
-        Ok(manifest)
-    }
-
-    fn writer(&self, id: &str, settings: &Settings) -> Result<Writer<'_>, Report> {
-        let cipher = segments::cipher(self.store, settings.newest_key, id)?;
-        Ok(Writer::new(self.place, id, cipher))
-    }
-
-    /// Returns the manifest without its totals.
-    fn describe(&self, snapshot: &Snapshot, settings: &Settings) -> Manifest {
-        let key = |generation| {
-            let hash = format!("{:08x}", self.store.key_hash(generation)?);
-            Some(Key { generation, hash })
-        };
-        let records = settings.data_center.iter();
-        Manifest {
-            format: FORMAT,
-            id: self.id.clone(),
-            cluster: self.cluster.id.clone(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            point_unix_ms: milliseconds(snapshot.point),
-            write_pause_ms: u32::try_from(snapshot.write_pause.as_micros().div_ceil(1_000))
-                .unwrap_or(u32::MAX),
-            schema: tim_store::migration::SCHEMA_VERSION,
-            feature_level: settings.level.0,
-            keys: (settings.oldest_key..=settings.newest_key)
-                .filter_map(key)
-                .collect(),
-            key_check: hex(self.store.storage_key_check()),
-            account_rule: settings.account_rule.as_deref().map(hex),
-            protections: Some(settings.protections.clone()),
-            data_center: records
-                .map(|record| String::from_utf8_lossy(record).into_owned())
-                .collect(),
-            federation_id: self.cluster.federation_id.clone(),
-            ..Manifest::default()
+#[crate::boxed]
+async fn attempt(
+    cluster: &Cluster,
+    store: &Store,
+    place: &Place,
+    progress: &Progress,
+) -> Result<Manifest, Report> {
+    place.check_unused().await?;
+    let id = RunId(rand::random());
+    let work = async {
+        let files = cluster.attachment_store()?;
+        let mut run = Run::begin(id, cluster, store, place, progress).await?;
+        run.copy_rows().await?;
+        let totals = run.copy_files(files.as_ref()).await?;
+        run.publish(totals).await
+    };
+    let result = work.await;
+    let cleaning = clean_up(place, id, progress.checkpoints.load(Ordering::Relaxed) > 0);
+    let cleaned = match &result {
+        Err(report) if *report.cause() == storage::BACKUP_STORE => {
+            timeout(CLEAN_UP_TIMEOUT, cleaning).await.unwrap_or(Ok(()))
         }
+        _ => cleaning.await,
+    };
+    if let (Ok(_), Err(report)) = (&result, cleaned) {
+        tracing::warn!(
+            code = report.cause().code,
+            "failed to delete data that no backup needs: {}",
+            report.observed()
+        );
     }
-
-    async fn copy_rows(
-        &self,
-        snapshot: &mut Snapshot,
-        writer: &mut Writer<'_>,
-        spool: &mut Writer<'_>,
-        findings: &mut Findings,
-    ) -> Result<(), Report> {
-        loop {
-            let started = Instant::now();
-            let Some(batch) = snapshot.read().await.map_err(|error| error.report())? else {
-                return Ok(());
-            };
-            findings.check_rows(self.store, &batch);
-            let pause = (started.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
-            match batch.is_of_attachments() {
-                true => spool.write(to_record(batch)).await?,
-                false => writer.write(to_record(batch)).await?,
-            }
-            self.progress.update(writer);
-            sleep(pause).await;
-        }
-    }
-
-    /// Returns the number of attachments that have been deleted since the snapshot, which are left out. The row of a lost file
-    /// stays, because it holds the key of a file that may be found again.
-    async fn copy_attachments(
-        &self,
-        mut spooled: Reader<'_>,
-        files: Option<&Objects>,
-        writer: &mut Writer<'_>,
-        findings: &mut Findings,
-    ) -> Result<u64, Report> {
-        let mut deleted = 0;
-        while let Some(Record::Rows { table, rows }) = spooled.read().await? {
-            let mut kept = Vec::new();
-            for row in to_batch(table, rows).rows {
-                let Some(file) = self.store.stored_attachment(&row) else {
-                    kept.push(row);
-                    continue;
-                };
-                let copied = match files {
-                    Some(files) => Box::pin(copy_file(files, &file, writer)).await?,
-                    None => None,
-                };
-                self.progress.update(writer);
-                if let Some(check) = copied {
-                    findings.check_file(&file, &check);
-                } else if Box::pin(self.store.is_attachment_deleted(&row)).await {
-                    deleted += 1;
-                    continue;
-                } else {
-                    findings.add_lost(&file);
-                }
-                kept.push(row);
-            }
-            writer.write(to_record(Batch { table, rows: kept })).await?;
-        }
-        let lost = findings.0.lost_attachments;
-        match files {
-            // The volume is not mounted, or the bucket or prefix is wrong.
-            Some(files) if lost > 0 && writer.stream.tally.files == 0 => {
-                Err(files.failed(format!("none of the cluster's {lost} attachments is there")))
-            }
-            _ => Ok(deleted),
-        }
-    }
-
-    /// Deletes this attempt's unused segments and, if it has completed the backup, those of all others.
-    async fn clean_up(&self, is_complete: bool) -> Result<(), Report> {
-        // A write of the manifest that seemed to fail may have succeeded.
-        let published = self.place.manifest().await?.map(|file| file.manifest.id);
-        for id in self.place.attempts().await? {
-            let is_own = id == self.id || id == self.spool_id;
-            let is_used = published.as_ref() == Some(&id) || (is_complete && id == self.id);
-            if (is_complete || is_own) && !is_used {
-                self.place.delete_segments(&id).await?;
-            }
-        }
-        Ok(())
-    }
+    result
 }
 
-/// Copies a file even if it is damaged, and returns its check. Returns `None` if it does not exist.
-async fn copy_file(
-    files: &Objects,
-    file: &StoredFile,
-    writer: &mut Writer<'_>,
-) -> Result<Option<Check>, Report> {
-    let (id, name) = (file.id, object_name(file.id));
-    let mut check = Check::new(&file.key, file.size);
-    let Some(object) = files.get(&name).await? else {
-        return Ok(None);
-    };
-    let (size, failed) = (object.meta.size, |error: object_store::Error| files.failed(error));
-    if size <= CONTENT_BYTES as u64 {
-        let content = object.bytes().await.map_err(failed)?;
-        check.update(&content);
-        writer.write(Record::File { id: id.0, size }).await?;
-        return writer.write(Record::Content(content)).await.map(|()| Some(check));
-    }
-    drop(object);
-    // One request for all of it, because an open file outlasts its deletion.
-    let opened = if_found(tim_blobs::download(&files.store, files.path(&name), None).await);
-    let Some(mut chunks) = opened.map_err(failed)? else {
-        return Ok(None);
-    };
-    writer.write(Record::File { id: id.0, size }).await?;
-    let mut content = Vec::new();
-    while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
-        check.update(&chunk);
-        content.extend_from_slice(&chunk);
-        if content.len() >= CONTENT_BYTES {
-            writer
-                .write(Record::Content(std::mem::take(&mut content).into()))
-                .await?;
+/// Deletes what neither a backup nor the next attempt needs.
+#[crate::boxed]
+async fn clean_up(place: &Place, own: RunId, is_resumable: bool) -> Result<(), Report> {
+    // A write of the manifest that seemed to fail may have succeeded.
+    let is_complete = place.manifest().await?.is_some();
+    for run in place.checkpoints().await? {
+        if is_complete || (run == own && !is_resumable) {
+            place.delete_checkpoint(run).await?;
         }
     }
-    writer.write(Record::Content(content.into())).await?;
-    match writer.stream.tally.remaining {
-        0 => Ok(Some(check)),
-        _ => Err(files.failed(format!("{name} changed while it was read"))),
+    place.sweep(false).await?;
+    if place.is_incremental {
+        place.sweep(true).await?;
     }
+    Ok(())
 }

@@ -191,7 +191,7 @@ impl Jobs {
         Ok((place, Status::Running(progress)))
     }
 
-    /// Stops a backup, deletes its manifest, and starts to delete its segments.
+    /// Stops a backup, deletes its manifest, and starts to delete the segments that no other backup needs.
     ///
     /// # Errors
     /// The request is invalid, the place fails, or the backup is another cluster's.
@@ -216,12 +216,14 @@ impl Jobs {
                 return Err(report);
             }
             Some(_) => place.delete_manifest().await?,
-            None if place.attempts().await?.is_empty() => return Ok((place, Status::Absent)),
+            None if place.attempts().await?.is_empty() && place.checkpoints().await?.is_empty() => {
+                return Ok((place, Status::Absent));
+            }
             None => {}
         }
         make_room(&mut table)?;
         let deleted = self.place(name, Retries::Persistent)?;
-        let task = tokio::spawn(async move { deleted.delete_all_segments().await });
+        let task = tokio::spawn(async move { deleted.delete_remains().await });
         table.insert(name.to_owned(), Job::Deleting(task));
         Ok((place, Status::Deleting))
     }
@@ -237,6 +239,7 @@ async fn run(cluster: Cluster, store: Store, place: Place, progress: Arc<Progres
             attachments = manifest.attachments,
             attachments_missing = manifest.attachments_missing,
             bytes = manifest.bytes,
+            written_bytes = manifest.written_bytes,
             write_pause_ms = manifest.write_pause_ms,
             "backup complete"
         ),

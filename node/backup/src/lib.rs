@@ -1,26 +1,30 @@
 //! Takes, lists, verifies and restores backups of a cluster's databases and attachments.
 //!
 //! `tim-store` provides the snapshot and writes the rows, and `tim-backup-format` encodes the files. This crate moves them
-//! between the two and an object store, one segment at a time.
+//! between the two and an object store.
 
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
+mod chunks;
 mod cluster;
+mod contents;
 mod create;
 mod jobs;
 mod list;
 mod loss;
 mod objects;
 mod place;
+mod pool;
 mod restore;
+mod roots;
 mod segments;
 mod verify;
 
 use tim_macros::boxed;
 
 pub use cluster::{Cluster, DataCenterRule};
-pub use create::{Progress, create};
+pub use create::{Progress, Tuning, create};
 pub use jobs::{Jobs, Status};
 pub use list::{Listed, list};
 pub use loss::check_whole;

@@ -21,7 +21,7 @@ pub struct Listed {
     pub problem: Option<Report>,
 }
 
-/// Returns the backups at `place` and in its direct subdirectories. It reads no segment.
+/// Returns the backups at `place` and in its direct subdirectories. It reads no rows or files.
 ///
 /// # Errors
 /// The place does not exist or cannot be read.
@@ -44,19 +44,19 @@ async fn describe(place: &Place) -> Result<Option<Listed>, Report> {
         Err(report) if *report.cause() == storage::BACKUP_STORE => return Err(report),
         Err(report) => (None, Some(report)),
     };
-    let ids = match &manifest {
-        Some(manifest) => vec![manifest.id.clone()],
-        None => place.attempts().await?,
+    let (bytes, modified_unix_ms) = if let Some(manifest) = &manifest {
+        place.measure_backup(manifest).await?
+    } else {
+        let own = place.attempts().await?;
+        let checkpoints = place.checkpoints().await?;
+        if own.is_empty() && checkpoints.is_empty() && problem.is_none() {
+            return Ok(None);
+        }
+        match place.pool(true) {
+            Ok(shared) if own.is_empty() => shared.measure_all(checkpoints, None).await?,
+            _ => place.measure_all(own, None).await?,
+        }
     };
-    if ids.is_empty() && problem.is_none() {
-        return Ok(None);
-    }
-    let (mut bytes, mut modified_unix_ms) = (0, None);
-    for id in &ids {
-        let (size, modified) = place.measure(id).await?;
-        bytes += size;
-        modified_unix_ms = modified.max(modified_unix_ms);
-    }
     if manifest.as_ref().is_some_and(|manifest| manifest.bytes != bytes) {
         problem = Some(place.invalid_manifest(Error::Damaged("a segment is missing or has another size")));
     }

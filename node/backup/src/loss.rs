@@ -39,8 +39,8 @@ fn count(counter: &mut u64, finding: &str) {
 }
 
 impl Findings {
-    pub(crate) fn check_rows(&mut self, store: &Store, batch: &Batch) {
-        for row in store.damaged_rows(batch) {
+    pub(crate) fn add_damaged(&mut self, rows: Vec<String>) {
+        for row in rows {
             count(&mut self.0.damaged_rows, &format!("damaged row in {row}"));
         }
     }
@@ -70,7 +70,7 @@ pub(crate) struct Audit<'a> {
 impl Audit<'_> {
     /// Takes the next batch, and the number of files before it.
     pub(crate) async fn add_batch(&mut self, batch: &Batch, files_before: u64) -> Result<(), Report> {
-        self.findings.check_rows(self.store, batch);
+        self.findings.add_damaged(self.store.damaged_rows(batch));
         if !batch.is_of_attachments() {
             return Ok(());
         }

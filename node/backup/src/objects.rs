@@ -91,6 +91,22 @@ impl Objects {
         }
     }
 
+    /// Returns the directory or prefix that contains this one.
+    pub(crate) fn parent(&self) -> Option<Self> {
+        let mut parts = Vec::from_iter(self.prefix.parts());
+        parts.pop()?;
+        Some(Self {
+            prefix: Path::from_iter(parts),
+            directory: self
+                .directory
+                .as_deref()
+                .and_then(std::path::Path::parent)
+                .map(PathBuf::from),
+            shown: self.shown.rsplit_once('/')?.0.to_owned(),
+            ..self.clone()
+        })
+    }
+
     /// Reports an error with its causes, or a text.
     pub(crate) fn failed(&self, error: impl Into<Box<dyn Error + Send + Sync>>) -> Report {
         let error: Box<dyn Error + Send + Sync> = error.into();

@@ -168,12 +168,24 @@ async fn copy(backup: &Opened<'_>, writer: &Writer<'_>, files: Option<&Objects>)
         "restoring"
     );
     Box::pin(writer.clear()).await?;
+    let written = match backup.read_contents(Some(writer), files).await? {
+        Some(written) => written,
+        None => copy_format_1(backup, writer, files).await?,
+    };
+    tracing::info!("indexing and verifying the restored rows");
+    Box::pin(writer.finish(&written)).await.map_err(unfinished)
+}
+
+#[crate::boxed]
+async fn copy_format_1(
+    backup: &Opened<'_>,
+    writer: &Writer<'_>,
+    files: Option<&Objects>,
+) -> Result<Checksums, Report> {
     let (mut reader, mut written) = (backup.reader(), Checksums::default());
     while let Some(record) = reader.read().await? {
         match (record, files) {
-            (Record::Rows { table, rows }, _) => {
-                Box::pin(writer.write(to_batch(table, rows), &mut written)).await?
-            }
+            (Record::Rows { table, rows }, _) => writer.write(to_batch(table, rows), &mut written).await?,
             (Record::File { id, size }, Some(files)) => {
                 Box::pin(copy_file(&mut reader, files, MessageKey(id), size)).await?
             }
@@ -182,8 +194,7 @@ async fn copy(backup: &Opened<'_>, writer: &Writer<'_>, files: Option<&Objects>)
         }
     }
     backup.check_totals(&reader)?;
-    tracing::info!("verifying the restored rows");
-    Box::pin(writer.finish(&written)).await.map_err(unfinished)
+    Ok(written)
 }
 
 /// Gives every failure of the last step one code. The databases may be committed then, so the caller must keep the files.
@@ -196,13 +207,12 @@ fn unfinished(report: Report) -> Report {
     Report::new(&storage::RESTORE_FAILED, observed).with_remedy(remedy)
 }
 
-/// Writes the file whose content the reader yields next. Files never change, so one of the same name and size is kept.
-async fn copy_file(
-    reader: &mut Reader<'_>,
+/// Begins to write a file. Files never change, so it returns `None` if one has the same name and size.
+pub(crate) async fn create_file(
     files: &Objects,
     id: MessageKey,
     size: u64,
-) -> Result<(), Report> {
+) -> Result<Option<BufWriter>, Report> {
     let path = files.path(&object_name(id));
     let existing = match files.store.head(&path).await {
         // Without `s3:ListBucket`, AWS denies access to an absent file.
@@ -210,10 +220,22 @@ async fn copy_file(
         found => if_found(found).map_err(|error| files.failed(error))?,
     };
     if existing.is_some_and(|existing| existing.size == size) {
-        return Ok(());
+        return Ok(None);
     }
-    let mut file =
-        BufWriter::with_capacity(Arc::clone(&files.store), path, PART_BYTES).with_max_concurrency(1);
+    let file = BufWriter::with_capacity(Arc::clone(&files.store), path, PART_BYTES);
+    Ok(Some(file.with_max_concurrency(1)))
+}
+
+/// Writes the file whose content the reader yields next.
+async fn copy_file(
+    reader: &mut Reader<'_>,
+    files: &Objects,
+    id: MessageKey,
+    size: u64,
+) -> Result<(), Report> {
+    let Some(mut file) = create_file(files, id, size).await? else {
+        return Ok(());
+    };
     while reader.stream.tally.remaining > 0 {
         let written = match reader.read().await {
             Ok(Some(Record::Content(content))) => {

@@ -1,4 +1,4 @@
-//! Writes and reads a stream of records as encrypted segments. Each side holds one segment in memory.
+//! Reads the one stream of records that a backup of format 1 is, and has the conversions that both formats share.
 
 use crate::place::{Place, segment_name};
 use std::sync::Arc;
@@ -51,12 +51,14 @@ pub(crate) fn to_batch(table: i16, rows: Vec<Vec<format::Cell>>) -> Batch {
 }
 
 /// Keeps the milliseconds of cryptography per segment off the threads that serve chat.
-async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Report> {
+pub(crate) async fn compute<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Report> {
     let result = tokio::task::spawn_blocking(work).await;
     result.map_err(|error| Report::new(&command_line::UNEXPECTED, error.to_string()))
 }
 
-/// The state that both directions share.
+/// The totals of what has been read.
 pub(crate) struct Stream<'a> {
     pub(crate) place: &'a Place,
     pub(crate) id: String,
@@ -80,71 +82,12 @@ impl<'a> Stream<'a> {
         self.place.invalid(&segment_name(&self.id, index), error)
     }
 
-    fn log(&mut self, activity: &str) {
+    fn log(&mut self) {
         if self.logged.elapsed() >= LOG_INTERVAL {
             self.logged = Instant::now();
             let (rows, attachments, bytes) = (self.tally.rows, self.tally.files, self.sequence.bytes);
-            tracing::info!(rows, attachments, bytes, "{activity} the backup");
+            tracing::info!(rows, attachments, bytes, "reading the backup");
         }
-    }
-}
-
-pub(crate) struct Writer<'a> {
-    pub(crate) stream: Stream<'a>,
-    pub(crate) cipher: Arc<Cipher>,
-    plain: Vec<u8>,
-}
-
-impl<'a> Writer<'a> {
-    /// `id` must be new.
-    pub(crate) fn new(place: &'a Place, id: &str, cipher: Arc<Cipher>) -> Self {
-        Self {
-            stream: Stream::new(place, id),
-            cipher,
-            plain: Vec::new(),
-        }
-    }
-
-    pub(crate) async fn write(&mut self, record: Record) -> Result<(), Report> {
-        let encoded = self
-            .stream
-            .tally
-            .add(&record)
-            .and_then(|()| record.encode(&mut self.plain));
-        encoded.map_err(|error| self.stream.invalid(self.stream.sequence.count, error))?;
-        drop(record);
-        match self.plain.len() >= segment::TARGET_BYTES {
-            true => self.flush().await,
-            false => Ok(()),
-        }
-    }
-
-    /// Ends the current segment, unless it is empty.
-    pub(crate) async fn flush(&mut self) -> Result<(), Report> {
-        if self.plain.is_empty() {
-            return Ok(());
-        }
-        let (cipher, index) = (Arc::clone(&self.cipher), self.stream.sequence.count);
-        let plain = std::mem::take(&mut self.plain);
-        let encrypted = compute(move || cipher.encrypt(index, plain)).await?;
-        let encrypted = encrypted.map_err(|error| self.stream.invalid(index, error))?;
-        self.stream.sequence.push(&encrypted);
-        let name = segment_name(&self.stream.id, index);
-        self.stream.place.put(&name, encrypted.into()).await?;
-        self.stream.log("writing");
-        Ok(())
-    }
-
-    /// Flushes, and returns a reader of what was written.
-    pub(crate) async fn into_reader(mut self) -> Result<Reader<'a>, Report> {
-        self.flush().await?;
-        let Self { stream, cipher, .. } = self;
-        Ok(Reader::new(
-            stream.place,
-            &stream.id,
-            stream.sequence.count,
-            Some(cipher),
-        ))
     }
 }
 
@@ -196,13 +139,13 @@ impl<'a> Reader<'a> {
             .await?;
         self.stream.sequence.push(&bytes);
         let decrypt = move || {
-            segment::check(&bytes)?;
+            segment::check("", &bytes)?;
             cipher.map_or(Ok(Vec::new()), |cipher| cipher.decrypt(index, bytes))
         };
         self.plain = compute(decrypt)
             .await?
             .map_err(|error| self.stream.invalid(index, error))?;
-        self.stream.log("reading");
+        self.stream.log();
         Ok(())
     }
 }

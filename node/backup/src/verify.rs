@@ -1,13 +1,17 @@
 //! Opens a backup, and checks all of it.
 
+use crate::contents::{Reading, check_checksums};
 use crate::loss::{Audit, Findings};
+use crate::objects::Objects;
 use crate::place::Place;
+use crate::pool::Pool;
 use crate::segments::{self, Reader, to_batch};
 use std::sync::Arc;
-use tim_backup_format::{Cipher, Error, Manifest, Record, hex};
+use tim_backup_format::{Catalogue, Cipher, Error, Manifest, ManifestFile, Record, hex};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_store::Store;
+use tim_store::backup::{Batch, Checksums, Writer};
 use tim_store::migration::SCHEMA_VERSION;
 
 /// A backup whose manifest has been checked.
@@ -16,6 +20,7 @@ pub(crate) struct Opened<'a> {
     pub(crate) manifest: Manifest,
     /// Absent without the storage key.
     cipher: Option<Arc<Cipher>>,
+    store: Option<Store>,
 }
 
 /// Reads a whole backup. With the keys of a `store` it decrypts and decodes everything; without, it compares checksums.
@@ -43,6 +48,17 @@ pub async fn verify(place: &Place, store: Option<&Store>) -> Result<Manifest, Re
 
 pub(crate) fn incompatible(place: &Place, reason: &str) -> Report {
     Report::new(&storage::BACKUP_INCOMPATIBLE, format!("{place} {reason}"))
+}
+
+pub(crate) fn check_schema(place: &Place, batch: &Batch) -> Result<(), Report> {
+    if batch.fits_schema() {
+        return Ok(());
+    }
+    let reason = format!(
+        "has rows of table {} that do not fit this version's schema",
+        batch.table
+    );
+    Err(incompatible(place, &reason))
 }
 
 fn check_keys(place: &Place, manifest: &Manifest, store: &Store) -> Result<(), Report> {
@@ -82,7 +98,10 @@ impl<'a> Opened<'a> {
                 format!("{place} holds no complete backup"),
             )
         };
-        let file = place.manifest().await?.ok_or_else(missing)?;
+        Self::of(place, place.manifest().await?.ok_or_else(missing)?, store)
+    }
+
+    pub(crate) fn of(place: &'a Place, file: ManifestFile, store: Option<&Store>) -> Result<Self, Report> {
         let manifest = &file.manifest;
         if manifest.schema > SCHEMA_VERSION || manifest.feature_level > FeatureLevel::SUPPORTED.0 {
             let reason = format!(
@@ -103,9 +122,45 @@ impl<'a> Opened<'a> {
             place,
             manifest: file.manifest,
             cipher,
+            store: store.cloned(),
         })
     }
 
+    /// Returns `None` for format 1, and without the storage key.
+    pub(crate) async fn catalogue(&self) -> Result<Option<(Pool, Catalogue)>, Report> {
+        let (Some(index), Some(store)) = (self.manifest.index, self.store.clone()) else {
+            return Ok(None);
+        };
+        let pool = Pool {
+            place: Arc::new(self.place.pool(index.shared)?),
+            store,
+            generation: self.manifest.newest_key().generation,
+        };
+        let catalogue = pool.load(index.catalogue).await?;
+        Ok(Some((pool, catalogue)))
+    }
+
+    /// Reads the contents into the destinations that are given. Returns `None` if there is no [catalogue](Self::catalogue).
+    #[crate::boxed]
+    pub(crate) async fn read_contents(
+        &self,
+        databases: Option<&Writer<'_>>,
+        files: Option<&Objects>,
+    ) -> Result<Option<Checksums>, Report> {
+        let Some((pool, catalogue)) = self.catalogue().await? else {
+            return Ok(None);
+        };
+        let reading = Reading {
+            place: self.place,
+            pool,
+            catalogue,
+            databases,
+            files,
+        };
+        reading.run(&self.manifest).await.map(Some)
+    }
+
+    /// Reads format 1.
     pub(crate) fn reader(&self) -> Reader<'a> {
         Reader::new(
             self.place,
@@ -133,16 +188,19 @@ impl<'a> Opened<'a> {
     }
 
     async fn read_all(&self, mut audit: Option<&mut Audit<'a>>) -> Result<(), Report> {
+        if let Some(index) = self.manifest.index {
+            return match self.read_contents(None, None).await? {
+                Some(_) => self.place.inventory(&self.manifest, index).await.map(drop),
+                None => check_checksums(self.place, &self.manifest, index).await,
+            };
+        }
         let mut reader = self.reader();
         while let Some(record) = reader.read().await? {
             let Record::Rows { table, rows } = record else {
                 continue;
             };
             let batch = to_batch(table, rows);
-            if !batch.fits_schema() {
-                let reason = format!("has rows of table {table} that do not fit this version's schema");
-                return Err(incompatible(self.place, &reason));
-            }
+            check_schema(self.place, &batch)?;
             if let Some(audit) = &mut audit {
                 Box::pin(audit.add_batch(&batch, reader.stream.tally.files)).await?;
             }

@@ -1,9 +1,11 @@
 //! Backups of SQLite clusters with attachments, in directories and in a bucket.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 
 #[path = "backups/aws.rs"]
 mod aws;
+#[path = "backups/model.rs"]
+mod model;
 
 use futures::TryStreamExt as _;
 use std::path::{Path, PathBuf};
@@ -14,14 +16,14 @@ use tim_backup::{
     Cluster, Jobs, Loss, Manifest, Place, Progress, Status, Target, check_whole, create, list, restore,
     verify,
 };
-use tim_backup_format::Cipher;
+use tim_backup_format::{self as format, Cipher, Record};
 use tim_blobs::Blobs;
 use tim_catalogue::Report;
 use tim_config::{Attachments, Backup, S3, S3Checksum};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_store::attachment::{Attachment, AttachmentState, Quota, object_name};
-use tim_store::backup::Restore;
+use tim_store::backup::{Cell, Restore};
 use tim_store::{Account, Announce, Database, Limits, StorageKeys, Store, StoreConfig};
 use tim_test_support::STALL_LIMIT;
 use tim_test_support::database::Seaweed;
@@ -38,6 +40,8 @@ struct Site {
     keys: Vec<[u8; 32]>,
     rule: &'static [u8],
     map: PartitionMap,
+    /// DSNs that replace the SQLite files.
+    servers: Vec<String>,
 }
 
 fn alice() -> AccountId {
@@ -68,7 +72,12 @@ impl Site {
                 },
                 federation_id: Some("original".to_owned()),
                 data_center: Arc::new(|_: &[String]| Ok(None)),
+                tuning: tim_backup::Tuning {
+                    checkpoint_interval: Duration::MAX,
+                    ..Default::default()
+                },
             },
+            servers: Vec::new(),
             directory,
             keys: vec![KEY],
             rule: b"rule",
@@ -89,7 +98,13 @@ impl Site {
         self.map
             .databases()
             .into_iter()
-            .map(|name| (name.clone(), dsn(name)))
+            .enumerate()
+            .map(|(index, name)| {
+                (
+                    name.clone(),
+                    self.servers.get(index).cloned().unwrap_or_else(|| dsn(name)),
+                )
+            })
             .collect()
     }
 
@@ -106,16 +121,29 @@ impl Site {
     }
 
     fn database(&self, store: &Store) -> Database {
+        self.database_of(store, &alice())
+    }
+
+    fn database_of(&self, store: &Store, account: &AccountId) -> Database {
         store
-            .database(&self.map.range_of_id(alice().as_bytes()).database)
+            .database(&self.map.range_of_id(account.as_bytes()).database)
             .unwrap()
     }
 
     /// Creates alice, with one attachment of each size.
     async fn fill(&self, sizes: &[usize]) -> Store {
         let store = self.open().await;
+        self.register(&store, &alice()).await;
+        for (index, size) in (0..).zip(sizes) {
+            self.attach(&store, &alice(), MessageKey([index; 16]), *size)
+                .await;
+        }
+        store
+    }
+
+    async fn register(&self, store: &Store, id: &AccountId) {
         let account = Account {
-            id: alice(),
+            id: id.clone(),
             password_hash: "hash".to_owned(),
             created_ns: 1,
             profile: content(20),
@@ -123,44 +151,43 @@ impl Site {
             name: None,
             domain: None,
         };
-        self.database(&store)
+        self.database_of(store, id)
             .create_account(EPOCH, &account)
             .await
             .unwrap();
+    }
+
+    async fn attach(&self, store: &Store, owner: &AccountId, id: MessageKey, size: usize) {
         let blobs = Blobs::open(&self.cluster.attachments).unwrap();
-        for (index, size) in (0..).zip(sizes) {
-            let id = MessageKey([index; 16]);
-            let mut file = blobs.create(&object_name(id), *size as u64).await.unwrap();
-            file.write(&content(*size)).await.unwrap();
-            let (key, carriers) = (file.finish().await.unwrap(), Vec::new());
-            let attachment = Attachment {
-                owner: alice(),
-                id,
-                conversation: ConversationId([1; 16]),
-                name: "name".to_owned(),
-                media_type: String::new(),
-                size: *size as u64,
-                expires_ms: 0,
-                state: AttachmentState::Stored { key, carriers },
-                version: 0,
-                replication: tim_store::attachment::Replication::default(),
-            };
-            let (bytes, files, pending) = (u64::MAX, 10, 10);
-            let (database, quota) = (
-                self.database(&store),
-                Quota {
-                    bytes,
-                    files,
-                    pending,
-                },
-            );
-            database
-                .reserve_attachment(EPOCH, &attachment, quota)
-                .await
-                .unwrap()
-                .unwrap();
-        }
-        store
+        let mut file = blobs.create(&object_name(id), size as u64).await.unwrap();
+        file.write(&content(size)).await.unwrap();
+        let (key, carriers) = (file.finish().await.unwrap(), Vec::new());
+        let attachment = Attachment {
+            owner: owner.clone(),
+            id,
+            conversation: ConversationId([1; 16]),
+            name: "name".to_owned(),
+            media_type: String::new(),
+            size: size as u64,
+            expires_ms: 0,
+            state: AttachmentState::Stored { key, carriers },
+            version: 0,
+            replication: tim_store::attachment::Replication::default(),
+        };
+        let (bytes, files, pending) = (u64::MAX, 10, 10);
+        let (database, quota) = (
+            self.database_of(store, owner),
+            Quota {
+                bytes,
+                files,
+                pending,
+            },
+        );
+        database
+            .reserve_attachment(EPOCH, &attachment, quota)
+            .await
+            .unwrap()
+            .unwrap();
     }
 
     /// Checks the data of [`Self::fill`]. `None` stands for an attachment whose file was lost.
@@ -282,7 +309,7 @@ async fn rows_and_attachments_are_restored_into_another_layout() {
         (6, 3, 1)
     );
     let written = files(&source.directory.path().join("new dir#1/backup"));
-    assert_eq!((manifest.segments, written.len()), (3, 4));
+    assert_eq!(manifest.segments + 1, written.len() as u64);
     assert_eq!(verify(&place, None).await.unwrap(), manifest);
     assert_eq!(target.restore(&place).await.unwrap(), Some(manifest));
     target.check(&[Some(100), Some(0), None, Some(LARGE)]).await;
@@ -322,6 +349,16 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
     );
     assert_eq!(manifest.loss, Some(Loss::default()));
     assert_eq!(check_whole(&place, &manifest), Ok(()));
+    let target = Site::new("new", 1);
+    target.restore(&place).await.unwrap();
+    let database = target.database(&target.open().await);
+    assert!(
+        database
+            .find_attachment(EPOCH, &alice(), id)
+            .await
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[tokio::test]
@@ -363,18 +400,67 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() 
         Ok(Some(manifest.clone()))
     );
 
-    let released = Manifest {
-        loss: None,
-        ..manifest.clone()
-    };
+    let released = write_as_0_3_0(&source, &store, &directory, manifest).await;
+    assert_eq!(verify(&place, None).await, Ok(released));
+    assert_eq!(verify(&place, Some(&store)).await.unwrap().loss, Some(loss));
+}
+
+/// Replaces the backup of a small cluster with one of format 1 that records no loss.
+async fn write_as_0_3_0(site: &Site, store: &Store, directory: &Path, manifest: Manifest) -> Manifest {
+    let mut plain = Vec::new();
+    let mut view = store.backup_snapshot().await.unwrap().0.views.remove(0);
+    for chunk in view.chunks(1 << 40).await.unwrap() {
+        let mut listing = view.list(&chunk, 1 << 40).await.unwrap();
+        for index in 0..listing.stamps.len() {
+            let row = view.take(&mut listing, &[index]).await.unwrap().rows.remove(0);
+            if let Some(file) = store.stored_attachment(&row)
+                && let Ok(content) =
+                    std::fs::read(site.cluster.attachments.directory.join(object_name(file.id)))
+            {
+                let start = Record::File {
+                    id: file.id.0,
+                    size: content.len() as u64,
+                };
+                start.encode(&mut plain).unwrap();
+                Record::Content(content.into()).encode(&mut plain).unwrap();
+            }
+            let cells = row.into_iter().map(|cell| match cell {
+                Cell::Nothing => format::Cell::Null,
+                Cell::Number(number) => format::Cell::Number(number),
+                Cell::Bytes(bytes) => format::Cell::Bytes(bytes.into()),
+            });
+            let record = Record::Rows {
+                table: chunk.0,
+                rows: vec![cells.collect()],
+            };
+            record.encode(&mut plain).unwrap();
+        }
+    }
     let cipher = Cipher::new(&store.backup_key(1, &manifest.id).unwrap()).unwrap();
+    let segment = cipher.encrypt("", 0, plain).unwrap();
+    let mut sequence = format::segment::Sequence::default();
+    sequence.push(&segment);
+    std::fs::write(
+        directory.join(format!("segments-{}/00000000", manifest.id)),
+        segment,
+    )
+    .unwrap();
+    let released = Manifest {
+        format: 1,
+        loss: None,
+        segments: 1,
+        bytes: sequence.bytes,
+        digest: sequence.digest(),
+        written_bytes: None,
+        index: None,
+        ..manifest
+    };
     std::fs::write(
         directory.join("manifest.jsonl"),
         released.encode(&cipher).unwrap(),
     )
     .unwrap();
-    assert_eq!(verify(&place, None).await, Ok(released));
-    assert_eq!(verify(&place, Some(&store)).await, Ok(manifest));
+    released
 }
 
 #[tokio::test]
@@ -382,11 +468,11 @@ async fn list_tells_complete_backups_from_unfinished_and_damaged_ones() {
     let source = Site::new("old", 1);
     let (store, root) = (source.fill(&[100]).await, source.directory.path().join("backups"));
     assert_eq!(code(list(&place(&root)).await), "TIM-S152");
-    for name in ["a whole", "b unfinished", "c no segment", "d bad manifest"] {
+    for name in ["a whole", "b unfinished", "c lost segment", "d bad manifest"] {
         source.back_up(&store, &place(&root.join(name))).await.unwrap();
     }
     std::fs::remove_file(root.join("b unfinished/manifest.jsonl")).unwrap();
-    std::fs::remove_file(&files(&root.join("c no segment"))[1]).unwrap();
+    std::fs::remove_file(&files(&root.join("c lost segment"))[1]).unwrap();
     std::fs::write(root.join("d bad manifest/manifest.jsonl"), "{").unwrap();
     std::fs::create_dir(root.join("e other")).unwrap();
 
@@ -402,7 +488,7 @@ async fn list_tells_complete_backups_from_unfinished_and_damaged_ones() {
         [
             (true, true, None),
             (false, true, None),
-            (true, false, damaged),
+            (true, true, damaged),
             (false, true, damaged)
         ]
     );
@@ -440,6 +526,7 @@ async fn bucket_holds_backups_and_attachments() {
     target.cluster.attachments.s3 = under("new");
     let config = Backup {
         s3: under("backups/"),
+        incremental: true,
         ..Backup::default()
     };
     let root = Place::open(&config).unwrap();
@@ -447,10 +534,16 @@ async fn bucket_holds_backups_and_attachments() {
     let (place, _) = jobs.start("monday").await.unwrap();
     assert_eq!(place.to_string(), "s3://files/backups/monday");
     let status = ended(&jobs, "monday").await;
-    assert!(matches!(status, Status::Complete(_)), "{status:?}");
-    assert_eq!(server.contents().unwrap(), (2 + 4, 0));
+    let Status::Complete(manifest) = status else {
+        panic!("{status:?}")
+    };
+    assert_eq!(
+        server.contents().unwrap(),
+        (2 + 1 + manifest.segments as usize, 0)
+    );
     target.restore(&place).await.unwrap().unwrap();
     target.check(&[Some(100), Some(LARGE)]).await;
+    assert!(server.has_directory(".shared").unwrap());
     jobs.delete("monday").await.unwrap();
     ended(&jobs, "monday").await;
     assert!(matches!(jobs.delete("monday").await.unwrap().1, Status::Absent));
@@ -479,7 +572,8 @@ async fn damage_to_any_file_is_found_before_anything_is_written() {
     source.back_up(&store, &place).await.unwrap();
     source.back_up(&store, &self::place(&other)).await.unwrap();
     let foreign = std::fs::read(&files(&other)[1]).unwrap();
-    for (file, if_missing) in files(&directory).iter().zip(["TIM-S159", "TIM-S154"]) {
+    for (index, file) in files(&directory).iter().enumerate() {
+        let if_missing = if index == 0 { "TIM-S159" } else { "TIM-S154" };
         let bytes = std::fs::read(file).unwrap();
         for secret in [&KEY[..], b"plain text", b"alice"] {
             assert!(!bytes.windows(secret.len()).any(|window| window == secret));
@@ -489,8 +583,9 @@ async fn damage_to_any_file_is_found_before_anything_is_written() {
         for damaged in [&flipped[..], &bytes[..bytes.len() - 2], &[], &foreign[..]] {
             std::fs::write(file, damaged).unwrap();
             assert_eq!(code(verify(&place, None).await), "TIM-S154");
-            assert_eq!(Site::new("new", 1).refusal(&place).await, "TIM-S154");
+            assert_eq!(code(verify(&place, Some(&store)).await), "TIM-S154");
         }
+        assert_eq!(Site::new("new", 1).refusal(&place).await, "TIM-S154");
         std::fs::remove_file(file).unwrap();
         assert_eq!(Site::new("new", 1).refusal(&place).await, if_missing);
         std::fs::write(file, bytes).unwrap();
@@ -554,8 +649,10 @@ async fn backup_overwrites_nothing_and_replaces_only_incomplete_attempts() {
     assert!(one.is_ok() != other.is_ok(), "{one:?} {other:?}");
     let complete = files(&directory);
     assert_eq!(code(source.back_up(&store, &place).await), "TIM-S151");
-    assert_eq!((files(&directory), complete.len()), (complete.clone(), 2));
-    assert_eq!(verify(&place, Some(&store)).await, one.or(other));
+    let manifest = one.or(other).unwrap();
+    assert_eq!(files(&directory), complete);
+    assert_eq!(complete.len() as u64, manifest.segments + 1);
+    assert_eq!(verify(&place, Some(&store)).await, Ok(manifest));
     // An attempt that was killed before its last write.
     std::fs::remove_file(&complete[0]).unwrap();
     assert_eq!(code(verify(&place, None).await), "TIM-S159");
@@ -648,14 +745,10 @@ async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
     assert!(matches!(jobs.start("b").await.unwrap().1, Status::Running(_)));
 }
 
-/// Every later version must restore this backup. `TIM_WRITE_BACKUP_FIXTURE=1` creates it if it is missing.
+/// Every later version must restore this backup.
 #[tokio::test]
 async fn backup_of_format_1_is_restored() {
     let place = place(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1"));
-    if std::env::var_os("TIM_WRITE_BACKUP_FIXTURE").is_some() {
-        let source = Site::new("old", 2);
-        source.back_up(&source.fill(&[100]).await, &place).await.unwrap();
-    }
     let target = Site::new("new", 1);
     assert_eq!(target.restore(&place).await.unwrap().unwrap().format, 1);
     target.check(&[Some(100)]).await;

@@ -1,16 +1,21 @@
 //! The databases' part of backup and restore: a consistent [`Snapshot`] of all of them, and a [`Restore`] into empty ones.
 //!
-//! Rows are copied byte for byte, with the scans and writes of a repartition.
+//! Rows are copied byte for byte.
 
+mod indexes;
 mod lease;
+mod pages;
 mod restore;
 mod snapshot;
+mod view;
+mod witness;
 
 use std::collections::BTreeSet;
 
 use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zeroize::Zeroizing;
 
 use crate::entity::ATTACHMENT;
@@ -23,16 +28,18 @@ pub use crate::statement::Cell;
 pub use lease::{Lease, Restore};
 pub use restore::{Checksums, Writer};
 pub use snapshot::Snapshot;
+pub use view::{ChunkId, Listing, View};
+pub use witness::Witness;
 
 /// Starts the HKDF info of a backup's key. That of a row starts with its table's name, so the two never collide.
 const LABEL_BACKUP: &[u8] = b"tim backup v1\0";
 
-/// Consecutive rows of one table.
+/// Rows of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// The table's code.
     pub table: i16,
-    /// The rows in primary key order, each with all columns.
+    /// The rows, each with all columns.
     pub rows: Vec<Vec<Cell>>,
 }
 
@@ -67,6 +74,19 @@ impl Batch {
     pub fn fits_schema(&self) -> bool {
         Table::of_code(self.table).is_some_and(|table| self.rows.iter().all(|row| fits(table, row)))
     }
+}
+
+/// Returns the code of the attachments' table.
+#[must_use]
+pub fn attachment_table() -> i16 {
+    ATTACHMENT.code
+}
+
+fn row_hash(row: &[Cell]) -> u64 {
+    row.iter().fold(0, |hash, cell| match cell {
+        Cell::Number(number) => xxh3_64_with_seed(&number.to_be_bytes(), hash),
+        Cell::Bytes(_) | Cell::Nothing => xxh3_64_with_seed(cell.as_bytes(), hash),
+    })
 }
 
 fn fits(table: &Table, row: &[Cell]) -> bool {

@@ -79,7 +79,7 @@ spec:
             properties:
               attempts:
                 default: 0
-                description: Number of attempts started. Each starts from the beginning.
+                description: Number of attempts started. Each continues the previous one.
                 format: int32
                 type: integer
               backupName:

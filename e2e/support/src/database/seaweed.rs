@@ -82,6 +82,11 @@ impl Seaweed {
         Ok((count("", "<Contents>")?, count("?uploads=", "<Upload>")?))
     }
 
+    /// Returns whether any object is in a directory of this name.
+    pub fn has_directory(&self, name: &str) -> Result<bool> {
+        Ok(self.request("GET", "")?.contains(&format!("/{name}/")))
+    }
+
     /// Enables Object Lock, with a default retention of one day.
     pub fn lock(&self) -> Result<()> {
         let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

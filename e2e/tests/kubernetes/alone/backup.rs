@@ -293,7 +293,9 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
         backup.phase() == BackupPhase::Completed
     })
     .await?;
-    let (two_backups, _) = seaweed.contents()?;
+    let status = backups.get("earlier").await?.status;
+    let name = status.and_then(|status| status.backup_name).context("its name")?;
+    ensure!(seaweed.has_directory(&name)?);
 
     let policy = json!({"schedule": "* * * * *", "retention": {"keepLast": 1}});
     cluster.patch(json!({"backup": policy})).await?;
@@ -303,12 +305,8 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
         .until_condition("BackupHealthy", "True", "the latest backup is chat-")
         .await?;
     let all = backups.list(&Default::default()).await?.items;
-    let (objects, _) = seaweed.contents()?;
-    // Another minute may have begun, so there can be a third. One object is the attachment.
-    ensure!(
-        all.len() >= 2 && objects <= 1 + (two_backups - 1) / 2 * all.len(),
-        "{objects} objects for {all:?}"
-    );
+    // Another minute may have begun, so there can be a third.
+    ensure!(all.len() >= 2 && !seaweed.has_directory(&name)?, "{all:?}");
     Ok(())
 }
 

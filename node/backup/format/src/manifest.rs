@@ -1,6 +1,6 @@
 //! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication tag.
 
-use crate::{Cipher, Error, FORMAT, hex, is_id};
+use crate::{Cipher, Error, FORMAT, Object, hex, is_id};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -55,8 +55,25 @@ pub struct Manifest {
     pub segments: u64,
     /// The total size of the segments.
     pub bytes: u64,
-    /// See [`crate::segment::Sequence::digest`].
+    /// The SHA-256 of the inventory. For format 1, see [`crate::segment::Sequence::digest`].
     pub digest: String,
+    /// The bytes that the last attempt wrote. Absent in format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_bytes: Option<u64>,
+    /// Absent in format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<Index>,
+}
+
+/// The objects from which all others of a backup are found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Index {
+    /// Whether the objects are in `.shared` beside the backup's place.
+    pub shared: bool,
+    /// Holds the [`crate::Catalogue`].
+    pub catalogue: Object,
+    /// Holds the [`crate::Inventory`] of all other objects. It is one file, and not encrypted.
+    pub inventory: Object,
 }
 
 /// The data that the cluster had already lost, and that the backup therefore lacks.
@@ -155,7 +172,7 @@ impl ManifestFile {
             return Err(Error::Damaged("its checksum is wrong"));
         }
         let Versioned { format } = serde_json::from_str(body).map_err(|_| MALFORMED)?;
-        if format != FORMAT {
+        if !(1..=FORMAT).contains(&format) {
             return Err(Error::Format(format));
         }
         let manifest: Manifest = serde_json::from_str(body).map_err(|_| MALFORMED)?;

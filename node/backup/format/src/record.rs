@@ -21,7 +21,7 @@ pub enum Cell {
 /// One unit of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The next rows of a table, in primary key order.
+    /// The next rows of a table. Format 2 has only this record.
     Rows {
         /// The table's code.
         table: i16,

@@ -1,11 +1,15 @@
 //! A segment: ciphertext, AES-256-GCM tag, and a SHA-256 checksum of both, which can be checked without the key.
+//!
+//! The checksum also covers the segment's `name`, which is empty in format 1.
 
 use crate::{Error, hex};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use aws_lc_rs::digest::{Context, SHA256, digest};
+use aws_lc_rs::digest::{Context, Digest, SHA256};
 
-/// A writer ends a segment once it holds this many bytes of records.
-pub const TARGET_BYTES: usize = 4 << 20;
+/// The plaintext of a full segment of an object.
+pub const PLAIN_BYTES: usize = 4 << 20;
+/// The tag and the checksum.
+pub const OVERHEAD_BYTES: usize = 16 + CHECKSUM_BYTES;
 /// The largest valid segment. One row can have three columns of 8 MiB.
 pub const BYTES_MAX: u64 = 32 << 20;
 
@@ -32,11 +36,12 @@ impl Cipher {
     ///
     /// # Errors
     /// None in practice.
-    pub fn encrypt(&self, index: u64, mut bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
+    pub fn encrypt(&self, name: &str, index: u64, mut bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
+        bytes.reserve_exact(OVERHEAD_BYTES);
         self.0
             .seal_in_place_append_tag(nonce(index), Aad::empty(), &mut bytes)
             .map_err(|_| CIPHER_FAILED)?;
-        let checksum = digest(&SHA256, &bytes);
+        let checksum = checksum_of(name, &bytes);
         bytes.extend_from_slice(checksum.as_ref());
         Ok(bytes)
     }
@@ -63,6 +68,13 @@ impl Cipher {
     }
 }
 
+fn checksum_of(name: &str, content: &[u8]) -> Digest {
+    let mut context = Context::new(&SHA256);
+    context.update(name.as_bytes());
+    context.update(content);
+    context.finish()
+}
+
 fn nonce(counter: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[NONCE_LEN - 8..].copy_from_slice(&counter.to_be_bytes());
@@ -73,9 +85,9 @@ fn nonce(counter: u64) -> Nonce {
 ///
 /// # Errors
 /// The segment was truncated or modified.
-pub fn check(segment: &[u8]) -> Result<(), Error> {
+pub fn check(name: &str, segment: &[u8]) -> Result<(), Error> {
     match segment.split_last_chunk::<CHECKSUM_BYTES>() {
-        Some((content, checksum)) if digest(&SHA256, content).as_ref() == checksum => Ok(()),
+        Some((content, checksum)) if checksum_of(name, content).as_ref() == checksum => Ok(()),
         _ => Err(Error::Damaged("its checksum is wrong")),
     }
 }
@@ -123,15 +135,16 @@ mod tests {
     #[test]
     fn segment_decrypts_only_unchanged_at_its_index_and_with_its_key() {
         let [cipher, other] = [1, 2].map(|byte| Cipher::new(&[byte; 32]).unwrap());
-        let segment = cipher.encrypt(3, b"records".to_vec()).unwrap();
-        assert_eq!(check(&segment), Ok(()));
+        let segment = cipher.encrypt("a", 3, b"records".to_vec()).unwrap();
+        assert_eq!(check("a", &segment), Ok(()));
         assert_eq!(cipher.decrypt(3, segment.clone()).unwrap(), b"records");
+        assert!(check("b", &segment).is_err());
         assert!(cipher.decrypt(4, segment.clone()).is_err());
         assert!(other.decrypt(3, segment.clone()).is_err());
         for position in 0..segment.len() {
             let mut changed = segment.clone();
             changed[position] ^= 1;
-            assert!(check(&changed).is_err() && check(&segment[..position]).is_err());
+            assert!(check("a", &changed).is_err() && check("a", &segment[..position]).is_err());
             assert!(cipher.decrypt(3, segment[..position].to_vec()).is_err());
         }
     }

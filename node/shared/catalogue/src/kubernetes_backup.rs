@@ -28,7 +28,7 @@ causes! {
         reason: "BackupNodeLost",
         what: "The node that was writing a backup restarted or became unready.",
         why: "It crashed, ran out of memory, or was replaced by a rolling update.",
-        meaning: "The backup starts again from the beginning. The TimBackup fails after the third attempt.",
+        meaning: "The next attempt continues from the last checkpoint. The TimBackup fails after the third attempt.",
         remedy: "check the pod's restarts and memory limit; if the TimBackup has failed, create another",
         severity: Retried,
     }

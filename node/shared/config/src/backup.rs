@@ -17,6 +17,8 @@ pub struct Backup {
     pub directory: PathBuf,
     /// An S3 bucket in place of the directory.
     pub s3: S3,
+    /// Copies only the changes since the latest backup. Such backups keep their data in `.shared` beside them, and need it for a restore.
+    pub incremental: bool,
 }
 
 impl Backup {
@@ -43,7 +45,10 @@ impl Backup {
     /// # Errors
     /// The place is malformed, or the S3 settings are incomplete.
     pub fn at(&self, place: &str) -> Result<Self, LoadError> {
-        let mut section = Self::default();
+        let mut section = Self {
+            incremental: self.incremental,
+            ..Self::default()
+        };
         match place.split_once("://") {
             None if !place.is_empty() => section.directory = place.into(),
             Some(("s3", path)) if !path.is_empty() && !path.starts_with('/') && !path.contains('@') => {

@@ -1,9 +1,9 @@
 //! Writes a backup's rows into any layout, verifies them, and hands the databases to the cluster.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use sea_orm::Value;
 use tim_catalogue::{Report, storage};
 use tim_core::feature::upgrade::StoredLevel;
@@ -12,35 +12,46 @@ use tim_core::map::PartitionMap;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::rewind::Timeline;
 
-use super::{Batch, Lease, Restore, Settings};
+use super::{Batch, Lease, Restore, Settings, row_hash};
+use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
 use crate::level;
 use crate::schema::Table;
 use crate::sql::rows::{Behind, Piece, SlotRange};
+use crate::sql::scan::{Position, Scan};
 use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest time that building one index may take.
+const INDEX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// A table with this many rows gets its indexes afterwards.
+const LARGE_TABLE_ROWS: u64 = 10_000;
+const POSTGRES_STREAMS: usize = 4;
 
-/// The number and a hash of the rows written to each table.
+/// The number of the rows written to each table, and the sum of their hashes, which does not depend on their order.
 #[derive(Debug, Default)]
-pub struct Checksums(BTreeMap<i16, (u64, DefaultHasher)>);
+pub struct Checksums(BTreeMap<i16, (u64, u64)>);
 
 impl Checksums {
     fn add(&mut self, table: &Table, rows: &[Row]) {
-        let (count, hasher) = self.0.entry(table.code).or_default();
-        *count += rows.len() as u64;
-        for row in rows {
-            row.hash(hasher);
+        let sum = rows.iter().map(|row| row_hash(row)).fold(0, u64::wrapping_add);
+        self.merge(Self([(table.code, (rows.len() as u64, sum))].into()));
+    }
+
+    /// Adds those of another stream.
+    pub fn merge(&mut self, other: Self) {
+        for (table, (count, sum)) in other.0 {
+            let total = self.0.entry(table).or_default();
+            *total = (total.0 + count, total.1.wrapping_add(sum));
         }
     }
 
     fn of(&self, table: &Table) -> (u64, u64) {
-        let (count, hasher) = self.0.get(&table.code).cloned().unwrap_or_default();
-        (count, hasher.finish())
+        self.0.get(&table.code).copied().unwrap_or_default()
     }
 }
 
@@ -51,7 +62,8 @@ enum Change<'a> {
     Release,
     Reset,
     Delete(&'static Table, &'a [Row]),
-    Insert(&'static Table, &'a [Row]),
+    Truncate(&'static Table),
+    DeferIndexes(&'static Table),
     Complete,
 }
 
@@ -130,6 +142,12 @@ impl Writer<'_> {
             self.change(database, Change::Reset).await.map_err(report)?;
             database.refresh_key_state().await.map_err(report)?;
             for table in MOVING {
+                if database.engine() == Engine::Postgres {
+                    self.change(database, Change::Truncate(table))
+                        .await
+                        .map_err(report)?;
+                    continue;
+                }
                 let mut behind = Behind::default();
                 loop {
                     let piece = read_piece(database, table, all, &behind).await?;
@@ -148,10 +166,38 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Writes each row to the database of its slot. A table's rows must arrive in primary key order.
+    /// Returns how many calls of [`Self::write`] should run at once.
+    #[must_use]
+    pub fn streams(&self) -> usize {
+        let mut databases = self.restore.databases.iter();
+        if databases.all(|database| database.engine() == Engine::Postgres) {
+            POSTGRES_STREAMS
+        } else {
+            1
+        }
+    }
+
+    /// Prepares a table for a number of rows in any order.
+    #[tim_macros::boxed]
+    pub async fn reserve(&self, table: i16, rows: u64) -> Result<(), Report> {
+        let Some(table) = Table::of_code(table).filter(|_| rows >= LARGE_TABLE_ROWS) else {
+            return Ok(());
+        };
+        for database in &self.restore.databases {
+            if database.engine() == Engine::Postgres {
+                self.change(database, Change::DeferIndexes(table))
+                    .await
+                    .map_err(report)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes each row to the database of its slot.
     ///
     /// # Errors
     /// The rows do not fit the schema, any error of a database, or the lease was lost.
+    #[tim_macros::boxed]
     pub async fn write(&self, batch: Batch, written: &mut Checksums) -> Result<(), Report> {
         let Some(table) = Table::of_code(batch.table).filter(|_| batch.fits_schema()) else {
             let observed = format!(
@@ -168,9 +214,13 @@ impl Writer<'_> {
         }
         for (name, rows) in routed {
             let database = self.restore.store.database(name).map_err(report)?;
-            self.change(&database, Change::Insert(table, &rows))
-                .await
-                .map_err(report)?;
+            let rows = &rows;
+            let inserted = database.transact(Access::Write, async |transaction| {
+                transaction.insert_bulk(table, rows.clone()).await?;
+                // Last, so that the streams wait for each other only to commit.
+                transaction.hold_lease(self.token).await
+            });
+            inserted.await.map_err(report)?;
         }
         Ok(())
     }
@@ -180,6 +230,13 @@ impl Writer<'_> {
     /// # Errors
     /// The rows differ, any error of a database, or the lease was lost.
     pub async fn finish(&self, written: &Checksums) -> Result<(), Report> {
+        let builds = try_join_all(
+            self.restore
+                .databases
+                .iter()
+                .map(|database| self.build_indexes(database)),
+        );
+        builds.await.map_err(report)?;
         for table in MOVING {
             Box::pin(self.verify(table, written)).await?;
         }
@@ -193,6 +250,25 @@ impl Writer<'_> {
         Ok(())
     }
 
+    #[tim_macros::boxed]
+    async fn build_indexes(&self, database: &Database) -> Result<(), StoreError> {
+        if database.engine() != Engine::Postgres {
+            return Ok(());
+        }
+        let database = database.with_statement_timeout(INDEX_TIMEOUT);
+        loop {
+            let built = database.transact(Access::Write, async |transaction| {
+                let has_built = transaction.build_deferred_index().await?;
+                transaction.hold_lease(self.token).await?;
+                Ok(has_built)
+            });
+            if !built.await? {
+                database.close().await;
+                return Ok(());
+            }
+        }
+    }
+
     async fn verify(&self, table: &'static Table, written: &Checksums) -> Result<(), Report> {
         let mut found = Checksums::default();
         for range in self.map.ranges() {
@@ -201,14 +277,16 @@ impl Writer<'_> {
                 from: range.from,
                 until: self.map.end_of(range.from),
             };
-            let mut behind = Behind::default();
-            loop {
-                let piece = read_piece(&database, table, slots, &behind).await?;
-                found.add(table, &piece.rows);
-                if piece.last {
-                    break;
-                }
-                behind = piece.continuation(table);
+            let mut next = Some(Position::default());
+            while let Some(position) = &next {
+                let scanned = database
+                    .transact(Access::Read, async |transaction| {
+                        transaction.scan(Scan::new(table, slots), position).await
+                    })
+                    .await
+                    .map_err(report)?;
+                found.add(table, &scanned.rows);
+                next = scanned.next;
             }
         }
         let (expected, found) = (written.of(table), found.of(table));
@@ -231,9 +309,8 @@ impl Writer<'_> {
                     Change::Release => transaction.release_lease().await?,
                     Change::Reset => Box::pin(self.reset(transaction)).await?,
                     Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
-                    Change::Insert(table, rows) => {
-                        transaction.upsert_unrecorded(table, rows.to_vec()).await?
-                    }
+                    Change::Truncate(table) => truncate(transaction, table).await?,
+                    Change::DeferIndexes(table) => transaction.defer_indexes(table).await?,
                     Change::Complete => Box::pin(self.complete(transaction)).await?,
                 }
                 Ok(())
@@ -306,6 +383,21 @@ impl Writer<'_> {
             .await?;
         self.restore.mark_verified(transaction).await
     }
+}
+
+/// Empties a table, which may lack its indexes.
+async fn truncate(transaction: &Transaction, table: &'static Table) -> Result<(), StoreError> {
+    let text = format!("SELECT 1 FROM {} LIMIT 1", table.name);
+    if transaction
+        .rows(table.select(), &text, Vec::new())
+        .await?
+        .is_empty()
+    {
+        return Ok(());
+    }
+    transaction
+        .run_plain(table.delete(), &format!("TRUNCATE {}", table.name))
+        .await
 }
 
 async fn read_piece(

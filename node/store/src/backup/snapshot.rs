@@ -12,13 +12,12 @@ use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Batch, Settings, fits};
+use super::{Settings, View};
 use crate::connection::Isolation;
 use crate::dsn::Engine;
-use crate::entity::MOVING;
 use crate::error::{Retry, StoreError};
 use crate::fence::{Access, Fence};
-use crate::sql::rows::{Behind, SlotRange};
+use crate::sql::rows::SlotRange;
 use crate::store::{Database, Store};
 use crate::transaction::{Backoff, Transaction, summary};
 
@@ -32,7 +31,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 const SINGLE_LIMIT: Duration = Duration::from_secs(30);
 /// A server ends a snapshot that is idle for this long, as when the node has died.
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why an attempt failed.
 #[derive(Debug, thiserror::Error)]
@@ -53,19 +51,14 @@ struct Source {
     ranges: Vec<SlotRange>,
 }
 
-/// Reads all rows of a cluster as of one moment, table by table in primary key order.
+/// All rows of a cluster as of one moment.
 pub struct Snapshot {
     /// The moment, since the Unix epoch.
     pub point: Duration,
     /// The longest time for which writes were paused.
     pub write_pause: Duration,
-    transactions: Vec<Transaction>,
-    /// All ranges in slot order, each with the index of its transaction.
-    ranges: Vec<(SlotRange, usize)>,
-    /// Counts the pairs of table and range that have been read.
-    step: usize,
-    behind: Behind,
-    kept_alive: Instant,
+    /// One for each database that serves a range.
+    pub views: Vec<View>,
 }
 
 impl Store {
@@ -73,6 +66,7 @@ impl Store {
     ///
     /// # Errors
     /// A database stayed unusable, or writes could not be paused. Nothing was changed.
+    #[tim_macros::boxed]
     pub async fn backup_snapshot(&self) -> Result<(Snapshot, Settings), Report> {
         let mut databases = Vec::new();
         for name in self.databases() {
@@ -116,7 +110,7 @@ async fn attempt(
             Err(error) => unusable = unusable.or(Some(error)),
         }
     }
-    let ranges = in_slot_order(&sources).map_err(|failure| unusable.map_or(failure, Failure::Store))?;
+    check_coverage(&sources).map_err(|failure| unusable.map_or(failure, Failure::Store))?;
     let paused = &sources[..sources.len() - 1];
     try_join_all(paused.iter().map(Source::connect)).await?;
     let mut locks = Vec::new();
@@ -146,35 +140,27 @@ async fn attempt(
     let transactions = begun.map_err(|_| Failure::TimedOut(limit))??;
     released.into_iter().collect::<Result<(), StoreError>>()?;
     try_join_all(transactions.iter().map(Transaction::allow_idling)).await?;
+    let view = |(transaction, source): (_, Source)| View::new(transaction, source.ranges, rand::random());
     Ok(Snapshot {
         point,
         write_pause: *write_pause,
-        transactions,
-        ranges,
-        step: 0,
-        behind: Behind::default(),
-        kept_alive: Instant::now(),
+        views: transactions.into_iter().zip(sources).map(view).collect(),
     })
 }
 
 /// Fails unless exactly one database serves each slot. None does between the two commits of a cutover.
-fn in_slot_order(sources: &[Source]) -> Result<Vec<(SlotRange, usize)>, Failure> {
-    let mut ranges = Vec::new();
-    for (index, source) in sources.iter().enumerate() {
-        ranges.extend(source.ranges.iter().map(|range| (*range, index)));
+fn check_coverage(sources: &[Source]) -> Result<(), Failure> {
+    let mut ranges = Vec::from_iter(sources.iter().flat_map(|source| &source.ranges));
+    ranges.sort_by_key(|range| range.from);
+    let end = ranges.iter().try_fold(Slot(0), |next, range| match range.from {
+        from if from == next => Ok(range.until),
+        from if from < next => Err(Failure::Moved),
+        _ => Err(Failure::Unserved(next)),
+    })?;
+    if end != Slot(SLOT_COUNT) {
+        return Err(Failure::Unserved(end));
     }
-    ranges.sort_by_key(|(range, _)| range.from);
-    let end = ranges
-        .iter()
-        .try_fold(Slot(0), |next, (range, _)| match range.from {
-            from if from == next => Ok(range.until),
-            from if from < next => Err(Failure::Moved),
-            _ => Err(Failure::Unserved(next)),
-        })?;
-    match end == Slot(SLOT_COUNT) {
-        true => Ok(ranges),
-        false => Err(Failure::Unserved(end)),
-    }
+    Ok(())
 }
 
 impl Source {
@@ -246,7 +232,7 @@ fn served(fences: &[Fence]) -> Vec<SlotRange> {
 
 impl Transaction {
     /// Lifts the pool's short limit on idle transactions. On MySQL this changes the session, which nothing else uses.
-    async fn allow_idling(&self) -> Result<(), StoreError> {
+    pub(super) async fn allow_idling(&self) -> Result<(), StoreError> {
         let seconds = IDLE_LIMIT.as_secs();
         let text = match self.engine() {
             Engine::Sqlite => return Ok(()),
@@ -300,7 +286,7 @@ impl Snapshot {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
         };
-        for transaction in &self.transactions {
+        for View { transaction, .. } in &self.views {
             let refused = |observed: String| {
                 Report::new(&storage::BACKUP_INCOMPATIBLE, observed).with_remedy(
                     "back up with the version that the cluster runs, after any upgrade has finished",
@@ -325,43 +311,10 @@ impl Snapshot {
         Ok(settings)
     }
 
-    /// Returns the next rows, or `None` after the last. The caller must not let ten minutes pass between two calls.
-    /// After an error the snapshot is unusable.
-    pub async fn read(&mut self) -> Result<Option<Batch>, StoreError> {
-        if self.kept_alive.elapsed() >= KEEPALIVE_INTERVAL {
-            for transaction in &self.transactions {
-                transaction
-                    .rows(summary("SELECT", ""), "SELECT 1", Vec::new())
-                    .await?;
-            }
-            self.kept_alive = Instant::now();
-        }
-        while let Some(&table) = MOVING.get(self.step / self.ranges.len()) {
-            let (range, index) = self.ranges[self.step % self.ranges.len()];
-            let piece = Box::pin(self.transactions[index].read_piece(table, range, &self.behind)).await?;
-            // A restore would refuse the whole backup.
-            if let Some(row) = piece.rows.iter().find(|row| !fits(table, row)) {
-                let database = &self.transactions[index].database;
-                return Err(database.corrupt_row(table, row, "a value does not fit its column"));
-            }
-            self.behind = piece.continuation(table);
-            self.step += usize::from(piece.last);
-            if !piece.rows.is_empty() {
-                return Ok(Some(Batch {
-                    table: table.code,
-                    rows: piece.rows,
-                }));
-            }
-        }
-        Ok(None)
-    }
-
     /// Ends the transactions and closes their connections.
     pub async fn close(self) {
-        for transaction in self.transactions {
-            let database = transaction.database.clone();
-            transaction.rollback().await;
-            database.close().await;
+        for view in self.views {
+            view.close().await;
         }
     }
 }

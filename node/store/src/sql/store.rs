@@ -339,9 +339,15 @@ impl Database {
 
     /// Returns a handle with two connections of its own, for long transactions that must not occupy the pool.
     pub(crate) fn with_own_connections(&self) -> Self {
+        self.with_statement_timeout(self.inner.limits.statement)
+    }
+
+    /// [`Self::with_own_connections`] with another timeout.
+    pub(crate) fn with_statement_timeout(&self, statement: std::time::Duration) -> Self {
         let inner = &self.inner;
         let limits = Limits {
             connections: 2,
+            statement,
             ..inner.limits
         };
         Self::new(

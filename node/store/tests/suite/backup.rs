@@ -26,6 +26,7 @@ use crate::{mailbox, report};
 
 /// Long enough for a snapshot that does not wait.
 const BLOCKED: Duration = Duration::from_millis(300);
+const CHUNK_BYTES: u64 = 8_192;
 const RESTORED: &str = "cluster-2";
 
 /// Empty databases named d0, d1 and so on.
@@ -102,8 +103,18 @@ async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
 
 async fn read_all(mut snapshot: Snapshot) -> Vec<Batch> {
     let mut batches = Vec::new();
-    while let Some(batch) = snapshot.read().await.unwrap() {
-        batches.push(batch);
+    for view in &mut snapshot.views {
+        let mut chunks = view.chunks(CHUNK_BYTES).await.unwrap();
+        while let Some(chunk) = chunks.pop() {
+            let mut listing = view.list(&chunk, CHUNK_BYTES).await.unwrap();
+            chunks.extend(listing.next.take().map(|next| (chunk.0, next)));
+            let mut wanted = Vec::from_iter(0..listing.stamps.len());
+            while !wanted.is_empty() {
+                let batch = view.take(&mut listing, &wanted).await.unwrap();
+                wanted.drain(..batch.rows.len());
+                batches.push(batch);
+            }
+        }
     }
     snapshot.close().await;
     batches
@@ -114,6 +125,7 @@ fn rows(batches: &[Batch]) -> Vec<(i16, &Vec<Cell>)> {
     for batch in batches {
         rows.extend(batch.rows.iter().map(|row| (batch.table, row)));
     }
+    rows.sort();
     rows
 }
 
@@ -270,13 +282,12 @@ async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: En
     let mut taking = Box::pin(store.backup_snapshot());
     assert!(timeout(BLOCKED, taking.as_mut()).await.is_err());
     let (taken, ()) = tokio::join!(taking, writer.run("COMMIT"));
-    let (mut snapshot, _) = taken.unwrap();
+    let (snapshot, _) = taken.unwrap();
     for number in 0..8 {
         put(&store, &databases.even(), &format!("later-{number}")).await;
     }
-    let batch = snapshot.read().await.unwrap().unwrap();
+    let [batch]: [Batch; 1] = read_all(snapshot).await.try_into().unwrap();
     assert_eq!((batch.rows.len(), &batch.rows[0][0]), (1, &Cell::Number(5)));
-    assert_eq!(snapshot.read().await.unwrap(), None);
 }
 
 async fn snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
@@ -353,10 +364,10 @@ async fn snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
     let databases = Databases::new(engine, 1).await;
     let store = databases.found().await;
     put(&store, &databases.even(), "token").await;
-    let (mut snapshot, _) = store.backup_snapshot().await.unwrap();
+    let (snapshot, _) = store.backup_snapshot().await.unwrap();
     assert_eq!(snapshot.write_pause, Duration::ZERO);
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(snapshot.read().await.unwrap().unwrap().rows.len(), 1);
+    assert_eq!(rows(&read_all(snapshot).await).len(), 1);
 }
 
 async fn unfinished_restore_is_never_served_and_can_be_taken_over(engine: Engine) {
@@ -532,4 +543,80 @@ async fn schema_of_another_version_is_not_backed_up() {
             "{change}"
         );
     }
+}
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn stamps_on_postgres_are_comparable_only_within_one_history() {
+    let databases = Databases::new(Engine::Postgres, 1).await;
+    let store = databases.found().await;
+    put(&store, &databases.even(), "token").await;
+    let mut witness = None;
+    let mut previous = Vec::new();
+    for (change, is_same) in [
+        ("ANALYZE tim_token", false),
+        ("VACUUM FREEZE tim_token", true),
+        ("UPDATE tim_token SET used = 1", false),
+        ("VACUUM FULL tim_token", false),
+        // As after a rewind, and after loading a dump.
+        ("DELETE FROM tim_copy", false),
+        ("UPDATE tim_copy SET done = done", false),
+        ("ANALYZE tim_token", true),
+    ] {
+        databases.0[0].sql(change).await;
+        let mut view = store.backup_snapshot().await.unwrap().0.views.remove(0);
+        witness = view.continue_history(witness).await.unwrap();
+        let chunks = view.chunks(CHUNK_BYTES).await.unwrap();
+        let tokens = chunks.iter().find(|(table, _)| *table == 2).unwrap();
+        let stamps = view.list(tokens, CHUNK_BYTES).await.unwrap().stamps;
+        view.close().await;
+        assert_eq!((stamps.len(), stamps == previous), (1, is_same), "{change}");
+        previous = stamps;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn second_connection_to_postgres_reads_the_same_snapshot_in_bounded_batches() {
+    let databases = Databases::new(Engine::Postgres, 1).await;
+    let store = databases.found().await;
+    let fill = "INSERT INTO tim_room SELECT i, '0123456789abcdef', \
+        repeat('a', CASE WHEN i <= 3 THEN 3000000 ELSE 100 END)::bytea, 1 FROM generate_series(1, 200) i";
+    databases.0[0].sql(fill).await;
+    let (mut snapshot, _) = store.backup_snapshot().await.unwrap();
+    databases.0[0].sql("DELETE FROM tim_room").await;
+    snapshot.views[0].chunks(CHUNK_BYTES).await.unwrap();
+    snapshot.views[0] = snapshot.views[0].fork().await.unwrap().unwrap();
+    let batches = read_all(snapshot).await;
+    let has_large_row = |batch: &&Batch| batch.rows[0][0] <= Cell::Number(3);
+    assert_eq!(
+        (rows(&batches).len(), batches.iter().filter(has_large_row).count()),
+        (200, 3)
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn indexes_that_a_killed_restore_into_postgres_has_dropped_are_built() {
+    let backup = tokens(3).await;
+    let databases = Databases::new(Engine::Postgres, 1).await;
+    let definitions = "(SELECT indexdef FROM pg_indexes WHERE tablename LIKE 'tim%' UNION ALL \
+        SELECT conname::text FROM pg_constraint WHERE conname LIKE 'tim%') AS d";
+    let schema = || databases.0[0].sum("hashtext(indexdef)", definitions);
+    let (restore, map) = (databases.restore("place"), databases.even());
+    let killed = claim(&restore, &map, &backup.1).await;
+    let before = schema().await;
+    write(&killed, &backup.0).await;
+    for table in 0..200 {
+        killed.reserve(table, u64::MAX).await.unwrap();
+    }
+    assert_ne!(schema().await, before);
+    let successor = claim(&restore, &map, &backup.1).await;
+    let written = write(&successor, &backup.0).await;
+    killed
+        .write(backup.0[0].clone(), &mut Checksums::default())
+        .await
+        .unwrap_err();
+    successor.finish(&written).await.unwrap();
+    assert_eq!(schema().await, before);
 }

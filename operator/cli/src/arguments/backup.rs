@@ -13,6 +13,9 @@ pub struct BackupArguments {
     /// A new directory or s3://BUCKET/PREFIX for the backup (local clusters)
     #[arg(long, value_name = "PLACE")]
     pub to: Option<String>,
+    /// Copy only the changes since the latest incremental backup beside PLACE (local clusters)
+    #[arg(long, requires = "to")]
+    pub incremental: bool,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub s3: S3Options,

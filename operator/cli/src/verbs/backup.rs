@@ -58,6 +58,9 @@ pub async fn run(
     terminal.message(target.describe(&name));
     let cluster = target.keys(&name).await?.cluster;
     let mut node = Node::new(terminal, "backup", ("--to", place), &arguments.s3)?;
+    if arguments.incremental {
+        node.command.arg("--incremental");
+    }
     node.configure(target.directory(), &cluster)?;
     let manifest = node.run(terminal, global).await?;
     show(
@@ -145,6 +148,13 @@ fn show(terminal: &Terminal, global: &Global, headline: &str, manifest: &Value) 
         ("Storage key", key_id(manifest).unwrap_or_default()),
     ] {
         terminal.result(format!("  {label:<15}{value}"));
+    }
+    if manifest["index"]["shared"] == true {
+        let written = bytes(number("writtenBytes"));
+        terminal.result(format!(
+            "  {:<15}{written} added to .shared, which a restore needs",
+            "Incremental"
+        ));
     }
     let loss = loss(manifest);
     let lost = loss.map_or(0, |loss| loss.lost_attachments.cast_unsigned());

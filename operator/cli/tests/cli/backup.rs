@@ -107,6 +107,13 @@ fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
     assert!(succeeds(&target, &format!("restore {backup} {key}")).contains("copy: restored"));
     let again = manifest(&target, "backup --to stopped");
     assert_eq!((&again["rows"], &again["keys"]), (&taken["rows"], &taken["keys"]));
+    let [first, second] =
+        ["a", "b"].map(|name| manifest(&target, &format!("backup --incremental --to chain/{name}")));
+    assert_eq!(first["writtenBytes"], first["bytes"]);
+    assert!(
+        second["writtenBytes"].as_u64() < second["bytes"].as_u64(),
+        "{second}"
+    );
     succeeds(&target, "up --detach");
     succeeds(&target, "bench direct --pairs 1 --rate 20 --duration 1s");
     succeeds(&target, "down");

@@ -3,7 +3,10 @@
 
 use super::mutation::{bounded, mutated};
 use bytes::Bytes;
-use tim_backup_format::{Cell, Cipher, FORMAT, Key, Manifest, ManifestFile, Record, Tally, segment};
+use tim_backup_format::{
+    Catalogue, Cell, Cipher, Delta, Encoded, FORMAT, Files, Inventory, Key, Manifest, ManifestFile, Record,
+    Tally, segment,
+};
 
 pub(super) fn check(bytes: &[u8]) {
     let cipher = Cipher::new(&[1; 32]).expect("a key");
@@ -16,10 +19,20 @@ pub(super) fn check(bytes: &[u8]) {
         assert_eq!(file.authenticate(&cipher), Ok(()));
         assert_eq!(file.manifest, manifest);
     }
-    let _ = (segment::check(bytes), cipher.decrypt(0, bytes.to_vec()));
+    let _ = (segment::check("", bytes), cipher.decrypt(0, bytes.to_vec()));
     check_records(bytes);
+    check_object::<Catalogue>(bytes);
+    check_object::<Delta>(bytes);
+    check_object::<Files>(bytes);
+    check_object::<Inventory>(bytes);
     check_changed_manifest(&cipher, bytes);
     check_changed_segment(&cipher, bytes);
+}
+
+fn check_object<T: Encoded + PartialEq>(bytes: &[u8]) {
+    if let Ok(value) = T::decode(bytes) {
+        assert!(T::decode(&value.encode().expect("plain data")) == Ok(value));
+    }
 }
 
 fn check_records(mut rest: &[u8]) {
@@ -59,10 +72,10 @@ fn check_changed_segment(cipher: &Cipher, changes: &[u8]) {
         record.encode(&mut plain).expect("plain data");
     }
     check_records(&mutated(&plain, changes));
-    let valid = cipher.encrypt(0, plain.clone()).expect("a segment");
+    let valid = cipher.encrypt("", 0, plain.clone()).expect("a segment");
     let changed = mutated(&valid, changes);
     if let Ok(decrypted) = cipher.decrypt(0, changed.clone()) {
         assert_eq!(decrypted, plain);
-        assert_eq!(segment::check(&changed).is_ok(), changed == valid);
+        assert_eq!(segment::check("", &changed).is_ok(), changed == valid);
     }
 }

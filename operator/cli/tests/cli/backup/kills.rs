@@ -178,7 +178,7 @@ fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
         // Reads rows. The running node does not use this table.
         (To::LastDatabase, "FROM tim_signed_event WHERE"),
         (To::Bucket, "PUT /files/monday/segments-"),
-        // Reads the spool of the attachments' rows.
+        // Reads the attachments' rows back.
         (To::Bucket, "GET /files/monday/segments-"),
         (To::Bucket, "PUT /files/monday/manifest"),
     ] {
@@ -190,14 +190,15 @@ fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
     }
     let taken = manifest(place, &backup("monday"));
     assert_eq!(manifest(place, &verify("monday")), taken);
-    assert_eq!(
-        (&taken["attachments"], &taken["segments"]),
-        (&1.into(), &1.into())
-    );
+    assert_eq!(taken["attachments"], 1);
     let (objects, _) = servers.seaweed.contents().unwrap();
-    assert_eq!(objects, 2, "only the manifest and its segment remain");
+    assert_eq!(
+        taken["segments"],
+        objects - 1,
+        "only the manifest and its segments remain"
+    );
 
-    // Deletes the spool, after the manifest has been written.
+    // Deletes the checkpoint, after the manifest has been written.
     site.kill_at(&backup("tuesday"), (To::Bucket, "DELETE /files/tuesday/"), || {
         true
     });

@@ -1,0 +1,92 @@
+//! Encodes the rows of a layer, and reads the live rows of a chunk.
+
+use crate::pool::{ObjectReader, Pool};
+use crate::segments::{compute, to_batch, to_record};
+use std::collections::VecDeque;
+use tim_backup_format::{Chunk, Error, Record, Stamps};
+use tim_catalogue::Report;
+use tim_store::backup::Batch;
+
+const LENGTH_BYTES: usize = 4;
+const MALFORMED: Error = Error::Damaged("its rows are malformed");
+
+/// Returns a batch as a record behind its length.
+pub(crate) fn frame(batch: Batch) -> Result<Vec<u8>, Error> {
+    let mut bytes = vec![0; LENGTH_BYTES];
+    to_record(batch).encode(&mut bytes)?;
+    let length = u32::try_from(bytes.len() - LENGTH_BYTES).map_err(|_| MALFORMED)?;
+    bytes[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+    Ok(bytes)
+}
+
+fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    rest.get(..u32::from_be_bytes(*length) as usize)
+}
+
+impl Pool {
+    #[crate::boxed]
+    pub(crate) async fn stamps(&self, chunk: &Chunk) -> Result<Stamps, Report> {
+        let mut stamps = Stamps::default();
+        let loads = Vec::from_iter(chunk.layers.iter().map(|layer| self.load(layer.delta)));
+        let deltas = futures::future::try_join_all(loads).await?;
+        for (layer, delta) in chunk.layers.iter().zip(deltas) {
+            stamps
+                .apply(delta)
+                .map_err(|error| self.invalid(layer.delta, error))?;
+        }
+        Ok(stamps)
+    }
+
+    pub(crate) async fn rows(&self, chunk: &Chunk) -> Result<Rows, Report> {
+        let stamps = self.stamps(chunk).await?.0.into_iter();
+        Ok(Rows {
+            pool: self.clone(),
+            layers: chunk
+                .layers
+                .iter()
+                .filter_map(|layer| Some(self.reader(layer.rows?)))
+                .collect(),
+            stamps,
+            plain: Vec::new(),
+            offset: 0,
+        })
+    }
+}
+
+pub(crate) struct Rows {
+    pool: Pool,
+    layers: VecDeque<ObjectReader>,
+    stamps: std::vec::IntoIter<Option<u64>>,
+    plain: Vec<u8>,
+    /// Where the next frame starts in `plain`.
+    offset: usize,
+}
+
+impl Rows {
+    /// Returns the next live rows, which may be none, or `None` at the end.
+    #[crate::boxed]
+    pub(crate) async fn read(&mut self) -> Result<Option<Batch>, Report> {
+        while let Some(layer) = self.layers.front_mut() {
+            let object = layer.object;
+            if let Some(frame) = first_frame(&self.plain[self.offset..]).map(<[u8]>::to_vec) {
+                self.offset += LENGTH_BYTES + frame.len();
+                let decoded = compute(move || match Record::decode(&frame)? {
+                    (Record::Rows { table, rows }, []) => Ok(to_batch(table, rows)),
+                    _ => Err(MALFORMED),
+                });
+                let mut batch = decoded.await?.map_err(|error| self.pool.invalid(object, error))?;
+                batch.rows.retain(|_| self.stamps.next().flatten().is_some());
+                return Ok(Some(batch));
+            }
+            self.plain.drain(..self.offset);
+            self.offset = 0;
+            match layer.read().await? {
+                Some(part) => self.plain.extend(part),
+                None if self.plain.is_empty() => drop(self.layers.pop_front()),
+                None => return Err(self.pool.invalid(object, MALFORMED)),
+            }
+        }
+        Ok(None)
+    }
+}
