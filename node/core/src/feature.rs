@@ -68,6 +68,10 @@ pub enum Feature {
     TenantCodes,
     /// Every node maintains the index of accounts and rooms.
     Directory,
+    /// Each bot's webhook and each invitation code has a row of its own.
+    ListRows,
+    /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
+    Jobs,
 }
 
 impl Feature {
@@ -102,6 +106,7 @@ impl Feature {
             | Self::Reports
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
+            Self::ListRows | Self::Jobs => FeatureLevel(5),
         }
     }
 }
@@ -114,7 +119,7 @@ impl FeatureLevel {
     /// The level of a new database, and of a node that reports none.
     pub const BASE: Self = Self(1);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(4);
+    pub const SUPPORTED: Self = Self(5);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]

@@ -7,7 +7,7 @@ use crate::id::AccountId;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The most valid codes of the cluster, and of each tenant. They share a row.
+/// The most valid codes of the cluster, and of each tenant.
 pub const CODES_MAX: usize = 1_000;
 /// The most reservations, over all codes.
 const RESERVATIONS_MAX: usize = 256;
@@ -44,7 +44,7 @@ fn canonical(typed: char) -> Option<u8> {
 
 /// The stored form of a code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CodeHash([u8; 32]);
+pub struct CodeHash(pub [u8; 32]);
 
 impl CodeHash {
     /// Hashes a code as a user has typed it, or the chat page's link that contains it.
@@ -103,7 +103,7 @@ pub enum Refusal {
 
 /// A cluster's or a tenant's codes, oldest first. The methods that change them return whether they did.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Codes(Vec<Code>);
+pub struct Codes(pub Vec<Code>);
 
 impl Codes {
     pub fn encode(&self) -> Vec<u8> {

@@ -3,9 +3,11 @@
 //!
 //! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in the row.
 
+mod borrowed;
+mod lists;
+
 use sea_orm::{ColumnTrait as _, Condition};
 use tim_core::id::{Epoch, Slot};
-use tim_core::journal::Kind;
 use tim_core::{placement, push};
 
 use crate::admit::Admitted;
@@ -18,6 +20,9 @@ use crate::keys::RowKey;
 use crate::seal::Place;
 use crate::store::Database;
 use crate::transaction::Transaction;
+
+pub use borrowed::{Counter, Witness};
+pub use lists::{BOT_WEBHOOKS_ID, BotWebhook, invitation_codes_id};
 
 /// Returns the cell that holds a token's encrypted owner.
 fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -37,6 +42,16 @@ pub struct TokenRow {
     pub expires_ms: i64,
     /// Whether a client has logged in with it.
     pub used: bool,
+}
+
+impl TokenRow {
+    fn unused(owner: &[u8], expires_ms: i64) -> Self {
+        Self {
+            owner: owner.to_vec(),
+            expires_ms,
+            used: false,
+        }
+    }
 }
 
 /// Changes a row and returns whether to write it.
@@ -68,38 +83,11 @@ impl Database {
         owner: &[u8],
         expires_ms: i64,
     ) -> Result<(), StoreError> {
-        let unused = TokenRow {
-            owner: owner.to_vec(),
-            expires_ms,
-            used: false,
-        };
-        let row = &self.token_row(token, &unused, 1)?;
+        let row = &self.token_row(token, &TokenRow::unused(owner, expires_ms), 1)?;
         self.transact(Access::Write, async |transaction| {
             transaction.admit_one(token, epoch, Access::Write).await?;
             transaction.insert_absent(vec![row.clone()]).await?;
             Ok(())
-        })
-        .await
-    }
-
-    /// [`Self::put_token`] that also replaces an existing row, used or not.
-    pub async fn replace_token(
-        &self,
-        epoch: Epoch,
-        token: &[u8],
-        owner: &[u8],
-        expires_ms: i64,
-    ) -> Result<(), StoreError> {
-        let unused = &TokenRow {
-            owner: owner.to_vec(),
-            expires_ms,
-            used: false,
-        };
-        self.transact(Access::Write, async |transaction| {
-            transaction.admit_one(token, epoch, Access::Write).await?;
-            let version = transaction.lock_token(token).await?.map_or(0, |(_, held)| held);
-            let row = self.token_row(token, unused, version)?;
-            transaction.update(vec![row]).await
         })
         .await
     }
@@ -133,12 +121,10 @@ impl Database {
     ) -> Result<Option<Vec<u8>>, StoreError> {
         let row = self.transact(Access::Read, async |transaction| {
             transaction.admit_one(token, epoch, Access::Read).await?;
-            transaction.find::<entity::Token>(self.token_key(token)).await
+            transaction.read_token(token, "").await
         });
-        row.await?
-            .filter(|row| row.used.0 == used && row.expires_ms > now_ms)
-            .map(|row| self.open_sealed(owner_of(&[&row.token.0]), row.owner))
-            .transpose()
+        let is_wanted = |(row, _): &(TokenRow, i64)| row.used == used && row.expires_ms > now_ms;
+        Ok(row.await?.filter(is_wanted).map(|(row, _)| row.owner))
     }
 
     /// Redeems a token. Returns `false` if it has been used or has expired.
@@ -184,10 +170,6 @@ impl Database {
                     && let Some((mut row, version)) = transaction.lock_token(token).await?
                 {
                     if change(&mut row) {
-                        // Nodes cache the rows that never expire.
-                        if row.expires_ms == i64::MAX {
-                            transaction.written.report(&[]).add_mark(Kind::Account, token);
-                        }
                         changed.push(self.token_row(token, &row, version)?);
                     }
                     answers[place] = Ok(Some(row));
@@ -235,10 +217,14 @@ impl Database {
                     (&OUTBOX, "target = 4 AND sent = 0 AND made_ns <= ?", abandoned_ns),
                 ];
                 for (table, condition, value) in over {
-                    let text = format!(
-                        "DELETE FROM {} WHERE slot >= ? AND slot < ? AND {condition}",
-                        table.name
-                    );
+                    // `+ 0` makes the planner use the index of the reports' expiry.
+                    let slot = if table.code == REPORT.code {
+                        "slot + 0"
+                    } else {
+                        "slot"
+                    };
+                    let name = table.name;
+                    let text = format!("DELETE FROM {name} WHERE {slot} >= ? AND {slot} < ? AND {condition}");
                     let values = vec![(from.0 as i32).into(), (to.0 as i32).into(), value.into()];
                     swept += transaction.run(table.delete(), &text, values).await?;
                 }
@@ -250,9 +236,20 @@ impl Database {
 }
 
 impl Transaction {
+    /// Replaces a row that is locked at `version`. With 0, it creates the row, or only locks one that exists.
+    async fn write_token(&mut self, id: &[u8], row: TokenRow, version: i64) -> Result<(), StoreError> {
+        let row = self.database.token_row(id, &row, version)?;
+        self.update(vec![row]).await
+    }
+
     /// Locks a token's row and returns it with its version.
     async fn lock_token(&self, token: &[u8]) -> Result<Option<(TokenRow, i64)>, StoreError> {
-        let Some(row) = self.lock::<entity::Token>(self.database.token_key(token)).await? else {
+        self.read_token(token, self.row_lock()).await
+    }
+
+    async fn read_token(&self, token: &[u8], lock: &str) -> Result<Option<(TokenRow, i64)>, StoreError> {
+        let key = self.database.token_key(token);
+        let Some(row) = self.find_with::<entity::Token>(key, lock).await? else {
             return Ok(None);
         };
         let found = TokenRow {

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
+use tim_store::token::Witness;
 use tim_store::{Account, RareRows};
 
 /// The most lost accounts of one database that are listed and hidden. All are reserved and counted.
@@ -98,18 +99,18 @@ impl Databases {
             && self.witness_key(&account.id).is_some()
     }
 
-    /// Records an account's creation time in another database than its own. The row is a token that no client can present.
+    /// Records an account's creation time in another database than its own.
     #[crate::boxed]
     pub async fn put_witness(&self, account: &Account) -> Result<(), Report> {
         let Some(key) = &self.witness_key(&account.id) else {
             return Ok(());
         };
-        let (created, expires_ms) = (
-            &account.created_ns.to_be_bytes(),
-            clock::wall_ms() + WITNESS_LIFETIME_MS,
-        );
+        let witness = Witness {
+            created_ns: account.created_ns,
+            expires_ms: clock::wall_ms() + WITNESS_LIFETIME_MS,
+        };
         self.at(key, true, move |database, epoch| async move {
-            database.replace_token(epoch, key, created, expires_ms).await
+            database.put_witness(epoch, key, witness).await
         })
         .await
     }
@@ -121,12 +122,9 @@ impl Databases {
             return Ok(None);
         };
         let found = self.at(key, false, move |database, epoch| async move {
-            database.find_token(epoch, key, clock::wall_ms()).await
+            database.witness(epoch, key, clock::wall_ms()).await
         });
-        Ok(found
-            .await?
-            .and_then(|bytes| bytes.try_into().ok())
-            .map(i64::from_be_bytes))
+        found.await
     }
 
     /// Makes [`Self::witness`] find nothing.

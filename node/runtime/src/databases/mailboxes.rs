@@ -5,13 +5,12 @@ use super::Databases;
 use super::forward::forward;
 use crate::batcher::Batcher;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_catalogue::{Report, node};
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tim_core::mailbox::{Context, MailboxId, Operation, Page, Position, Refusal};
-use tim_store::TokenRow;
 use tim_store::mailbox::{MailboxCursor, MailboxRead, MailboxScan};
+use tim_store::token::Counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// The most jobs in one transaction.
@@ -82,6 +81,7 @@ fn reply<I, T>(jobs: Vec<Job<I, T>>, result: Result<Vec<Result<T, Refusal>>, Rep
 }
 
 forward! {
+    pub fn count_up(counter: Counter<'_>, amount: u32) -> u32 => write(counter.id);
     // Bypasses the queue.
     pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>> => each(|(id, _)| &id.0[..]);
     pub fn scan_mailboxes(name: &DatabaseName, after: Option<&MailboxCursor>) -> MailboxScan => read_database;
@@ -162,34 +162,5 @@ impl Databases {
             }
         }
         result
-    }
-
-    /// Adds `amount` to a counter that is deleted at `expires_ms`, unless that exceeds `limit`. Returns the earlier value.
-    ///
-    /// The counter is a row of `tim_token`, so `key` must be longer than a login token.
-    #[crate::boxed]
-    pub async fn count_up_to(
-        &self,
-        key: &[u8],
-        amount: u32,
-        limit: u32,
-        expires_ms: i64,
-    ) -> Result<u32, Report> {
-        let earlier = &AtomicU32::new(limit);
-        let add = &|row: &mut TokenRow| {
-            let count = row.owner[..].try_into().map_or(limit, u32::from_be_bytes);
-            earlier.store(count, Ordering::Relaxed);
-            row.owner = count.saturating_add(amount).to_be_bytes().to_vec();
-            count.saturating_add(amount) <= limit
-        };
-        self.at(key, true, |database, epoch| async move {
-            database.put_token(epoch, key, &[0; 4], expires_ms).await
-        })
-        .await?;
-        self.of_each(&[key.to_vec()], Vec::as_slice, |database, keys| async move {
-            database.change_tokens(&keys, add).await
-        })
-        .await?;
-        Ok(earlier.load(Ordering::Relaxed))
     }
 }

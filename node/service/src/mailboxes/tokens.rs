@@ -118,10 +118,12 @@ impl Mailboxes {
         let limit = self.runtime.config.mailboxes.tokens_per_day;
         let key = [b"mailbox tokens\0", &today.to_be_bytes()[..], account.as_bytes()].concat();
         let midnight_ms = (u64::from(today + 1) * DAY_SECONDS * 1_000).cast_signed();
-        let used = self
-            .runtime
-            .databases
-            .count_up_to(&key, count, limit, midnight_ms);
+        let counter = tim_store::token::Counter {
+            id: &key,
+            limit,
+            expires_ms: midnight_ms,
+        };
+        let used = self.runtime.databases.count_up(counter, count);
         let left = limit.saturating_sub(used.await?);
         left.checked_sub(count).ok_or_else(|| {
             self.runtime.metrics.limit_reached("mailboxes.tokens_per_day");

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 /// The most bots with a webhook below feature level 4, where each polls its conversations.
 const POLLING_MAX: usize = 100;
-/// The size of all IDs, URLs and secrets, which are one row.
+/// The size of all IDs, URLs and secrets, which every node holds in memory.
 const STORED_BYTES_MAX: usize = 4 << 20;
 /// After an event, the journals are read at this interval for a while, so that a dialogue gets quick replies.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(400);
@@ -118,7 +118,6 @@ impl Service {
     pub async fn store_bot_webhook(&self, bot: &AccountId, webhook: BotWebhook) -> Result<String, Error> {
         let set = |all: &mut BotWebhooks| {
             all.insert(bot.clone(), webhook.clone());
-            true
         };
         self.runtime.databases.change_bot_webhooks(&set).await?;
         Ok(webhook.secret)
@@ -133,7 +132,7 @@ impl Service {
 }
 
 async fn remove(runtime: &Runtime, bot: &AccountId) -> Result<(), Report> {
-    let change = |all: &mut BotWebhooks| all.remove(bot).is_some();
+    let change = |all: &mut BotWebhooks| drop(all.remove(bot));
     runtime.databases.change_bot_webhooks(&change).await?;
     Ok(())
 }

@@ -42,6 +42,15 @@ pub const STEPS: &[Step] = &[
             name: "tim_message_key",
         },
     },
+    Step {
+        name: "o0003_index_report_expiry",
+        table: "tim_report",
+        level: FeatureLevel(3),
+        change: Change::Index {
+            name: "tim_report_expiry",
+            columns: "expires_ms",
+        },
+    },
 ];
 
 /// Interval between the log lines of a running backfill.

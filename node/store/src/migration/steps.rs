@@ -38,6 +38,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0011_journal"),
     step!("m0012_rewinds"),
     step!("m0013_reports"),
+    step!("m0014_lists_and_jobs"),
 ];
 
 impl Step {

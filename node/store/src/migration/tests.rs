@@ -15,13 +15,14 @@ use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
 /// Tables that are defined only by the steps.
-const OWN: [&str; 11] = [
+const OWN: [&str; 12] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
     "tim_copy",
     "tim_data_center",
     "tim_fence",
+    "tim_job",
     "tim_journal",
     "tim_migration",
     "tim_rewind",

@@ -259,9 +259,11 @@ mod tests {
             left_out,
             [
                 "tim_attachment",
+                "tim_bot_webhook",
                 "tim_directory",
                 "tim_host",
                 "tim_hosting_task",
+                "tim_invitation_code",
                 "tim_logged_record",
                 "tim_mailbox",
                 "tim_mailbox_entry",
@@ -271,6 +273,8 @@ mod tests {
                 "tim_push",
                 "tim_remote_usage",
                 "tim_report",
+                "tim_segment_account",
+                "tim_segment_progress",
                 "tim_signed_event",
                 "tim_token"
             ]

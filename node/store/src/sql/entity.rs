@@ -29,7 +29,6 @@ entities! {
 
     /// Login tokens, found by their value alone, because one generation of clients presents nothing else. `used` changes
     /// from 0 to 1 once. Expired rows are swept.
-    /// Under reserved keys, it also holds bots' webhooks, invitation codes, mailbox counters and account witnesses.
     Token, token, TOKEN = "tim_token" {
         key: { slot: RowSlot, token: KeyedId },
         columns: { expires_ms: i64, used: Flag, owner: Sealed },
@@ -293,5 +292,36 @@ entities! {
         unique: "tim_directory_kind"(kind, slot, subject) over All,
         unique: "tim_directory_tenant"(tenant, slot, subject) over All,
         unique: "tim_directory_pending"(pending, slot, subject) over Where("pending > 0"),
+    }
+
+    /// The URL and signing secret of each bot's webhook. They form one `list` in one slot, because every node reads all of them.
+    BotWebhook, bot_webhook, BOT_WEBHOOK = "tim_bot_webhook" {
+        key: { slot: RowSlot, list: KeyedId, bot: KeyedId },
+        columns: { sealed: Sealed },
+        code: 100, layout: ByKey, invalidates: Nothing,
+    }
+
+    /// Invitation codes and their uses. The cluster and each tenant have a `list`, whose codes share a slot.
+    InvitationCode, invitation_code, INVITATION_CODE = "tim_invitation_code" {
+        key: { slot: RowSlot, list: KeyedId, code: KeyedId },
+        columns: { sealed: Sealed },
+        code: 101, layout: ByKey, invalidates: Nothing,
+    }
+
+    /// The accounts that each segment of a room's log names, for account deletion. A segment is the 256 entries up to `last_seq`.
+    /// An account has another `pseudonym` in each room.
+    SegmentAccount, segment_account, SEGMENT_ACCOUNT = "tim_segment_account" {
+        key: { slot: RowSlot, conversation: KeyedId, pseudonym: KeyedId, last_seq: i64 },
+        columns: {},
+        code: 102, layout: ByKey, invalidates: Nothing,
+        // For retention. The condition always holds, and keeps a search by pseudonym from using this index.
+        unique: "tim_segment_account_order"(conversation, last_seq, pseudonym) over Where("version > 0"),
+    }
+
+    /// The position up to which `tim_segment_account` is complete for a room. Without a row, it is 0.
+    SegmentProgress, segment_progress, SEGMENT_PROGRESS = "tim_segment_progress" {
+        key: { slot: RowSlot, conversation: KeyedId },
+        columns: { up_to: i64 },
+        code: 103, layout: ByKey, invalidates: Nothing,
     }
 }

@@ -55,7 +55,7 @@ macro_rules! entities {
         $(#[doc = $doc:literal])+
         $model:ident, $module:ident, $table:ident = $name:tt {
             key: { $($key:ident: $key_type:ty),+ },
-            columns: { $($field:ident: $type:ty),+ $(,)? },
+            columns: { $($field:ident: $type:ty),* $(,)? },
             code: $code:literal, layout: $layout:ident, invalidates: $invalidates:expr,
             $(unique: $index:literal($($indexed:ident),+) over $over:expr,)*
         }
@@ -72,7 +72,7 @@ macro_rules! entities {
                     #[sea_orm(table_name = $name)]
                     pub(crate) struct Model {
                         $(#[sea_orm(primary_key, auto_increment = false)] $key: $key_type,)+
-                        $($field: $type,)+
+                        $($field: $type,)*
                         version: i64,
                     }
                 }
@@ -113,7 +113,7 @@ macro_rules! entities {
                     let mut cells = row.into_iter();
                     Some(Self {
                         $($key: Field::from_cell(cells.next()?)?,)+
-                        $($field: Field::from_cell(cells.next()?)?,)+
+                        $($field: Field::from_cell(cells.next()?)?,)*
                         version: Field::from_cell(cells.next()?)?,
                     })
                 }

@@ -160,7 +160,11 @@ async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
     let database = fresh.node().await;
     let replace_and_take = async || {
         for _ in 0..3 {
-            let replaced = database.replace_token(EPOCH, b"secret", b"alice", 1_000);
+            let witness = tim_store::token::Witness {
+                created_ns: 1,
+                expires_ms: 1_000,
+            };
+            let replaced = database.put_witness(EPOCH, b"secret", witness);
             replaced.await.unwrap();
         }
         assert!(database.take_token(EPOCH, b"secret", 0).await.unwrap());

@@ -39,6 +39,7 @@ mod import;
 mod inbox;
 mod journal;
 mod level;
+mod lists;
 mod lost_accounts;
 mod mailbox;
 mod marks;

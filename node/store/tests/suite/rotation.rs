@@ -38,7 +38,7 @@ const COLUMNS: [(&str, &str); 9] = [
     ("outbox", "sealed"),
 ];
 
-fn ring() -> [StorageKey; 2] {
+pub(crate) fn ring() -> [StorageKey; 2] {
     [KEY.into(), [2; 32].into()]
 }
 
@@ -64,7 +64,7 @@ async fn with_old_key(fresh: &Fresh) -> u64 {
 }
 
 /// Rotates until the scan is done or paused.
-async fn rotate(database: &Database) -> RotationStep {
+pub(crate) async fn rotate(database: &Database) -> RotationStep {
     loop {
         if let step @ (RotationStep::Done | RotationStep::Paused) = database.rotate(2).await.unwrap() {
             return step;

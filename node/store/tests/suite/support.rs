@@ -160,6 +160,15 @@ impl Fresh {
         database.create_fences(&whole("d0")).await.unwrap();
         database
     }
+
+    /// [`Self::node`] that takes a feature level as active.
+    pub(crate) async fn node_at(&self, level: u8) -> Database {
+        let (store, database) = self.raw_node();
+        store.features().raise(FeatureLevel(level));
+        database.prepare().await.unwrap();
+        database.create_fences(&whole("d0")).await.unwrap();
+        database
+    }
 }
 
 pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> (Store, Database) {

@@ -169,7 +169,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 37] = [
+const TABLES: [&str; 42] = [
     "binding",
     "bootstrap",
     "fence",
@@ -207,6 +207,11 @@ const TABLES: [&str; 37] = [
     "remote_usage",
     "report",
     "directory",
+    "bot_webhook",
+    "invitation_code",
+    "segment_account",
+    "segment_progress",
+    "job",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

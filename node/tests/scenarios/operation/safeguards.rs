@@ -9,6 +9,7 @@ use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::RoomId;
 use tim_core::placement::{SLOT_COUNT, room_conversation, slot};
 use tim_wire::extension::message::CALL;
@@ -24,7 +25,7 @@ async fn await_level(it: &Administered, level: u8) {
 #[tim_macros::scenario]
 async fn person_inherits_a_room_before_an_earlier_bot() {
     let it = Administered::start(1, "").await;
-    await_level(&it, 4).await;
+    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let (founder, person) = (it.register("founder").await, it.register("person").await);
     let (_, bot) = it.api("POST", "/bots", json!({"name": "bot"})).await;
     let (_, room) = it
@@ -103,7 +104,7 @@ async fn tenant_leaves_webhooks_to_the_others_and_a_refused_bot_is_not_created()
 #[tim_macros::scenario]
 async fn refused_change_of_a_conversation_applies_no_field() {
     let it = Administered::start(1, "").await;
-    await_level(&it, 4).await;
+    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let (alice, bob) = it.cluster.friends("alice", "bob").await;
     let list = format!("/accounts/{alice}/conversations");
     let (status, _) = it
@@ -165,7 +166,7 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
         "[tenants]\nenabled = true\n",
     )
     .await;
-    await_level(&it, 4).await;
+    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let database_of = |id: &[u8]| slot(id).0 / (SLOT_COUNT / 2);
     let (kept, data) = (
         database_of(b"bot webhooks"),
@@ -200,7 +201,7 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
         .await;
     let bot = bot_with_webhook(&it, &named("bot", 1 - kept).1, "shop");
     assert_eq!(it.api("POST", "/bots", bot).await.0, 201);
-    let webhooks = || sqlite::sum(&data, "SELECT COALESCE(SUM(version), 0) FROM tim_token");
+    let webhooks = || sqlite::sum(&data, "SELECT COALESCE(SUM(version), 0) FROM tim_bot_webhook");
     let version = webhooks();
 
     before.promote().await;

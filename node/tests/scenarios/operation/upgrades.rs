@@ -45,7 +45,7 @@ impl Release {
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
     level: 4,
-    knows_schema: true,
+    knows_schema: false,
 };
 
 const RELEASE_0_4: Release = Release {

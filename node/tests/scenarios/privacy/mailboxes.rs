@@ -14,6 +14,7 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tim_core::feature::FeatureLevel;
 use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::mailbox::{
     ENTRY_BYTES_MAX, TimMailbox, TimMailboxInfo, TimMailboxRequest, proof_message,
@@ -64,7 +65,7 @@ pub(crate) async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRe
 }
 
 async fn account(cluster: &TestCluster) -> Raw {
-    account_at_level(cluster, 4).await
+    account_at_level(cluster, FeatureLevel::SUPPORTED.0).await
 }
 
 async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {

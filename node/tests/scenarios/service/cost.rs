@@ -51,7 +51,6 @@ async fn idle_node_with_bots_sends_at_most_two_statements_a_second() {
         all.extend(
             (0..100).map(|number| (AccountId::new(format!("more{number}")).unwrap(), webhook.clone())),
         );
-        true
     };
     let mut all = service
         .runtime

@@ -7,9 +7,10 @@ use std::collections::HashMap;
 use tim_catalogue::Report;
 use tim_core::duty::Duty;
 use tim_core::id::AccountId;
-use tim_node_runtime::databases::{BotWebhooks, Databases};
+use tim_node_runtime::databases::BotWebhooks;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::AccountRow;
+use tim_store::token::BOT_WEBHOOKS_ID;
 
 /// The bots whose rows, with their pictures, are read at once.
 const BOTS_PER_READ: usize = 256;
@@ -50,7 +51,7 @@ impl Owned {
         let marked = self.marks.take(runtime);
         self.blocked_until_ms
             .retain(|bot, _| !marked.contains(bot.as_bytes()));
-        self.all.take_if(|_| marked.contains(Databases::BOT_WEBHOOKS_ID));
+        self.all.take_if(|_| marked.contains(BOT_WEBHOOKS_ID));
         if self.all.is_none() && runtime.takes_logins() && (runtime.journal.is_active() || owns_all(runtime))
         {
             self.all = Some(runtime.databases.bot_webhooks().await?);

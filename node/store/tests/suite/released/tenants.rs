@@ -11,6 +11,7 @@ use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
 use tim_store::directory::{Filter, Kind};
 use tim_store::report::{Filed, Query};
+use tim_store::token::{BOT_WEBHOOKS_ID, BotWebhook};
 use tim_store::{EventBody, InboxQuery, Recipient, StoreError};
 use tim_test_support::fixture;
 
@@ -40,6 +41,7 @@ async fn released_tenants_and_rewinds_are_read_whole(engine: Engine) {
         released.check_erasures().await;
         released.check_journal().await;
         released.check_counts().await;
+        released.check_lists_move_into_rows().await;
     }
 }
 
@@ -131,6 +133,27 @@ impl Released {
             let codes = Codes::decode(&self.read_value(key.as_bytes()).await).unwrap();
             let verdict = codes.check(&CodeHash::of(&self.facts[name]), FIXTURE_DAY.end);
             assert_eq!(verdict.is_ok(), is_valid, "{name}");
+        }
+    }
+
+    async fn check_lists_move_into_rows(&mut self) {
+        for store in &self.stores {
+            store.features().raise(tim_core::feature::FeatureLevel(5));
+        }
+        for id in [BOT_WEBHOOKS_ID, b"invitation codes", b"invitation codes of shop"] {
+            let packed = self.read_value(id).await;
+            // The first read moves the list.
+            for _ in 0..2 {
+                let (database, epoch) = self.place(id);
+                let found = if id == BOT_WEBHOOKS_ID {
+                    let webhooks = database.list_items::<(AccountId, BotWebhook)>(epoch, id).await;
+                    postcard::to_stdvec(&webhooks.unwrap()).unwrap()
+                } else {
+                    Codes(database.list_items(epoch, id).await.unwrap()).encode()
+                };
+                assert_eq!(found, packed);
+                assert_eq!(self.read_value(id).await, Codes::default().encode());
+            }
         }
     }
 

@@ -43,6 +43,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         if level >= FeatureLevel(4) {
             report::is_as_filled(&database).await;
         }
+        if level >= FeatureLevel(5) {
+            crate::lists::is_as_filled(&database).await;
+        }
         let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
         assert!(events.iter().all(|event| event.happened.is_some()));
     }
@@ -60,6 +63,7 @@ async fn fill_a_database_of_each_new_level() {
         level_3::fill(&fresh).await;
         mailbox::fill(&database).await;
         report::fill(&database).await;
+        crate::lists::fill(&database).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {

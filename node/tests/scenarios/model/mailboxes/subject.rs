@@ -145,8 +145,11 @@ impl Subject {
         cluster.ready(node).await;
         cluster.see_each_other(cluster.nodes.len()).await;
         cluster
-            .until(node, "/status", "feature level 4", |_, body| {
-                body.contains("\"active\":4")
+            .until(node, "/status", "the newest feature level", |_, body| {
+                body.contains(&format!(
+                    "\"active\":{}",
+                    tim_core::feature::FeatureLevel::SUPPORTED
+                ))
             })
             .await;
     }
