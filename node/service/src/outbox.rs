@@ -13,7 +13,7 @@ use tim_core::reachability::Dependency;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::{Event, MAX_EVENTS_READ, Recipient};
+use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient};
 use tokio::time::Instant;
 
 /// How often the length of a non-empty outbox is checked against its limit.
@@ -95,6 +95,7 @@ pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
                         runtime: Arc::clone(&runtime),
                         consumer: Arc::clone(consumer),
                         database: database.clone(),
+                        head: PollPosition::default(),
                     };
                     tokio::spawn(Box::pin(outbox.serve()));
                 }
@@ -109,6 +110,8 @@ struct Outbox {
     runtime: Arc<Runtime>,
     consumer: Arc<dyn Consumer>,
     database: DatabaseName,
+    /// The position of [`Kind::Head`]. The other steps have their own bounds.
+    head: PollPosition,
 }
 
 pub(crate) async fn pause(millis: u64) {
@@ -146,7 +149,7 @@ impl Outbox {
                 waiting.deferred = None;
             }
             self.consumer.report(&self.database, waiting.clone());
-            if !waiting.is_empty() && counted.elapsed() >= COUNT_INTERVAL {
+            if !waiting.is_empty() && counted.elapsed() >= COUNT_INTERVAL.max(self.head.interval()) {
                 self.drop_excess().await;
                 counted = Instant::now();
             }
@@ -164,8 +167,14 @@ impl Outbox {
             return None;
         }
         let database = self.runtime.databases.store().database(&self.database).ok()?;
+        let start = PollPosition::default();
+        let position = if step.kind == Kind::Head {
+            &self.head
+        } else {
+            &start
+        };
         let read = database
-            .waiting_events_after(self.consumer.recipient(), step.after, step.limit)
+            .waiting_events_after(self.consumer.recipient(), step.after, step.limit, position)
             .await;
         let mut events = read.ok()?;
         events.retain(|event| step.until.is_none_or(|until| event.position() <= until));

@@ -47,6 +47,7 @@ pub mod migration;
 pub mod old_snapshot;
 pub mod outbox;
 mod peer;
+mod poll;
 mod probe;
 pub mod push;
 mod reference;
@@ -102,6 +103,7 @@ pub use outbox::{
     Announce, Event, EventBody, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomEvent,
 };
 pub use peer::{DIRECTORY_PEERS_ID, Peer};
+pub use poll::PollPosition;
 pub use probe::RareRows;
 pub use reference::schema_reference;
 pub use repartition::step_result;

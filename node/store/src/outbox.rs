@@ -7,10 +7,8 @@ mod copies;
 mod departure;
 mod presence;
 
-use std::fmt::Write as _;
-
 use bytes::Bytes;
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
 use tim_core::feature::Feature;
@@ -24,6 +22,7 @@ use crate::entity::{self, OUTBOX};
 use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::keys::RowKey;
+use crate::poll::{Poll, PollPosition};
 use crate::seal::Place;
 use crate::sql::lookup::target_row;
 use crate::statement::{KeyColumn, KeyRows, key_rows};
@@ -354,18 +353,20 @@ impl Database {
 
     /// Returns up to `limit` of the oldest events that are queued for a recipient.
     pub async fn waiting_events(&self, to: Recipient, limit: u32) -> Result<Vec<Event>, StoreError> {
-        self.waiting_events_after(to, None, limit).await
+        self.waiting_events_after(to, None, limit, &PollPosition::default())
+            .await
     }
 
-    /// Like [`Self::waiting_events`], but starts after an [`Event::position`].
+    /// Like [`Self::waiting_events`], but starts after an [`Event::position`], and no earlier than `position`.
     pub async fn waiting_events_after(
         &self,
         to: Recipient,
         after: Option<(i64, [u8; 16])>,
         limit: u32,
+        position: &PollPosition,
     ) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, async |transaction| {
-            transaction.events_of(to.code(), after, limit).await
+            transaction.events_of(to.code(), after, limit, position).await
         })
         .await
     }
@@ -410,7 +411,7 @@ impl Database {
     }
 
     fn event(&self, row: &QueryResult) -> Result<Event, StoreError> {
-        let (slot, id, at_ns, sealed): (Slot, RowKey, i64, Sealed) = self.decode(row)?;
+        let (slot, id, sealed, at_ns): (Slot, RowKey, Sealed, i64) = self.decode(row)?;
         // One damaged row must not make the rows around it unreadable.
         let happened = self.open_sealed(place(&[&id]), sealed).ok().and_then(|plain| {
             let mut fields = Fields(&plain);
@@ -452,19 +453,21 @@ impl Transaction {
         target: i64,
         after: Option<(i64, [u8; 16])>,
         limit: u32,
+        position: &PollPosition,
     ) -> Result<Vec<Event>, StoreError> {
-        let mut values: Vec<Value> = vec![target.into()];
-        let mut text =
-            String::from("SELECT slot, event, made_ns, sealed FROM tim_outbox WHERE target = ? AND sent = 0");
-        if let Some((at_ns, id)) = after {
-            text.push_str(" AND made_ns >= ? AND (made_ns > ? OR event > ?)");
-            values.extend([at_ns.into(), at_ns.into(), id.to_vec().into()]);
-        }
-        // Filtered before the limit, or the old rows of a moving range would hide all others.
-        text.push_str(&self.and_served(&mut values).await?);
-        let limit = limit.min(MAX_EVENTS_READ);
-        let _ = write!(text, " ORDER BY made_ns, event LIMIT {limit}");
-        let rows = self.rows(OUTBOX.select(), &text, values).await?;
+        let (at_ns, id) = after.unwrap_or((i64::MIN, [0; 16]));
+        let poll = Poll {
+            table: &OUTBOX,
+            columns: "slot, event, sealed",
+            condition: "target = ? AND sent = 0 AND (made_ns <> ? OR event > ?)",
+            values: vec![target.into(), at_ns.into(), id.to_vec().into()],
+            order: ["made_ns", "event"],
+            units_per_ms: 1_000_000,
+            since: at_ns,
+            now: tim_environment::clock::unix_time().as_nanos() as i64,
+            limit: limit.min(MAX_EVENTS_READ) as usize,
+        };
+        let rows = self.poll(poll, position).await?;
         rows.iter().map(|row| self.database.event(row)).collect()
     }
 

@@ -4,7 +4,6 @@ mod notices;
 
 use std::collections::BTreeMap;
 
-use sea_orm::Value;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, DeviceClass, Epoch, Slot};
 use tim_core::placement;
@@ -17,6 +16,7 @@ use crate::entity::{self, ACCOUNT, PUSH};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::poll::{Poll, PollPosition};
 use crate::replication::rows::place;
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -121,16 +121,22 @@ impl Database {
         provider: Provider,
         now_ms: i64,
         limit: usize,
+        position: &PollPosition,
     ) -> Result<Vec<(DeviceId, Registration)>, StoreError> {
         self.transact(Access::Read, async |transaction| {
-            let mut values: Vec<Value> = vec![queue(provider).into(), now_ms.into()];
-            let served = transaction.and_served(&mut values).await?;
-            let text = format!(
-                "SELECT account, device, sealed FROM tim_push WHERE queue = ? AND due_ms <= ?{served} \
-                 ORDER BY due_ms, device LIMIT {limit}"
-            );
+            let poll = Poll {
+                table: &PUSH,
+                columns: "account, device, sealed",
+                condition: "queue = ? AND due_ms <= ?",
+                values: vec![queue(provider).into(), now_ms.into()],
+                order: ["due_ms", "device"],
+                units_per_ms: 1,
+                since: i64::MIN,
+                now: now_ms,
+                limit,
+            };
             transaction.order_by_index().await?;
-            let rows = transaction.rows(PUSH.select(), &text, values).await?;
+            let rows = transaction.poll(poll, position).await?;
             let due = rows
                 .iter()
                 .filter_map(|row| self.push_contents(self.decode(row).ok()?));

@@ -9,8 +9,8 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::push::{Audience, Change, GIVE_UP_MS, Missed, Notice, Registration};
 use tim_node_runtime::{Runtime, clock};
-use tim_store::Database;
 use tim_store::push::{Checked, DeviceId, QueuedNotice};
+use tim_store::{Database, PollPosition};
 use tracing::Instrument as _;
 
 /// The most notices in a page.
@@ -28,9 +28,10 @@ struct Candidate<'a> {
 /// Runs until the process ends.
 pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
     let mut limit = PAGE_MAX;
+    let position = PollPosition::default();
     loop {
         let has_more = match push.served(&name) {
-            Some(database) => Box::pin(check_page(&push, &database, &mut limit)).await,
+            Some(database) => Box::pin(check_page(&push, &database, &mut limit, &position)).await,
             None => Ok(false),
         };
         if let Err(report) = &has_more {
@@ -43,12 +44,19 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
 }
 
 /// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is alone and is postponed.
-async fn check_page(push: &Push, database: &Database, limit: &mut usize) -> Result<bool, Report> {
+async fn check_page(
+    push: &Push,
+    database: &Database,
+    limit: &mut usize,
+    position: &PollPosition,
+) -> Result<bool, Report> {
     let (now_ms, delay_ms) = (
         clock::wall_ms(),
         push.runtime.config.push.delay_millis.cast_signed(),
     );
-    let read = database.push_notices(now_ms - delay_ms, now_ms, *limit).await;
+    let read = database
+        .push_notices(now_ms - delay_ms, now_ms, *limit, position)
+        .await;
     let mut page = read.map_err(|error| error.report())?;
     let count = page.len();
     page.truncate(fitting(&page));

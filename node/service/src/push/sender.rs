@@ -29,6 +29,7 @@ const RECHECK_AFTER_MS: i64 = 2_000;
 struct Sender {
     push: Arc<Push>,
     provider: Provider,
+    position: tim_store::PollPosition,
     /// With the app that sends each.
     unfinished: HashMap<DeviceId, Arc<App>>,
     requests: JoinSet<(DeviceId, Change)>,
@@ -40,6 +41,7 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider)
     let mut sender = Sender {
         push,
         provider,
+        position: tim_store::PollPosition::default(),
         unfinished: HashMap::new(),
         requests: JoinSet::new(),
         outcomes: Vec::new(),
@@ -88,7 +90,9 @@ impl Sender {
         }
         // Unfinished wakes are still due.
         let limit = page + if is_shared { self.unfinished.len() } else { 0 };
-        let read = database.due_wakes(self.provider, now_ms, limit).await;
+        let read = database
+            .due_wakes(self.provider, now_ms, limit, &self.position)
+            .await;
         let due = read.map_err(|error| error.report())?;
         let postpones = is_shared && due.len() >= limit;
         let (mut taken, mut counts) = (Vec::new(), HashMap::<Option<Tenant>, usize>::new());

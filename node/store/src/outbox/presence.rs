@@ -64,7 +64,12 @@ impl Database {
     pub async fn reported_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             transaction
-                .events_of(ONLINE_MARKER, after.map(Event::position), limit)
+                .events_of(
+                    ONLINE_MARKER,
+                    after.map(Event::position),
+                    limit,
+                    &crate::PollPosition::default(),
+                )
                 .await
         })
         .await

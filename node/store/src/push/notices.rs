@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use sea_orm::Value;
 use tim_core::conversation::{ConversationBatch, ConversationState, Standing, Verdict};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot};
@@ -20,6 +19,7 @@ use crate::entity::{self, OUTBOX, ROOM_MEMBER};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::poll::{Poll, PollPosition};
 use crate::replication::rows::{place, signed};
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -128,16 +128,23 @@ impl Database {
         until_ms: i64,
         now_ms: i64,
         limit: usize,
+        position: &PollPosition,
     ) -> Result<Vec<QueuedNotice>, StoreError> {
         self.transact(Access::Read, async |transaction| {
-            let mut values: Vec<Value> = vec![TARGET.into(), until_ms.saturating_mul(1_000_000).into()];
-            let served = transaction.and_served(&mut values).await?;
-            let text = format!(
-                "SELECT slot, event, sealed, version FROM tim_outbox WHERE target = ? AND sent = 0 \
-                 AND made_ns <= ?{served} ORDER BY made_ns, event LIMIT {limit}"
-            );
+            let until_ns = until_ms.saturating_mul(1_000_000);
+            let poll = Poll {
+                table: &OUTBOX,
+                columns: "slot, event, sealed, version",
+                condition: "target = ? AND sent = 0 AND made_ns <= ?",
+                values: vec![TARGET.into(), until_ns.into()],
+                order: ["made_ns", "event"],
+                units_per_ms: 1_000_000,
+                since: i64::MIN,
+                now: until_ns,
+                limit,
+            };
             transaction.order_by_index().await?;
-            let rows = transaction.rows(OUTBOX.select(), &text, values).await?;
+            let rows = transaction.poll(poll, position).await?;
             rows.iter().map(|row| self.queued_notice(row, now_ms)).collect()
         })
         .await

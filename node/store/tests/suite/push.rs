@@ -42,7 +42,10 @@ pub(crate) async fn with_push(fresh: &Fresh, name: &str, level: FeatureLevel) ->
 }
 
 async fn notices(database: &Database) -> Vec<QueuedNotice> {
-    database.push_notices(NOW_MS + 9, NOW_MS + 1, 10).await.unwrap()
+    database
+        .push_notices(NOW_MS + 9, NOW_MS + 1, 10, &Default::default())
+        .await
+        .unwrap()
 }
 
 /// Returns each notice's `seq` and its time relative to the commits.
@@ -126,10 +129,22 @@ async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Eng
     append_one(&database, pair.batch(4, vec![pair.message(b"one"), reply])).await;
     pair.send(&database, 5).await.unwrap();
     assert_eq!(queued(&database).await, [(5, 0), (6, 0)]);
-    assert_eq!(database.push_notices(NOW_MS - 1, NOW_MS, 10).await.unwrap(), []);
+    assert_eq!(
+        database
+            .push_notices(NOW_MS - 1, NOW_MS, 10, &Default::default())
+            .await
+            .unwrap(),
+        []
+    );
 
     settle(&database, notices(&database).await, Checked::Postponed).await;
-    assert_eq!(database.push_notices(NOW_MS + 4, NOW_MS, 10).await.unwrap(), []);
+    assert_eq!(
+        database
+            .push_notices(NOW_MS + 4, NOW_MS, 10, &Default::default())
+            .await
+            .unwrap(),
+        []
+    );
     settle(&database, notices(&database).await, Checked::Done).await;
     assert_eq!(queued(&database).await, [(7, 1)], "dated at the read");
 
@@ -173,7 +188,11 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         (Provider::Web, i64::MAX, 0),
     ] {
         assert_eq!(
-            database.due_wakes(provider, now_ms, 10).await.unwrap().len(),
+            database
+                .due_wakes(provider, now_ms, 10, &Default::default())
+                .await
+                .unwrap()
+                .len(),
             count
         );
     }
@@ -232,7 +251,11 @@ async fn changes_during_a_copy_reach_the_target(engine: Engine) {
     assert_eq!(queued(&target).await, [(4, 0)]);
     assert_eq!(classes(&target, name, Epoch(2), NOW_MS).await, [1]);
     assert_eq!(
-        target.due_wakes(Provider::Apns, NOW_MS, 10).await.unwrap()[0].0,
+        target
+            .due_wakes(Provider::Apns, NOW_MS, 10, &Default::default())
+            .await
+            .unwrap()[0]
+            .0,
         kept
     );
     assert_eq!(target.sweep_expired(NOW_MS).await.unwrap(), 1);

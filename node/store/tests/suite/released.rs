@@ -455,7 +455,12 @@ impl Released {
         let (mut blocks, mut deletions, mut events) = (Vec::new(), Vec::new(), Vec::new());
         let mut push_notices = Vec::new();
         for database in &self.databases {
-            push_notices.extend(database.push_notices(i64::MAX, 0, 500).await.unwrap());
+            push_notices.extend(
+                database
+                    .push_notices(i64::MAX, 0, 500, &Default::default())
+                    .await
+                    .unwrap(),
+            );
             let query = BlockQuery {
                 now_ms: 0,
                 set_after_ms: 0,

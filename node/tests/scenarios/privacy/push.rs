@@ -84,7 +84,12 @@ async fn next(receiver: &PushReceiver) -> Push {
 async fn pending(database: &Database) -> Vec<Registration> {
     let mut found = Vec::new();
     for provider in [Provider::Web, Provider::Apns, Provider::Fcm] {
-        found.extend(database.due_wakes(provider, i64::MAX, 100).await.unwrap());
+        found.extend(
+            database
+                .due_wakes(provider, i64::MAX, 100, &Default::default())
+                .await
+                .unwrap(),
+        );
     }
     found.into_iter().map(|(_, registration)| registration).collect()
 }
@@ -93,7 +98,11 @@ async fn pending(database: &Database) -> Vec<Registration> {
 async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize) -> Vec<String> {
     let (database, _) = Databases::of(cluster).await.at(b"any");
     let wait = async {
-        while !database.push_notices(i64::MAX, 0, 1).await.unwrap().is_empty()
+        while !database
+            .push_notices(i64::MAX, 0, 1, &Default::default())
+            .await
+            .unwrap()
+            .is_empty()
             || pending(&database).await.len() > deferred
         {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -29,7 +29,10 @@ pub(crate) async fn register(database: &Database, pairs: &[Pair]) {
 
 pub(crate) async fn wake(database: &Database, pair: &Pair, room: ConversationId) {
     register(database, std::slice::from_ref(pair)).await;
-    database.push_notices(NOW_MS, NOW_MS, 20).await.unwrap();
+    database
+        .push_notices(NOW_MS, NOW_MS, 20, &Default::default())
+        .await
+        .unwrap();
     database.are_live(&[((pair.id, Seq(3)), EPOCH)]).await.unwrap();
     database.live_entries(&[((room, Seq(3)), EPOCH)]).await.unwrap();
     database.is_cancelled_room(EPOCH, &room).await.unwrap();
@@ -58,7 +61,7 @@ pub(crate) async fn wake(database: &Database, pair: &Pair, room: ConversationId)
             .unwrap();
         assert_eq!(
             database
-                .due_wakes(Provider::Apns, NOW_MS, 20)
+                .due_wakes(Provider::Apns, NOW_MS, 20, &Default::default())
                 .await
                 .unwrap()
                 .len(),

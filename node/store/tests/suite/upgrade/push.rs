@@ -22,12 +22,15 @@ pub(super) async fn fill(fresh: &Fresh) {
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     let (database, pair) = (fresh.node().await, pair());
-    let mut notices = database.push_notices(NOW_MS, NOW_MS, 10).await.unwrap();
+    let mut notices = database
+        .push_notices(NOW_MS, NOW_MS, 10, &Default::default())
+        .await
+        .unwrap();
     let notice = notices.remove(0).notice.unwrap();
     assert_eq!((notice.sender, notice.stored_ms), (pair.one, NOW_MS));
     assert_eq!(notice.audience, Audience::Account(pair.other.clone()));
     let (device, registration) = database
-        .due_wakes(Provider::Apns, NOW_MS, 10)
+        .due_wakes(Provider::Apns, NOW_MS, 10, &Default::default())
         .await
         .unwrap()
         .remove(0);
