@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
 use tim_core::schedule::{Counts, Priority};
 use tim_node_runtime::clock;
+use tim_node_runtime::jobs;
 use tim_node_service::tenants::CrossingCount;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
@@ -82,6 +83,8 @@ pub(crate) fn register(node: &Arc<Layers>) {
     );
     observe_u64(&names::WEBHOOK_LAG, of(|node| plain(node.webhooks.lag_seconds())));
     observe_u64(&names::RETENTION_ENDED, of(retention_scans));
+    observe_u64(&names::JOB_AGE, of(job_ages));
+    observe_u64(&names::JOB_SKIPPED, of(skipped_items));
     observe_u64(&names::INPUT_PROBLEMS, of(input_problems));
     observe_u64(&names::QUEUE_LENGTH, of(queues));
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
@@ -217,6 +220,26 @@ fn epochs(node: &Layers) -> Readings {
             (range.epoch.0, attributes)
         })
         .collect()
+}
+
+fn job_ages(node: &Layers) -> Readings {
+    per_job(node, |oldest, job| oldest.max(job.age_seconds))
+}
+
+fn skipped_items(node: &Layers) -> Readings {
+    per_job(node, |sum, job| sum + job.skipped)
+}
+
+fn per_job(node: &Layers, combine: fn(u64, &jobs::Status) -> u64) -> Readings {
+    let unfinished = node.jobs.status();
+    let reading = |kind: jobs::Kind| {
+        let value = unfinished
+            .iter()
+            .filter(|job| job.name == kind.name())
+            .fold(0, combine);
+        (value, vec![attribute(&names::JOB_NAME, kind.name())])
+    };
+    jobs::Kind::ALL.map(reading).into()
 }
 
 fn retention_scans(node: &Layers) -> Readings {

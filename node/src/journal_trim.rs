@@ -1,32 +1,55 @@
 //! Trims the change journal of each database on one node.
 
 use crate::layers::Layers;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
-use tim_node_runtime::scans::{POLL, Schedule};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_store::JournalTrimmer;
 
-const INTERVAL_MS: u64 = 60_000;
+/// The pause before the first pass, and between two passes.
+const FIRST: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_mins(1);
 
-/// Also tries a failing database, because its disk may be full.
+/// Runs until the process ends.
 pub(crate) async fn run(node: Arc<Layers>) {
-    let mut schedule = Schedule::new(|name| Duty::JournalTrimming(name), INTERVAL_MS);
-    let mut trimmers: BTreeMap<DatabaseName, JournalTrimmer> = BTreeMap::new();
-    loop {
-        tokio::time::sleep(POLL).await;
-        for name in schedule.due(&node) {
-            let Ok(database) = node.databases.store().database(&name) else {
-                continue;
-            };
-            let trimmer = trimmers.entry(name.clone()).or_default();
-            let trimmed = Box::pin(database.trim_journal(trimmer, clock::now())).await;
-            if let Err(error) = &trimmed {
-                tracing::debug!(database = %name, %error, "failed to trim the change journal; retrying");
-            }
-            schedule.record(name, trimmed.is_ok());
-        }
+    let job = Trimming {
+        node,
+        trimmers: Mutex::default(),
+    };
+    tokio::time::sleep(FIRST).await;
+    jobs::repeat(&job.node, &job, INTERVAL).await;
+}
+
+struct Trimming {
+    node: Arc<Layers>,
+    trimmers: Mutex<BTreeMap<DatabaseName, JournalTrimmer>>,
+}
+
+impl Job for Trimming {
+    fn kind(&self) -> Kind {
+        Kind::JournalTrimming
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.node.owns(Duty::JournalTrimming(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.trim(run))
+    }
+}
+
+impl Trimming {
+    async fn trim(&self, run: &Run<'_>) -> Result<(), Stopped> {
+        let database = run.store()?;
+        let mut trimmer = self.trimmers.lock().remove(database.name()).unwrap_or_default();
+        let trimmed = database.trim_journal(&mut trimmer, clock::now()).await;
+        self.trimmers.lock().insert(run.database(), trimmer);
+        trimmed.map(drop).map_err(|error| error.report().into())
     }
 }

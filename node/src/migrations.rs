@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
-use tim_store::Store;
+use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
 use tim_store::migration::online::{Event, Pace, STEPS};
 use tim_telemetry::{attribute, counter, gauge, names};
 use tokio::task::{AbortHandle, JoinSet};
@@ -28,10 +28,9 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
         }
         while tasks.try_join_next().is_some() {}
         for name in open {
-            let store = runtime.databases.store().clone();
             begun
                 .entry(name.clone())
-                .or_insert_with(|| tasks.spawn(migrate(store, name)));
+                .or_insert_with(|| tasks.spawn(complete(Arc::clone(&runtime), name)));
         }
         if opened.changed().await.is_err() {
             return;
@@ -39,7 +38,31 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
     }
 }
 
-async fn migrate(store: Store, name: DatabaseName) {
+async fn complete(runtime: Arc<Runtime>, name: DatabaseName) {
+    Run::new(&runtime, &Migration, name, &[])
+        .finish(RETRY_INTERVAL)
+        .await;
+}
+
+/// Its lease and its position are in `tim_online_migration`, where the nodes of earlier releases expect them.
+struct Migration;
+
+impl Job for Migration {
+    fn kind(&self) -> Kind {
+        Kind::OnlineMigration
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        true
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(migrate(run))
+    }
+}
+
+async fn migrate(run: &Run<'_>) -> Result<(), Stopped> {
+    let (name, database) = (run.database(), run.store()?);
     let (pending, rows) = (gauge(&names::MIGRATION_PENDING), counter(&names::MIGRATION_ROWS));
     let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
     let observe = |event| match event {
@@ -50,18 +73,11 @@ async fn migrate(store: Store, name: DatabaseName) {
     // The series starts at 0, so that the first batch shows as an increase.
     observe(Event::Updated(0));
     observe(Event::Pending(STEPS.len()));
-    loop {
-        // The handle is fetched for each attempt, because the DSN can change.
-        let attempt = async {
-            store
-                .database(&name)?
-                .migrate_online(STEPS, Pace::default(), &observe)
-                .await
-        };
-        let Err(error) = Box::pin(attempt).await else {
-            return;
-        };
-        tracing::warn!(code = error.cause().code, database = %name, "online migration failed and will be retried: {error}");
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
+    let Err(error) = Box::pin(database.migrate_online(STEPS, Pace::default(), &observe)).await else {
+        return Ok(());
+    };
+    tracing::warn!(code = error.cause().code, database = %name, "online migration failed and will be retried: {error}");
+    // Longer than the runner's wait, because a failed index build begins again.
+    tokio::time::sleep(RETRY_INTERVAL).await;
+    Err(error.report().into())
 }

@@ -129,6 +129,7 @@ impl Control {
             missing_ranges_from: status.partitions.missing_from,
             inputs: status.inputs.into_iter().map(Into::into).collect(),
             capacity: status.capacity.into_iter().map(Into::into).collect(),
+            jobs: status.jobs.into_iter().map(Into::into).collect(),
             rebalance: status.rebalance.map(Into::into),
             zone: status.zone.clone(),
             node: status.node,

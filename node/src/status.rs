@@ -87,6 +87,8 @@ pub(crate) struct Status {
     pub(crate) certificates: Vec<Certificate>,
     /// The settings that are unsafe on the internet.
     pub(crate) security: security::Security,
+    /// The background jobs that have a problem, or have run for ten seconds.
+    pub(crate) jobs: Vec<tim_node_runtime::jobs::Status>,
     /// The drain in progress, if any.
     pub(crate) drain: Option<Drain>,
     /// Null unless this node coordinates session rebalancing.
@@ -334,6 +336,7 @@ impl Status {
             rewind: Rewind::of(&node.runtime),
             certificates: certificates(node),
             security: security::Security::of(&node.config),
+            jobs: node.jobs.status(),
             drain: drain_status(node),
             rebalance: node.rebalancing.progress(),
             repartition: repartition::Status::running(&node.control, &node.repartition),

@@ -137,6 +137,13 @@ impl DeviceList {
         self.identity_of(class).map_or(class, |identity| identity.termtyp)
     }
 
+    /// Returns the classes whose last device has been removed.
+    #[must_use]
+    pub fn removed_classes(&self) -> Vec<DeviceClass> {
+        let removed = self.devices.iter().filter(|(_, device)| device.is_removed);
+        removed.map(|(class, _)| *class).collect()
+    }
+
     /// Returns whether a device was removed and has not registered since.
     #[must_use]
     pub fn was_removed(&self, id: &str) -> bool {

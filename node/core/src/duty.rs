@@ -10,6 +10,7 @@ use crate::view::{NodeInfo, View};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty<'a> {
     Retention(&'a DatabaseName),
+    SegmentIndex(&'a DatabaseName),
     JournalTrimming(&'a DatabaseName),
     TokenExpiry(&'a DatabaseName),
     MailboxExpiry(&'a DatabaseName),
@@ -69,6 +70,7 @@ impl Duty<'_> {
         };
         match self {
             Self::Retention(name) => per_database("retention", name, &[Database]),
+            Self::SegmentIndex(name) => per_database("segments", name, &[]),
             Self::JournalTrimming(name) => per_database("journal", name, &[]),
             Self::TokenExpiry(name) => per_database("sweep", name, &[]),
             Self::MailboxExpiry(name) => per_database("mailboxes", name, &[]),

@@ -93,6 +93,7 @@ pub struct Handles {
     pub foreign_sessions: ForeignSessions,
     pub streams: Streams,
     pub journal: Arc<Journal>,
+    pub jobs: crate::job_status::Registry,
     pub shared_lookups: SharedLookups,
     pub room_relays: RoomRelays,
     pub members: watch::Receiver<Arc<Members>>,

@@ -191,6 +191,14 @@ impl Error {
         })
     }
 
+    /// Converts the error of a background job.
+    pub(crate) fn into_report(self) -> Report {
+        Report::new(
+            self.cause().unwrap_or(&tim_catalogue::command_line::UNEXPECTED),
+            self.to_string(),
+        )
+    }
+
     /// The value of the `error.type` attribute in telemetry.
     pub fn name(&self) -> &'static str {
         match (self, self.explanation()) {

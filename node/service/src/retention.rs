@@ -1,22 +1,16 @@
 //! Deletes expired messages. The node that owns a database scans it repeatedly.
-//!
-//! A scan is deliberately slow, with a pause after each page. Its position is kept only in memory, so a new owner
-//! starts from the beginning, which costs only reads.
 
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
-use tim_node_runtime::{Runtime, clock, random};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::job::KeyCursor;
 use tim_store::{Keep, Retention};
 use tim_telemetry::{Counter, attribute, counter, names};
-
-/// How often to check for new databases and changes of ownership.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Mean backoff after a failed page.
-const RETRY_MS: u64 = 5_000;
 
 /// The metrics of the retention scans.
 #[derive(Debug)]
@@ -68,54 +62,57 @@ pub async fn run(runtime: Arc<Runtime>, stats: Arc<ScanStats>) {
         // No retention limit is set.
         return std::future::pending().await;
     }
-    let mut scanned = BTreeSet::new();
-    loop {
-        // Databases may be added while the node runs.
-        for database in runtime.databases.migrated() {
-            if scanned.insert(database.clone()) {
-                tokio::spawn(Box::pin(scan(
-                    Arc::clone(&runtime),
-                    Arc::clone(&stats),
-                    database,
-                    retention,
-                )));
-            }
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
+    let interval = Duration::from_secs(runtime.config.storage.retention.interval_seconds);
+    let scan = Scan {
+        runtime,
+        stats,
+        retention,
+    };
+    jobs::repeat(&scan.runtime, &scan, interval).await;
+}
+
+struct Scan {
+    runtime: Arc<Runtime>,
+    stats: Arc<ScanStats>,
+    retention: Retention,
+}
+
+impl Job for Scan {
+    fn kind(&self) -> Kind {
+        Kind::Retention
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.runtime.owns(Duty::Retention(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.scan(run))
     }
 }
 
-async fn scan(runtime: Arc<Runtime>, stats: Arc<ScanStats>, name: DatabaseName, retention: Retention) {
-    let config = &runtime.config.storage.retention;
-    let mut position = None;
-    loop {
-        if !runtime.owns(Duty::Retention(&name)) || runtime.databases.error_at(&name).is_some() {
-            position = None;
-            tokio::time::sleep(POLL_INTERVAL).await;
-            continue;
+impl Scan {
+    async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let (databases, name) = (&self.runtime.databases, run.database());
+        let pause = Duration::from_millis(self.runtime.config.storage.retention.pause_millis);
+        let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
+        loop {
+            let behind = KeyCursor::decode(&run.position().await?);
+            let mut page = databases.retention_page(&name, &self.retention, behind).await?;
+            while !page.is_done() {
+                run.store()?.trim_batch(&mut page).await;
+                self.stats.removed.add(std::mem::take(&mut page.removed), &labels);
+                for (slot, error) in page.skipped.drain(..) {
+                    run.skip("a conversation", slot, &error.report());
+                }
+                run.pace().await?;
+            }
+            let Some(next) = page.next else { break };
+            run.next_page(next.slot(), next.encode(), pause).await?;
         }
-        let page = runtime.databases.trim_page(&name, &retention, position).await;
-        let wait_ms = match page {
-            Ok(scanned) => {
-                if scanned.removed > 0 {
-                    let database = attribute(&names::DATABASE_NAME, name.as_str().to_owned());
-                    stats.removed.add(scanned.removed, &[database]);
-                }
-                position = scanned.next;
-                if position.is_some() {
-                    config.pause_millis
-                } else {
-                    let now = u64::try_from(clock::wall_ms() / 1_000).unwrap_or(0);
-                    stats.ended.lock().insert(name.clone(), now);
-                    random::jittered_ms(config.interval_seconds * 1_000)
-                }
-            }
-            Err(report) => {
-                tracing::debug!(database = %name, %report, "old messages go later");
-                random::jittered_ms(RETRY_MS)
-            }
-        };
-        tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+        let now = u64::try_from(clock::wall_ms() / 1_000).unwrap_or(0);
+        self.stats.ended.lock().insert(name, now);
+        Ok(())
     }
 }
 

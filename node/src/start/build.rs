@@ -219,6 +219,7 @@ fn runtime(
         descriptors,
         local_accounts: LocalAccounts::default(),
         foreign_sessions: Default::default(),
+        jobs: Default::default(),
         shared_lookups: Default::default(),
         room_relays: tim_node_runtime::RoomRelays::new(&config.limits),
         sessions: Arc::new(SessionTable::default()),

@@ -19,7 +19,7 @@ use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{databases, engine, engine_task, streams};
 use tim_node_service::accounts::{
-    blocks, deletion, device_limits, password_cache, revocation, token_sessions,
+    blocks, deletion, device_limits, password_cache, revocation, stale_cursors, token_sessions,
 };
 use tim_node_service::{
     attachments, outbox, presence, presence_notifier, push, retention, tenants, webhooks,
@@ -285,6 +285,9 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
         "deletions",
         in_phase(node, Phase::replicates, deletion::run(accounts())),
     );
+    let segments = deletion::segments::run(Arc::clone(&node.runtime));
+    supervisor.run("segment index", in_phase(node, Phase::replicates, segments));
+    supervisor.run("stale cursors", stale_cursors::run(accounts()));
     let repair = tim_node_service::accounts::rewind::run(accounts());
     supervisor.run("rewind repair", in_phase(node, Phase::replicates, repair));
     let rekeys = Arc::clone(&node.service.addresses).resume_rekeys();

@@ -4,26 +4,26 @@
 
 use super::{Rotation, states};
 use futures::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_store::StoreError;
 use tim_store::keys::KeyTag;
 use tim_store::rotation::RotationStep;
 use tim_telemetry::{attribute, counter, names};
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tracing::Instrument as _;
 
-/// Wait while there is nothing to do, and the longest pause between batches.
+/// How often the leader checks for a new key.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The pause after a batch, as a multiple of its duration.
-const PAUSE_FACTOR: u32 = 7;
 
 /// The task's dependencies.
 pub(crate) struct Coordinator {
@@ -33,19 +33,83 @@ pub(crate) struct Coordinator {
     pub(crate) control: watch::Receiver<Arc<ControlStatus>>,
 }
 
+/// Brings each database to a generation. Its position commits together with each batch, so the runner stores none.
+struct Reencryption {
+    coordinator: Coordinator,
+    generation: AtomicU32,
+    /// The last step in each database.
+    activities: Mutex<BTreeMap<DatabaseName, String>>,
+}
+
+impl Job for Reencryption {
+    fn kind(&self) -> Kind {
+        Kind::KeyRotation
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        let handle = self.coordinator.runtime.databases.store().database(database).ok();
+        let completed = handle
+            .and_then(|handle| handle.key_state())
+            .map_or(1, |state| state.completed);
+        self.coordinator.control.borrow().is_leader && completed < self.generation.load(Ordering::Relaxed)
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.rotate(run))
+    }
+}
+
+impl Reencryption {
+    async fn rotate(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let name = run.database();
+        loop {
+            let generation = self.generation.load(Ordering::Relaxed);
+            let step = self.coordinator.step(&name, generation).await;
+            let activity = match &step {
+                Ok(RotationStep::Switched) => format!("activating key {generation} in {name}"),
+                Ok(RotationStep::Reencrypted { table, .. }) => format!("re-encrypting {table} in {name}"),
+                Ok(RotationStep::Paused) => format!("{name} is paused until its repartition ends"),
+                Ok(RotationStep::Done) => format!("{name} is complete"),
+                Err(error) => format!("retrying after {}: {error}", error.cause().code),
+            };
+            self.activities.lock().insert(name.clone(), activity);
+            match step.map_err(|error| error.report())? {
+                RotationStep::Switched | RotationStep::Reencrypted { .. } => run.pace().await?,
+                RotationStep::Paused => return Err(Stopped::COPYING),
+                RotationStep::Done => return Ok(()),
+            }
+        }
+    }
+
+    /// Chooses the generation and publishes the activity, until the process ends.
+    async fn follow_keys(&self) {
+        loop {
+            let mut activities = Vec::new();
+            if self.coordinator.control.borrow().is_leader {
+                let (generation, obstacle) = self.coordinator.target().await;
+                self.generation.store(generation, Ordering::Relaxed);
+                activities.extend(obstacle);
+                activities.extend(self.activities.lock().values().cloned());
+            }
+            self.activities.lock().retain(|name, _| self.may_run(name));
+            self.coordinator.publish(activities.join("; "));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
 impl Coordinator {
     /// Runs until the process ends.
     pub(crate) async fn run(self) {
-        loop {
-            let is_leader = self.control.borrow().is_leader;
-            let (activity, pause) = if is_leader {
-                self.round().await
-            } else {
-                (String::new(), POLL_INTERVAL)
-            };
-            self.publish(activity);
-            tokio::time::sleep(pause).await;
-        }
+        let job = Reencryption {
+            coordinator: self,
+            generation: AtomicU32::new(1),
+            activities: Mutex::default(),
+        };
+        tokio::join!(
+            job.follow_keys(),
+            jobs::repeat(&job.coordinator.runtime, &job, POLL_INTERVAL)
+        );
     }
 
     fn publish(&self, activity: String) {
@@ -56,38 +120,21 @@ impl Coordinator {
         *published = activity;
     }
 
-    /// Takes one step in each database that needs one. Returns the activity, and the pause until the next round.
-    async fn round(&self) -> (String, Duration) {
-        let mut states = states(&self.runtime.databases);
+    /// Returns the generation to rotate to, and why that is not the newest one.
+    async fn target(&self) -> (u32, Option<String>) {
+        let states = states(&self.runtime.databases);
         let required = states
             .iter()
             .filter_map(|(_, state)| Some(state.as_ref()?.required));
-        let mut generation = required.max().unwrap_or(1);
+        let generation = required.max().unwrap_or(1);
         let newest = self.rotation.newest_key();
-        let mut activities = Vec::new();
-        if generation < newest.generation() {
-            match self.obstacle(newest).await {
-                Some(obstacle) => activities.push(obstacle),
-                None => generation = newest.generation(),
-            }
+        if generation >= newest.generation() {
+            return (generation, None);
         }
-        states.retain(|(_, state)| state.map_or(1, |state| state.completed) < generation);
-        let started = Instant::now();
-        let steps = join_all(states.iter().map(|(name, _)| self.step(name, generation))).await;
-        let mut pause = POLL_INTERVAL;
-        for ((name, _), step) in states.iter().zip(steps) {
-            if let Ok(RotationStep::Switched | RotationStep::Reencrypted { .. }) = step {
-                pause = pause.min(started.elapsed() * PAUSE_FACTOR);
-            }
-            activities.push(match step {
-                Ok(RotationStep::Switched) => format!("activating key {generation} in {name}"),
-                Ok(RotationStep::Reencrypted { table, .. }) => format!("re-encrypting {table} in {name}"),
-                Ok(RotationStep::Paused) => format!("{name} is paused until its repartition ends"),
-                Ok(RotationStep::Done) => format!("{name} is complete"),
-                Err(error) => format!("retrying after {}: {error}", error.cause().code),
-            });
+        match self.obstacle(newest).await {
+            None => (newest.generation(), None),
+            obstacle => (generation, obstacle),
         }
-        (activities.join("; "), pause)
     }
 
     async fn step(&self, name: &DatabaseName, generation: u32) -> Result<RotationStep, StoreError> {

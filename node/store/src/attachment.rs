@@ -3,6 +3,7 @@
 //! A record changes by compare-and-swap on its version. It is released before it is deleted, which frees the quota at once,
 //! even while a repartition keeps the row, and lets the sweep finish a deletion that a crash has interrupted.
 
+mod carriers;
 mod copies;
 mod parts;
 mod quota;

@@ -19,6 +19,7 @@
 //! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps that delete
 //! rows then return [`Removal::Copying`] and are retried later. Steps that hide or overwrite content run at once.
 
+mod cursors;
 mod details;
 mod entries;
 mod freed_id;
@@ -26,6 +27,7 @@ mod lost;
 mod marker;
 mod removal;
 mod room;
+mod segments;
 
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{ConversationState, Relations, Room, SentMessages, next_key_epoch};
@@ -48,6 +50,7 @@ use crate::transaction::Transaction;
 
 pub use removal::Removal;
 pub use room::Detached;
+pub(crate) use segments::SEGMENT;
 
 /// The most deletions that one call lists. The others follow when these are done.
 pub const MAX_LISTED_DELETIONS: u32 = 1_000;
@@ -113,6 +116,25 @@ impl Database {
     pub async fn deletions(&self) -> Result<Vec<Deletion>, StoreError> {
         self.transact(Access::Read, async |transaction| transaction.deletions().await)
             .await
+    }
+
+    /// Returns an account's deletion, unless it has finished.
+    pub async fn pending_deletion(
+        &self,
+        epoch: Epoch,
+        account: &AccountId,
+    ) -> Result<Option<Deletion>, StoreError> {
+        let key = (placement::slot(account.as_bytes()), self.keys().account(account));
+        let row = self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            transaction.find::<entity::AccountDeletion>(key).await
+        });
+        let task = row
+            .await?
+            .map(|row| self.deletion((key.1, row.begun_ms, row.sealed)));
+        Ok(task.transpose()?.filter(|task| !task.is_reservation()))
     }
 
     /// Resets the relations of a direct conversation, including blocks. Safe to repeat.

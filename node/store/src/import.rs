@@ -80,6 +80,7 @@ struct Writes {
     conversations: Vec<entity::Conversation>,
     messages: Vec<entity::Message>,
     annotations: Vec<AnnotationRow>,
+    segments: Vec<entity::SegmentAccount>,
     rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
     members: Vec<entity::RoomMember>,
@@ -207,7 +208,7 @@ impl Transaction {
             let decision = decide(found, &one.import.changes, options.rules);
             if options.writes {
                 writes.add(&self.database, (one, options), (&before, &versions), &decision)?;
-                writes.add_annotations(one, &versions, &decision);
+                writes.add_annotations(&self.database, one, (&before, &versions), &decision);
                 report(
                     self.written.report(CONVERSATION_KINDS),
                     one.import.conversation,
@@ -221,6 +222,7 @@ impl Transaction {
         self.upsert(writes.conversations).await?;
         self.insert_new(writes.messages).await?;
         self.write_annotations(writes.annotations).await?;
+        self.insert_absent(writes.segments).await?;
         self.upsert(writes.rooms).await?;
         self.index_subjects(writes.indexed).await?;
         self.upsert(writes.members).await?;
@@ -231,8 +233,18 @@ impl Transaction {
 }
 
 impl Writes {
-    fn add_annotations(&mut self, one: &Prepared, versions: &Versions, decision: &Decision) {
+    fn add_annotations(
+        &mut self,
+        database: &Database,
+        one: &Prepared,
+        (before, versions): (&ConversationState, &Versions),
+        decision: &Decision,
+    ) {
         for (seq, annotations) in &decision.annotations {
+            for account in annotations.reactions.keys() {
+                let row = database.reaction_row((one.slot, one.key), account, *seq, before);
+                self.segments.extend(row);
+            }
             self.annotations.push(AnnotationRow {
                 slot: one.slot,
                 conversation: one.key,

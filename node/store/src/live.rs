@@ -126,7 +126,10 @@ impl Transaction {
             .collect())
     }
 
-    async fn cancelled_rooms(&self, ids: &[ConversationId]) -> Result<BTreeSet<ConversationId>, StoreError> {
+    pub(crate) async fn cancelled_rooms(
+        &self,
+        ids: &[ConversationId],
+    ) -> Result<BTreeSet<ConversationId>, StoreError> {
         let key_of = |index: usize| self.database.keys().conversation(&ids[index]);
         let mut keys = KeyRows::new();
         for (index, id) in ids.iter().enumerate() {

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use crate::entity::{self, MAILBOX};
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::job::KeyCursor;
 use crate::keys::RowKey;
 use crate::model::Model;
 use crate::replication::rows::{place, signed};
@@ -19,17 +20,13 @@ use crate::store::{Database, Store};
 
 pub use pages::MailboxRead;
 
-/// Where the next page of a scan begins.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MailboxCursor((Slot, RowKey));
-
 /// One page of a scan.
 #[derive(Debug)]
 pub struct MailboxScan {
     /// The mailboxes, without damaged ones.
     pub mailboxes: Vec<(MailboxId, Mailbox)>,
     /// `None` after the last page.
-    pub next: Option<MailboxCursor>,
+    pub next: Option<KeyCursor>,
 }
 
 /// The slot and the keyed ID of a mailbox.
@@ -57,7 +54,7 @@ impl Store {
 
 impl Database {
     /// Reads a page of this database's mailboxes. It may include copies from ranges that another database serves.
-    pub async fn scan_mailboxes(&self, after: Option<&MailboxCursor>) -> Result<MailboxScan, StoreError> {
+    pub async fn scan_mailboxes(&self, after: Option<&KeyCursor>) -> Result<MailboxScan, StoreError> {
         let behind = &Behind::key::<entity::Mailbox>(after.map(|cursor| cursor.0));
         let piece = self
             .transact(Access::Read, async |transaction| {
@@ -71,7 +68,7 @@ impl Database {
         let rows: Vec<entity::Mailbox> = self.models(piece.rows)?;
         let last = rows.last().filter(|_| !piece.last);
         Ok(MailboxScan {
-            next: last.map(Model::key).map(MailboxCursor),
+            next: last.map(Model::key).map(KeyCursor),
             mailboxes: rows.iter().filter_map(|row| self.mailbox(row)).collect(),
         })
     }

@@ -8,44 +8,38 @@
 //!
 //! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another
 //! cluster. Only the addresses that this cluster hosts confirm here, and their rows may lie in other databases; see
-//! [`Waiting`].
+//! [`TrimmedPage::addresses`].
 //!
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
 //!
 //! Nothing is deleted in a range that a repartition is copying, because the target would keep the rows. A later scan
 //! deletes them.
 
-use std::collections::BTreeMap;
+mod batch;
+mod count;
+mod sql;
 
 use tim_core::conversation::EntryKind;
 use tim_core::feature::Feature;
-use tim_core::id::{ConversationId, Epoch, Mid, Seq, Slot};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_federation::{Address, OWED_FOR_NS};
+use tim_federation::Address;
 
-use crate::column::{KeyedId, RowSlot};
-use crate::decode::from_columns;
-use crate::entity::{self, CONVERSATION, EVENT, MEMBER, MESSAGE, TRIMMED};
+use crate::decode::result_columns;
+use crate::entity::{self, CONVERSATION, TRIMMED};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::grant::Retained;
+use crate::job::KeyCursor;
 use crate::keys::RowKey;
-use crate::read;
 use crate::schema::{ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::store::Database;
 use crate::transaction::Transaction;
+use count::Count;
 
 /// Conversations in one page of a scan.
 pub const PAGE_CONVERSATIONS: u32 = 200;
-
-/// Most entries that one transaction removes.
-pub const MAX_REMOVED_ENTRIES: usize = 500;
-
-/// Application messages, such as call signals, count only towards this multiple of [`Keep::entries_max`].
-const TOTAL_FACTOR: u64 = 10;
-/// The lowest value of that limit.
-const TOTAL_MIN: u64 = 10_000;
 
 /// The retention policy of one kind of conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -78,102 +72,141 @@ impl Retention {
     }
 }
 
-/// Where the next page of a scan begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RetentionCursor {
-    slot: i32,
-    conversation: RowKey,
-}
-
-/// The result of one page of a scan.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// One page of a scan: the work that is left in it, and the result so far.
+#[derive(Debug, Default)]
 pub struct TrimmedPage {
     /// The number of deleted entries.
     pub removed: u64,
     /// Where the next page begins; `None` after the last.
-    pub next: Option<RetentionCursor>,
-    /// The conversations that are left to [`Database::trim_waiting`].
-    pub waiting: Vec<Waiting>,
-}
-
-/// A direct conversation between addresses that [`Keep::undelivered_ns`] applies to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Waiting {
-    /// Its participants.
-    pub addresses: [Address; 2],
-    candidate: Candidate,
+    pub next: Option<KeyCursor>,
+    /// The slots of the conversations that failed, and their errors.
+    pub skipped: Vec<(Slot, StoreError)>,
+    /// The participants whose confirmations [`Keep::undelivered_ns`] waits for in conversations between addresses. The caller removes
+    /// those that this cluster does not host.
+    pub addresses: Vec<Address>,
+    candidates: Vec<Candidate>,
+    grants: Vec<Retained>,
+    now_ns: i64,
 }
 
 /// A conversation whose oldest entries may have expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Candidate {
-    slot: i32,
-    conversation: RowKey,
+    key: (Slot, RowKey),
     head: u64,
-    /// Earlier entries exceed [`Keep::entries_max`]. An upper bound until [`Transaction::count`] has run.
+    /// No entry before this one is left.
+    oldest: u64,
+    /// Earlier entries exceed [`Keep::entries_max`]. An upper bound while `count` is set.
     kept_from: u64,
+    /// The time of the oldest message from `kept_from` on.
+    kept_since_ns: Option<i64>,
+    count: Option<Count>,
     keep: Keep,
     is_direct: bool,
     is_replicated: bool,
     is_signed: bool,
-    /// Set for a [`Waiting`] conversation.
+    /// Whether a batch that it shared with others has failed.
+    is_suspect: bool,
+    /// Set for a direct conversation between addresses that [`Keep::undelivered_ns`] applies to.
     addresses: Option<[Address; 2]>,
 }
 
+impl TrimmedPage {
+    /// Returns whether [`Database::trim_batch`] has nothing left to do.
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.candidates.is_empty() && self.grants.is_empty()
+    }
+
+    /// Takes the next conversations that can share their statements. All counts come before the deletions.
+    fn take_batch(&mut self) -> Vec<Candidate> {
+        // A replicated conversation is locked while it is trimmed.
+        let stage = |one: &Candidate| {
+            (
+                one.count.is_none(),
+                one.is_suspect || (one.is_replicated && one.count.is_none()),
+            )
+        };
+        self.candidates.sort_by_key(stage);
+        let size = match self.candidates.first().map(stage) {
+            None => 0,
+            Some((_, true)) => 1,
+            Some(first) => self.candidates.partition_point(|one| stage(one) == first),
+        };
+        self.candidates
+            .drain(..size.min(sql::BATCH_CONVERSATIONS))
+            .collect()
+    }
+}
+
 impl Database {
-    /// Applies retention to one page of this database's conversations, each in its own transactions. `now_ns` is the
-    /// wall clock in Unix nanoseconds. After an error some entries may be deleted. Safe to repeat.
+    /// Reads one page of this database's conversations, and finds those that may have expired entries. `now_ns` is the wall clock in
+    /// Unix nanoseconds.
+    pub async fn retention_page(
+        &self,
+        retention: &Retention,
+        behind: Option<KeyCursor>,
+        now_ns: i64,
+    ) -> Result<TrimmedPage, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            transaction.candidates(retention, behind, now_ns).await
+        })
+        .await
+    }
+
+    /// Does a bounded part of a page's work. The conversations of a batch that fails are tried one by one, and one that fails alone
+    /// is skipped.
+    #[tim_macros::boxed]
+    pub async fn trim_batch(&self, page: &mut TrimmedPage) {
+        let batch = &page.take_batch();
+        let (hosted, now_ns) = (&page.addresses, page.now_ns);
+        let Some(first) = batch.first() else {
+            if let Some(retained) = page.grants.pop()
+                && let Err(error) = self.trim_grants(&retained).await
+            {
+                page.skipped.push((retained.slot, error));
+            }
+            return;
+        };
+        let result = if first.count.is_some() {
+            let counted = self.transact(Access::Read, async |transaction| {
+                transaction.count_kept(batch).await
+            });
+            counted.await.map(|left| (left, 0))
+        } else {
+            self.transact(Access::Write, async |transaction| {
+                transaction.trim(batch, hosted, now_ns).await
+            })
+            .await
+        };
+        match result {
+            Ok((left, removed)) => {
+                page.candidates.extend(left);
+                page.removed += removed;
+            }
+            Err(error) if batch.len() == 1 => page.skipped.push((first.key.0, error)),
+            Err(_) => {
+                let suspects = batch.iter().map(|one| Candidate {
+                    is_suspect: true,
+                    ..*one
+                });
+                page.candidates.extend(suspects);
+            }
+        }
+    }
+
+    /// Runs [`Self::retention_page`] and all its batches without a pause, and then fails if a conversation was skipped. Safe to repeat.
     pub async fn trim_page(
         &self,
         retention: &Retention,
-        behind: Option<RetentionCursor>,
+        behind: Option<KeyCursor>,
         now_ns: i64,
     ) -> Result<TrimmedPage, StoreError> {
-        let (candidates, expired, next) = self
-            .transact(Access::Read, async |transaction| {
-                transaction.candidates(retention, behind, now_ns).await
-            })
-            .await?;
-        let mut walked = TrimmedPage {
-            next,
-            ..TrimmedPage::default()
-        };
-        for candidate in candidates {
-            match candidate.addresses {
-                Some(addresses) => walked.waiting.push(Waiting { addresses, candidate }),
-                None => walked.removed += self.trim(&candidate, &[], now_ns).await?,
-            }
+        let mut page = self.retention_page(retention, behind, now_ns).await?;
+        while !page.is_done() {
+            self.trim_batch(&mut page).await;
         }
-        for retained in &expired {
-            self.trim_grants(retained).await?;
-        }
-        Ok(walked)
-    }
-
-    /// Trims a conversation, and waits only for its participants among `hosted`. Returns the number of deleted entries.
-    /// Safe to repeat.
-    pub async fn trim_waiting(
-        &self,
-        waiting: &Waiting,
-        hosted: &[Address],
-        now_ns: i64,
-    ) -> Result<u64, StoreError> {
-        self.trim(&waiting.candidate, hosted, now_ns).await
-    }
-
-    async fn trim(&self, candidate: &Candidate, hosted: &[Address], now_ns: i64) -> Result<u64, StoreError> {
-        let mut total = 0;
-        loop {
-            let removed = self
-                .transact(Access::Write, async |transaction| {
-                    transaction.trim(candidate, hosted, now_ns).await
-                })
-                .await?;
-            total += removed;
-            if removed < MAX_REMOVED_ENTRIES as u64 {
-                return Ok(total);
-            }
-        }
+        page.skipped.pop().map_or(Ok(page), |(_, error)| Err(error))
     }
 
     /// Returns the last position that retention has deleted in a conversation, or 0.
@@ -215,19 +248,17 @@ impl Transaction {
         Ok(up_to.unwrap_or(Seq(0)))
     }
 
-    /// Returns the conversations of the next page whose oldest entry has expired, those with expired grants, and the
-    /// cursor for the page after it.
     async fn candidates(
         &self,
         retention: &Retention,
-        behind: Option<RetentionCursor>,
+        behind: Option<KeyCursor>,
         now_ns: i64,
-    ) -> Result<(Vec<Candidate>, Vec<Retained>, Option<RetentionCursor>), StoreError> {
+    ) -> Result<TrimmedPage, StoreError> {
         let all = SlotRange {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
         };
-        let behind = behind.map(|cursor| (Slot(cursor.slot.cast_unsigned()), cursor.conversation));
+        let behind = behind.map(|cursor| cursor.0);
         let behind = Behind::key::<entity::Conversation>(behind);
         let (condition, values) = condition(self.engine(), &CONVERSATION, all, &behind);
         // Selects the page and then the first entry of each conversation, both by primary key.
@@ -241,207 +272,37 @@ impl Transaction {
              ORDER BY page.slot, page.conversation"
         );
         let rows: Vec<Scanned> = self.query(CONVERSATION.select(), &text, values).await?;
-        let (mut candidates, mut encrypted) = (Vec::new(), Vec::new());
-        let mut last = None;
+        let encrypted = Vec::from_iter(rows.iter().filter_map(|row| retained(row, now_ns)));
+        let mut page = TrimmedPage {
+            next: rows
+                .get(PAGE_CONVERSATIONS as usize - 1)
+                .map(|row| KeyCursor(row.key)),
+            grants: self.with_expired_grants(&encrypted).await?,
+            now_ns,
+            ..TrimmedPage::default()
+        };
         let expires_signed = self.database.features().enables(Feature::FederatedStorage);
         for row in &rows {
-            let candidate = candidate(row, retention, now_ns);
-            last = Some(row.cursor);
-            let candidate = candidate.filter(|(candidate, _)| expires_signed || !candidate.is_signed);
-            if let Some((mut candidate, (seq, timestamp_ns))) = candidate {
-                candidate.kept_from = self.count(&candidate).await?;
-                candidate.kept_from = Box::pin(self.by_time(&candidate)).await?;
-                if candidate.goes(seq, timestamp_ns, None, now_ns) {
-                    candidate.addresses = Box::pin(self.waiting_addresses(&candidate)).await;
-                    candidates.push(candidate);
-                }
+            if let Some(mut candidate) = candidate(row, retention, now_ns)
+                && (expires_signed || !candidate.is_signed)
+            {
+                candidate.addresses = self.waiting_addresses(&candidate).await;
+                page.addresses.extend(candidate.addresses.into_iter().flatten());
+                page.candidates.push(candidate);
             }
-            encrypted.extend(retained(row, now_ns));
         }
-        let is_full = rows.len() == PAGE_CONVERSATIONS as usize;
-        let expired = self.with_expired_grants(&encrypted).await?;
-        Ok((candidates, expired, last.filter(|_| is_full)))
+        Ok(page)
     }
 
-    /// Returns the participants of a [`Waiting`] conversation. One whose replica is unreadable waits for both, like a local one.
+    /// Returns [`Candidate::addresses`]. A conversation whose replica is unreadable waits for both, like a local one.
+    #[tim_macros::boxed]
     async fn waiting_addresses(&self, candidate: &Candidate) -> Option<[Address; 2]> {
         if !candidate.is_signed || candidate.keep.undelivered_ns.is_none() {
             return None;
         }
-        let slot = Slot(candidate.slot.cast_unsigned());
-        let stored = self.replica_of(slot, &candidate.conversation).await.ok()??;
+        let stored = self.replica_of(candidate.key.0, &candidate.key.1).await.ok()??;
         let (one, other) = stored.replica.parties?;
         Some([Address::of(&one)?, Address::of(&other)?])
-    }
-
-    /// Returns the oldest entry that [`Keep::entries_max`] keeps, or 0. Notices do not count, or any account could push a
-    /// conversation's messages out with them.
-    async fn count(&self, candidate: &Candidate) -> Result<u64, StoreError> {
-        let Some(max) = candidate.keep.entries_max.filter(|_| candidate.kept_from > 1) else {
-            return Ok(0);
-        };
-        let shown = self.nth_newest(candidate, max, false).await?;
-        let total_max = max.saturating_mul(TOTAL_FACTOR).max(TOTAL_MIN);
-        if candidate.head <= total_max {
-            return Ok(shown);
-        }
-        Ok(shown.max(self.nth_newest(candidate, total_max, true).await?))
-    }
-
-    /// Returns the oldest of the newest `max` entries by participants, or 0 if there are fewer.
-    async fn nth_newest(
-        &self,
-        candidate: &Candidate,
-        max: u64,
-        with_signals: bool,
-    ) -> Result<u64, StoreError> {
-        let is_signal = |kind| matches!(kind, EntryKind::Application | EntryKind::RoomApplication);
-        let kinds =
-            EntryKind::all().filter(|kind| kind.is_by_participant() && (with_signals || !is_signal(*kind)));
-        let kinds: Vec<String> = kinds.map(|kind| kind.to_code().to_string()).collect();
-        let text = format!(
-            "SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}) \
-             ORDER BY seq DESC LIMIT 1 OFFSET {}",
-            kinds.join(", "),
-            max.saturating_sub(1),
-        );
-        let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        self.number(&MESSAGE, &text, values).await
-    }
-
-    /// Lowers `kept_from` to the first message that is newer than a kept one. An import can have appended old messages before
-    /// the limit was set, and they must not displace it.
-    async fn by_time(&self, candidate: &Candidate) -> Result<u64, StoreError> {
-        // Events are stored as they arrive, and another cluster chooses their times.
-        if candidate.kept_from <= 1 || candidate.is_replicated {
-            return Ok(candidate.kept_from);
-        }
-        let messages = format!(
-            "FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({})",
-            read::kinds(EntryKind::is_message),
-        );
-        let text = format!(
-            "SELECT seq {messages} AND seq < ? AND timestamp_ns > (SELECT MIN(timestamp_ns) {messages} AND seq >= ?) \
-             ORDER BY seq LIMIT 1"
-        );
-        let mut values: Vec<sea_orm::Value> = vec![
-            candidate.slot.into(),
-            candidate.conversation.to_vec().into(),
-            candidate.kept_from.cast_signed().into(),
-        ];
-        values.extend_from_within(..);
-        let seq = self.first(MESSAGE.select(), &text, values).await?;
-        Ok(seq.unwrap_or(candidate.kept_from))
-    }
-
-    /// Deletes a batch of a conversation's expired entries, and returns their number.
-    async fn trim(
-        &mut self,
-        candidate: &Candidate,
-        hosted: &[Address],
-        now_ns: i64,
-    ) -> Result<u64, StoreError> {
-        let slot = Slot(candidate.slot.max(0) as u32);
-        self.take(&[slot]).await?;
-        // A range that is moving or has moved is trimmed later, by the database that serves it.
-        if !self.is_quiet(slot) {
-            return Ok(0);
-        }
-        let last = self.last_removable(slot, candidate).await?;
-        let key = || vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        let text = format!(
-            "SELECT seq, timestamp_ns FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
-             ORDER BY seq LIMIT {MAX_REMOVED_ENTRIES}"
-        );
-        let rows: Vec<(u64, i64)> = self.query(MESSAGE.select(), &text, key()).await?;
-        let confirmed = match candidate.keep.undelivered_ns {
-            Some(_) => Some(self.confirmed_by_all(candidate, hosted).await?),
-            None => None,
-        };
-        let (mut first, mut up_to) = (None, None);
-        for (seq, timestamp_ns) in rows {
-            // Otherwise another cluster could suspend the policy by never acknowledging.
-            let is_overdue = candidate.is_signed && timestamp_ns < now_ns.saturating_sub(OWED_FOR_NS);
-            if (seq > last && !is_overdue) || !candidate.goes(seq, timestamp_ns, confirmed, now_ns) {
-                break;
-            }
-            (first, up_to) = (first.or(Some(seq as i64)), Some(seq as i64));
-        }
-        let Some((first, up_to)) = first.zip(up_to) else {
-            return Ok(0);
-        };
-        let text = format!(
-            "DELETE FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?"
-        );
-        let mut values = key();
-        values.push(up_to.into());
-        let removed = self.run(MESSAGE.delete(), &text, values).await?;
-        self.delete_annotations(slot, &candidate.conversation, up_to)
-            .await?;
-        let trimmed = entity::Trimmed {
-            slot: RowSlot(slot),
-            conversation: KeyedId(candidate.conversation),
-            up_to,
-            // It works as a version because it only grows.
-            version: up_to,
-        };
-        self.upsert(vec![trimmed]).await?;
-        if candidate.is_signed {
-            Box::pin(self.expire_events((slot, &candidate.conversation), (first, up_to))).await?;
-        } else if candidate.is_replicated {
-            self.trim_events(slot, &candidate.conversation, up_to).await?;
-        }
-        Ok(removed)
-    }
-
-    /// Returns the last entry that is not owed to a peer, and locks the conversation if it is replicated.
-    async fn last_removable(&self, slot: Slot, candidate: &Candidate) -> Result<u64, StoreError> {
-        // Entries that were appended since the scan may be the conversation's first events.
-        if !candidate.is_replicated {
-            return Ok(candidate.head);
-        }
-        let text = format!(
-            "SELECT head FROM tim_conversation WHERE slot = ? AND conversation = ?{}",
-            self.row_lock()
-        );
-        let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        self.rows(CONVERSATION.select(), &text, values).await?;
-        let first = self.first_owed(slot, &candidate.conversation).await?;
-        Ok(first.map_or(u64::MAX, |first| first.unsigned_abs().saturating_sub(1)))
-    }
-
-    async fn trim_events(&mut self, slot: Slot, conversation: &RowKey, up_to: i64) -> Result<(), StoreError> {
-        let text = "SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
-        let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), up_to.into()];
-        let mids: Vec<Mid> = self.query(EVENT.select(), text, values).await?;
-        self.delete_events(slot, conversation, up_to).await?;
-        self.update_replica(slot, conversation, |replica| {
-            mids.into_iter().for_each(|mid| replica.floor.raise(mid))
-        })
-        .await?;
-        Ok(())
-    }
-
-    /// Returns the position that every device has confirmed. An account that has confirmed nothing has no row.
-    async fn confirmed_by_all(&self, candidate: &Candidate, hosted: &[Address]) -> Result<u64, StoreError> {
-        let text = "SELECT account, position FROM tim_member WHERE slot = ? AND conversation = ?";
-        let values = vec![candidate.slot.into(), candidate.conversation.to_vec().into()];
-        let rows: Vec<(RowKey, u64)> = self.query(MEMBER.select(), text, values).await?;
-        let mut lowest: BTreeMap<RowKey, u64> = BTreeMap::new();
-        for (account, position) in rows {
-            let known = lowest.entry(account).or_insert(position);
-            *known = position.min(*known);
-        }
-        let Some(addresses) = candidate.addresses else {
-            let is_complete = lowest.len() >= if candidate.is_direct { 2 } else { 1 };
-            return Ok(lowest.into_values().min().filter(|_| is_complete).unwrap_or(0));
-        };
-        let confirmed = |address: &Address| {
-            let account = self.database.keys().account(&address.account());
-            lowest.get(&account).copied().unwrap_or(0)
-        };
-        let awaited = addresses.iter().filter(|address| hosted.contains(address));
-        Ok(awaited.map(confirmed).min().unwrap_or(u64::MAX))
     }
 }
 
@@ -449,32 +310,28 @@ impl Transaction {
 fn retained(row: &Scanned, now_ns: i64) -> Option<Retained> {
     let (seq, timestamp_ns) = row.oldest.map_or((row.head + 1, now_ns), |(oldest, _)| oldest);
     (row.relations & ENCRYPTED != 0 && seq > 1).then_some(Retained {
-        slot: Slot(row.cursor.slot.cast_unsigned()),
-        conversation: row.cursor.conversation,
+        slot: row.key.0,
+        conversation: row.key.1,
         seq: seq.cast_signed(),
         timestamp_ns,
     })
 }
 
-/// A conversation in a page of the scan.
-struct Scanned {
-    cursor: RetentionCursor,
-    head: u64,
-    relations: i16,
-    /// Its first entry, and that entry's kind.
-    oldest: Option<(Oldest, i16)>,
-}
-
-from_columns! {
-    Scanned: |(slot, conversation, head, relations, oldest)| as (i32, RowKey, u64, i16, Option<(Oldest, i16)>) =>
-        Scanned { cursor: RetentionCursor { slot, conversation }, head, relations, oldest };
+result_columns! {
+    /// A conversation in a page of the scan, with its first entry and that entry's kind.
+    struct Scanned {
+        key: (Slot, RowKey),
+        head: u64,
+        relations: i16,
+        oldest: Option<(Oldest, i16)>,
+    }
 }
 
 /// The `seq` and the timestamp of a conversation's oldest entry.
 type Oldest = (u64, i64);
 
-fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<(Candidate, Oldest)> {
-    let (cursor, head, relations) = (row.cursor, row.head, row.relations);
+fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<Candidate> {
+    let (head, relations) = (row.head, row.relations);
     let (oldest, kind) = row.oldest?;
     let is_room = relations & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.
@@ -487,11 +344,15 @@ fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<(Candi
         (false, true) => retention.system,
         (false, false) => retention.direct,
     };
+    let kept_from = keep.entries_max.map_or(0, |max| (head + 1).saturating_sub(max));
     let candidate = Candidate {
-        slot: cursor.slot,
-        conversation: cursor.conversation,
+        key: row.key,
         head,
-        kept_from: keep.entries_max.map_or(0, |max| (head + 1).saturating_sub(max)),
+        oldest: oldest.0,
+        kept_from,
+        kept_since_ns: None,
+        count: (oldest.0 < kept_from).then(|| Count::back_from(head)),
+        is_suspect: false,
         keep,
         is_direct: !is_room && !is_system,
         is_replicated: relations & REPLICATED != 0,
@@ -499,7 +360,7 @@ fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<(Candi
         addresses: None,
     };
     let goes = candidate.goes(oldest.0, oldest.1, None, now_ns);
-    goes.then_some((candidate, oldest))
+    goes.then_some(candidate)
 }
 
 #[cfg(test)]
@@ -509,8 +370,11 @@ mod tests {
     #[test]
     fn entry_expires_by_age_or_count_unless_undelivered() {
         let with = |keep: Keep| Candidate {
-            slot: 0,
-            conversation: RowKey::default(),
+            key: (Slot(0), RowKey::default()),
+            oldest: 1,
+            kept_since_ns: None,
+            count: None,
+            is_suspect: false,
             head: 10,
             kept_from: keep.entries_max.map_or(0, |max| 11 - max),
             keep,

@@ -23,6 +23,8 @@ forward! {
         => read(owner.as_bytes());
     pub fn find_carrier(conversation: &ConversationId, carrier: Carrier) -> (MessageState, Seq)
         => read(&conversation.0);
+    pub fn live_carriers(carriers: &[(ConversationId, Carrier)]) -> Vec<bool>
+        => each(|(conversation, _)| &conversation.0[..]);
     pub fn entry_at(conversation: &ConversationId, seq: Seq) -> Option<Entry> => read(&conversation.0);
     pub fn message_state(conversation: &ConversationId, carrier: Carrier) -> MessageState
         => read(&conversation.0);

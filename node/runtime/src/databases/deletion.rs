@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{
-    Account, DeletedId, Deletion, Detached, Removal, Retention, RetentionCursor, StoreError, TrimmedPage,
-};
+use tim_store::job::KeyCursor;
+use tim_store::{Account, DeletedId, Deletion, Detached, Removal, Retention, TrimmedPage};
 
 type IsBot = fn(&Account) -> bool;
 
@@ -18,6 +17,7 @@ forward! {
     pub fn begin_deletion(wanted: &Deletion, unknown_too: bool) -> Option<Deletion>
         => write(wanted.account.as_bytes());
     pub fn deletions(name: &DatabaseName) -> Vec<Deletion> => read_database;
+    pub fn pending_deletion(account: &AccountId) -> Option<Deletion> => read(account.as_bytes());
     pub fn detach_from_chat(conversation: &ConversationId) -> () => write(&conversation.0);
     pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> Option<Seq>
         => write(&conversation.0);
@@ -89,29 +89,26 @@ impl Databases {
         Ok(None)
     }
 
-    /// Applies retention to one page of a database's conversations.
+    /// Reads a page of a retention scan. A timeout concerns that page, so it does not count against the database's health.
     #[crate::boxed]
-    pub async fn trim_page(
+    pub async fn retention_page(
         &self,
         name: &DatabaseName,
         retention: &Retention,
-        behind: Option<RetentionCursor>,
+        behind: Option<KeyCursor>,
     ) -> Result<TrimmedPage, Report> {
-        let database = self.database(name)?;
         let now_ns = self.expiry_ms(name).await?.saturating_mul(1_000_000);
-        let walk = async {
-            let mut walked = database.trim_page(retention, behind, now_ns).await?;
-            let addresses = Vec::from_iter(walked.waiting.iter().flat_map(|waiting| waiting.addresses));
-            // An outage of another database must not stop this one's scan, so every address then counts as hosted.
-            let hosted = self.hosted_among(&addresses).await.ok();
-            let hosted = hosted.filter(|_| self.trusts_absence()).unwrap_or(addresses);
-            for waiting in std::mem::take(&mut walked.waiting) {
-                walked.removed += database.trim_waiting(&waiting, &hosted, now_ns).await?;
-            }
-            Ok(walked)
-        };
-        let result: Result<TrimmedPage, StoreError> = Box::pin(walk).await;
-        self.note(name, &result, true);
-        result.map_err(|error| error.report())
+        let page = self
+            .database(name)?
+            .retention_page(retention, behind, now_ns)
+            .await;
+        let mut page = page.map_err(|error| error.report())?;
+        // An outage of another database must not stop this one's scan, so every address then counts as hosted.
+        if let Ok(hosted) = self.hosted_among(&page.addresses).await
+            && self.trusts_absence()
+        {
+            page.addresses = hosted;
+        }
+        Ok(page)
     }
 }

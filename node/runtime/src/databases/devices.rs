@@ -10,6 +10,8 @@ use tim_store::account::DeviceAccess;
 use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
 
 forward! {
+    pub fn remove_cursors(conversations: &[ConversationId], account: &AccountId, removed: &[DeviceClass])
+        -> Vec<tim_store::Removal> => each(|conversation| &conversation.0[..]);
     pub fn device_lists(accounts: &[AccountId]) -> Vec<DeviceList> => each(AccountId::as_bytes);
     pub fn device_access(account: &AccountId) -> Option<DeviceAccess> => read(account.as_bytes());
 }

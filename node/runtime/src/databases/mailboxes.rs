@@ -9,7 +9,8 @@ use std::time::Duration;
 use tim_catalogue::{Report, node};
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tim_core::mailbox::{Context, MailboxId, Operation, Page, Position, Refusal};
-use tim_store::mailbox::{MailboxCursor, MailboxRead, MailboxScan};
+use tim_store::job::KeyCursor;
+use tim_store::mailbox::{MailboxRead, MailboxScan};
 use tim_store::token::Counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -84,7 +85,7 @@ forward! {
     pub fn count_up(counter: Counter<'_>, amount: u32) -> u32 => write(counter.id);
     // Bypasses the queue.
     pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>> => each(|(id, _)| &id.0[..]);
-    pub fn scan_mailboxes(name: &DatabaseName, after: Option<&MailboxCursor>) -> MailboxScan => read_database;
+    pub fn scan_mailboxes(name: &DatabaseName, after: Option<&KeyCursor>) -> MailboxScan => read_database;
 }
 
 impl Databases {

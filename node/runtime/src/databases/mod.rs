@@ -126,6 +126,8 @@ pub struct Databases {
     pub attachment_arrivals: CoalescingQueue<(ConversationId, Seq), ()>,
     /// Rooms that this node's commits have cancelled.
     pub cancellations: CoalescingQueue<ConversationId, ()>,
+    /// The accounts with removed devices whose cursors are still stored.
+    pub removed_devices: CoalescingQueue<AccountId, ()>,
     /// Mailboxes that this node's commits may have changed.
     pub mailbox_changes: CoalescingQueue<tim_core::mailbox::MailboxId, ()>,
     /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
@@ -212,6 +214,7 @@ impl Databases {
             erasures: CoalescingQueue::default(),
             attachment_arrivals: CoalescingQueue::default(),
             cancellations: CoalescingQueue::default(),
+            removed_devices: CoalescingQueue::default(),
             mailbox_changes: CoalescingQueue::default(),
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
@@ -268,7 +271,7 @@ impl Databases {
         self.place_slot(tim_core::placement::slot(id))
     }
 
-    fn place_slot(&self, slot: Slot) -> (DatabaseName, Epoch) {
+    pub fn place_slot(&self, slot: Slot) -> (DatabaseName, Epoch) {
         let map = self.map.load();
         let range = map.range_of(slot);
         (range.database.clone(), range.epoch)

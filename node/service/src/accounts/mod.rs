@@ -36,6 +36,7 @@ mod requester;
 pub mod revocation;
 pub mod rewind;
 mod self_deletion;
+pub mod stale_cursors;
 pub mod token_sessions;
 mod users;
 mod verification;

@@ -128,6 +128,9 @@ impl LoginDevice {
         let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await?;
         let assigned = assigned.ok_or(Error::WrongPassword)??;
         devices::log_out_classes(runtime, account, &assigned.evicted).await;
+        if !assigned.evicted.is_empty() {
+            runtime.databases.removed_devices.push(account.clone(), |()| {});
+        }
         // In a newer database, the class may belong to a device that still needs its cursors.
         let is_free = assigned.is_reused && !runtime.databases.is_in_doubt(account.as_bytes());
         if is_free && runtime.session_cursors.of(assigned.class) == assigned.class {
@@ -167,6 +170,10 @@ impl Accounts {
             return Ok(false);
         };
         devices::log_out_classes(&self.runtime, account, &classes).await;
+        self.runtime
+            .databases
+            .removed_devices
+            .push(account.clone(), |()| {});
         Ok(true)
     }
 }

@@ -15,17 +15,16 @@ use std::time::Duration;
 use tim_core::conversation::Entry;
 use tim_core::duty::Duty;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, Seq};
+use tim_core::placement;
 use tim_federation::Address;
 use tim_node_runtime::clock;
-use tim_node_runtime::scans::{self, Schedule};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_node_runtime::session::Envelope;
-use tim_store::attachment::{Attachment, MessageState};
+use tim_store::attachment::{Attachment, MessageState, ScanCursor};
 use tim_wire::extension::message::ATTACHMENT;
 use tokio::time::{Instant, sleep};
 
-/// The pause after each page of a scan.
-const PAGE_PAUSE: Duration = Duration::from_millis(200);
-/// The pause after each page of a cancelled room's messages, or of one account's records.
+/// The pause after each page of a scan, of a cancelled room's messages, or of one account's records.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
 /// A failed deletion is retried at this interval until the timeout, and then left to the scans.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -56,7 +55,8 @@ pub async fn run(attachments: Arc<Attachments>) {
     if !attachments.config().is_enabled() {
         return std::future::pending().await;
     }
-    let scan = Box::pin(attachments.scan_periodically());
+    let interval = Duration::from_secs(attachments.config().sweep_interval_seconds);
+    let scan = jobs::repeat(&attachments.runtime, &*attachments, interval);
     let erasures = Box::pin(attachments.follow_erasures());
     let cancellations = Box::pin(attachments.follow_cancellations());
     let retries = Box::pin(attachments.retry_unswept());
@@ -75,6 +75,20 @@ fn has_attachment(entry: &Entry) -> bool {
     extend.is_some_and(|extend| extend.contains_key(ATTACHMENT))
 }
 
+impl Job for Attachments {
+    fn kind(&self) -> Kind {
+        Kind::FileCollection
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.may_scan() && self.runtime.owns(Duty::FileCollection(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.scan(run))
+    }
+}
+
 impl Attachments {
     /// A data centre that is catching up may lack messages that still exist.
     fn may_scan(&self) -> bool {
@@ -82,44 +96,51 @@ impl Attachments {
         self.runtime.takes_logins() && data_centers.is_none_or(|all| !all.is_incomplete())
     }
 
-    async fn scan_periodically(&self) {
-        let mut schedule = Schedule::new(
-            |name| Duty::FileCollection(name),
-            self.config().sweep_interval_seconds * 1_000,
-        );
+    async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         loop {
-            for database in schedule.due(&self.runtime) {
-                if self.may_scan() {
-                    let scanned = self.scan(&schedule, &database).await;
-                    if let Err(error) = &scanned {
-                        tracing::debug!(%database, %error, "failed to scan attachments");
-                    }
-                    schedule.record(database, scanned.unwrap_or(false));
+            let after = ScanCursor::decode(&run.position().await?);
+            let (page, next) = self
+                .runtime
+                .databases
+                .scan_attachments(&run.database(), after)
+                .await?;
+            for attachment in self.without_needed(page).await {
+                let slot = placement::slot(attachment.owner.as_bytes());
+                match Box::pin(self.sweep(attachment)).await {
+                    Ok(false) => continue,
+                    Ok(true) => {}
+                    Err(error) => run.skip("a file", slot, &error.into_report()),
                 }
+                run.pace().await?;
             }
-            sleep(scans::POLL).await;
+            let Some(next) = next else { return Ok(()) };
+            run.next_page(next.slot(), next.encode(), SHORT_PAUSE).await?;
         }
     }
 
-    /// Scans a database for as long as this node is responsible for it. Returns whether every record was handled.
-    async fn scan(&self, schedule: &Schedule, database: &DatabaseName) -> Result<bool, Error> {
-        let (mut after, mut is_complete) = (None, true);
-        while self.may_scan() && schedule.owns(&self.runtime, database) {
-            let (page, next) = self.runtime.databases.scan_attachments(database, after).await?;
-            for attachment in page {
-                if let Err(error) = Box::pin(self.sweep(attachment)).await {
-                    tracing::debug!(%database, %error, "an attachment is left to the next scan");
-                    is_complete = false;
-                    sleep(PAGE_PAUSE).await;
-                }
-            }
-            after = next;
-            if after.is_none() {
-                return Ok(is_complete);
-            }
-            sleep(PAGE_PAUSE).await;
+    /// Drops the records that a live message still needs, with one lookup for the page. After an error, each is looked up alone.
+    async fn without_needed(&self, mut page: Vec<Attachment>) -> Vec<Attachment> {
+        let mut carriers = Vec::new();
+        for attachment in &page {
+            carriers.extend(
+                attachment
+                    .carriers()
+                    .iter()
+                    .map(|carrier| (attachment.conversation, *carrier)),
+            );
         }
-        Ok(false)
+        let mut are_live = self
+            .runtime
+            .databases
+            .live_carriers(&carriers)
+            .await
+            .unwrap_or_default()
+            .into_iter();
+        page.retain(|attachment| {
+            let own = Vec::from_iter(are_live.by_ref().take(attachment.carriers().len()));
+            !own.contains(&true) || is_garbage(attachment, MessageState::Live, clock::wall_ms())
+        });
+        page
     }
 
     /// Deletes the attachments of messages that this node has erased, without waiting for a scan.

@@ -7,13 +7,35 @@ use std::time::Duration;
 use tim_catalogue::administration::INDEX_INCOMPLETE;
 use tim_core::duty::Duty;
 use tim_core::feature::Feature;
-use tokio::time::{Instant, sleep, timeout};
+use tim_core::id::{DatabaseName, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tokio::time::timeout;
 
 const INTERVAL: Duration = Duration::from_mins(5);
 /// The steps that a request runs before it leaves the rest to the background.
 const REQUEST_STEPS_MAX: usize = 16;
-/// Lets a writer that waits for a SQLite file have its turn.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+
+/// The index stores its own position, because requests advance it too.
+struct Backfill<'a> {
+    directory: &'a Directory,
+    is_wanted: bool,
+}
+
+impl Job for Backfill<'_> {
+    fn kind(&self) -> Kind {
+        Kind::AccountIndex
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        let is_ours = self.is_wanted || self.directory.runtime.owns(Duty::AccountIndex);
+        is_ours && self.directory.access.require_feature(Feature::Directory).is_ok()
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.directory.backfill(run))
+    }
+}
 
 impl Directory {
     /// Runs until the process ends.
@@ -21,12 +43,24 @@ impl Directory {
     pub async fn run(self: Arc<Self>) {
         loop {
             let is_wanted = timeout(INTERVAL, self.wanted.notified()).await.is_ok();
-            while is_wanted || self.runtime.owns(Duty::AccountIndex) {
-                let begun = Instant::now();
-                // Database errors are reported where they occur.
-                let Ok(Some(_)) = self.step(true).await else { break };
-                sleep(begun.elapsed().max(PAUSE_MIN)).await;
+            let job = Backfill {
+                directory: &self,
+                is_wanted,
+            };
+            let (first, _) = self.runtime.databases.place_slot(Slot(0));
+            Run::new(&self.runtime, &job, first, &[]).finish(INTERVAL).await;
+        }
+    }
+
+    async fn backfill(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let databases = &self.runtime.databases;
+        loop {
+            let percent = databases.advance_index().await?;
+            if percent == 100 && databases.settle_index().await? {
+                return Ok(());
             }
+            run.set_progress(percent as usize, 100);
+            run.pace_at(Slot(SLOT_COUNT / 100 * percent.min(99))).await?;
         }
     }
 

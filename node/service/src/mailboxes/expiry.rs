@@ -2,43 +2,45 @@
 
 use super::Mailboxes;
 use std::time::Duration;
-use tim_catalogue::Report;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_core::mailbox::Operation;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_node_runtime::random;
-use tim_node_runtime::scans::{self, Schedule};
+use tim_store::job::KeyCursor;
 
 /// The mean pause before the first scan, and between two scans.
 const FIRST_MS: u64 = 60_000;
-const INTERVAL_MS: u64 = 3_600_000;
+const INTERVAL: Duration = Duration::from_hours(1);
 const DAY_MS: i64 = 86_400_000;
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
 /// Low, because each mailbox may have all its entries deleted.
 const MAILBOXES_PER_TRANSACTION: usize = 4;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {
-    let runtime = &mailboxes.runtime;
-    let mut schedule = Schedule::new(|name| Duty::MailboxExpiry(name), INTERVAL_MS);
     tokio::time::sleep(Duration::from_millis(random::jittered_ms(FIRST_MS))).await;
-    loop {
-        for name in schedule.due(runtime) {
-            // A data centre that is catching up may not know of a mailbox's latest use.
-            if mailboxes.may_exist() && runtime.takes_logins() {
-                let scanned = Box::pin(scan(mailboxes, &name)).await;
-                if let Err(report) = &scanned {
-                    tracing::debug!(database = %name, %report, "mailboxes expire with the next scan");
-                }
-                schedule.record(name, scanned.is_ok());
-            }
-        }
-        tokio::time::sleep(scans::POLL).await;
+    jobs::repeat(&mailboxes.runtime, mailboxes, INTERVAL).await;
+}
+
+impl Job for Mailboxes {
+    fn kind(&self) -> Kind {
+        Kind::MailboxExpiry
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        // A data centre that is catching up may not know of a mailbox's latest use.
+        self.may_exist() && self.runtime.takes_logins() && self.runtime.owns(Duty::MailboxExpiry(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(scan(self, run))
     }
 }
 
-async fn scan(mailboxes: &Mailboxes, name: &DatabaseName) -> Result<(), Report> {
-    let (databases, mut cursor) = (&mailboxes.runtime.databases, None);
+async fn scan(mailboxes: &Mailboxes, run: &mut Run<'_>) -> Result<(), Stopped> {
+    let (databases, name) = (&mailboxes.runtime.databases, &run.database());
     loop {
+        let cursor = KeyCursor::decode(&run.position().await?);
         let (page, mut context) = (
             databases.scan_mailboxes(name, cursor.as_ref()).await?,
             mailboxes.context(),
@@ -54,12 +56,12 @@ async fn scan(mailboxes: &Mailboxes, name: &DatabaseName) -> Result<(), Report> 
             .filter(|(_, mailbox)| mailbox.needs_expiry(&context));
         let changes: Vec<_> = due.map(|(id, _)| (*id, Operation::Expire)).collect();
         for changes in changes.chunks(MAILBOXES_PER_TRANSACTION) {
-            databases.change_mailboxes(changes, &context, None).await?;
+            if let Err(report) = databases.change_mailboxes(changes, &context, None).await {
+                run.skip("mailboxes", tim_core::placement::slot(&changes[0].0.0), &report);
+            }
+            run.pace().await?;
         }
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(());
-        }
-        tokio::time::sleep(PAGE_PAUSE).await;
+        let Some(next) = page.next else { return Ok(()) };
+        run.next_page(next.slot(), next.encode(), PAGE_PAUSE).await?;
     }
 }

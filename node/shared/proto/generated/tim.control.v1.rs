@@ -98,6 +98,34 @@ pub struct StatusReply {
     /// The entries of `causes` that concern a setting.
     #[prost(message, repeated, tag = "90")]
     pub inputs: ::prost::alloc::vec::Vec<InputProblem>,
+    #[prost(message, repeated, tag = "91")]
+    pub jobs: ::prost::alloc::vec::Vec<JobStatus>,
+}
+/// The unfinished background jobs of one kind in one database.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobStatus {
+    /// Such as `retention` or `account deletion`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub database: ::prost::alloc::string::String,
+    /// More than 1 if several accounts await their deletion.
+    #[prost(uint64, tag = "3")]
+    pub n_pending: u64,
+    /// How long the oldest has been unfinished.
+    #[prost(uint64, tag = "4")]
+    pub age_seconds: u64,
+    /// The progress of the oldest, if it is known.
+    #[prost(uint32, optional, tag = "5")]
+    pub percent: ::core::option::Option<u32>,
+    /// Items that were skipped after an error.
+    #[prost(uint64, tag = "6")]
+    pub n_skipped: u64,
+    #[prost(bool, tag = "7")]
+    pub overdue: bool,
+    /// The last error, or what the job waits for.
+    #[prost(string, tag = "8")]
+    pub problem: ::prost::alloc::string::String,
 }
 /// A setting whose value is refused or fails.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

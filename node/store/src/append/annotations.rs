@@ -30,6 +30,8 @@ struct LargeEdit {
 #[derive(Default)]
 pub(super) struct AnnotationWrites {
     rows: Vec<AnnotationRow>,
+    /// The index rows of reactions to older messages of rooms.
+    segments: Vec<entity::SegmentAccount>,
     /// The messages with the content of their latest edit.
     edited: Vec<entity::Message>,
     large_edits: Vec<LargeEdit>,
@@ -70,6 +72,15 @@ impl AnnotationWrites {
             // A ciphertext is bound to its own entry.
             if let (Some(target), Some(edit), 0) = (target, edit, state.key_epoch) {
                 self.add_edit(database, (index, one), target, edit, state.version)?;
+            }
+            for account in annotations
+                .iter()
+                .flat_map(|annotations| annotations.reactions.keys())
+            {
+                if stored.is_none_or(|(stored, _)| !stored.reactions.contains_key(account)) {
+                    let row = database.reaction_row((one.slot, one.conversation), account, seq, state);
+                    self.segments.extend(row);
+                }
             }
             self.rows.push(AnnotationRow {
                 slot: one.slot,
@@ -143,6 +154,7 @@ impl Transaction {
         for large in writes.large_edits {
             self.merge_large_edit(&prepared[large.index], &large).await?;
         }
+        self.insert_absent(writes.segments).await?;
         self.write_annotations(writes.rows).await
     }
 

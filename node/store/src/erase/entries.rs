@@ -1,31 +1,40 @@
 //! Erases a deleted account's messages, one page of a conversation at a time.
 
-use tim_core::conversation::{Entry, EntryKind, EventRecord, SentMessages};
-use tim_core::id::{ConversationId, Epoch, Seq, Version};
-use tim_core::placement;
+use tim_core::conversation::{ConversationState, Entry, EntryKind, EventRecord, SentMessages};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot, Version};
 
 use super::Deletion;
+use super::segments::{SEGMENT, values_of};
 use crate::column::KeyedId;
 use crate::decode::Length;
 use crate::entity::{self, MESSAGE};
 use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::job::KeyCursor;
+use crate::keys::RowKey;
 use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::store::Database;
 use crate::transaction::Transaction;
-
-/// The most entries that one step scans.
-const PAGE_ENTRIES: u32 = 256;
 
 /// The most encrypted bytes that one step scans. A single larger entry gets a step of its own.
 const PAGE_BYTES: i64 = 4 << 20;
 /// Reactions that one query looks up.
 const REACTIONS_PER_QUERY: usize = 64;
 
+/// What an erasure does next in a conversation.
+enum Next {
+    /// Completes the index, so that the next account's deletion need not read the same entries.
+    Index,
+    /// Nothing up to this position names the account.
+    Skip(Seq),
+    /// Locks the conversation, and changes the page after this position.
+    Erase(Seq),
+}
+
 impl Database {
-    /// Erases an account from the next page of entries after `behind`. Returns the last position scanned, or `None` at
-    /// the end. Safe to repeat.
+    /// Erases an account from the next page of entries after `behind` that may name it. Returns the position to continue
+    /// at, which may be the same, or `None` at the end. Safe to repeat.
     pub async fn erase_entries(
         &self,
         epoch: Epoch,
@@ -33,6 +42,19 @@ impl Database {
         deletion: &Deletion,
         behind: Seq,
     ) -> Result<Option<Seq>, StoreError> {
+        let key = self.key_of(conversation);
+        let next = self.transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.next_to_erase(key, deletion, behind).await
+        });
+        let behind = match next.await? {
+            Next::Index if self.index_segment(KeyCursor(key)).await? => return Ok(Some(behind)),
+            Next::Index => behind,
+            Next::Skip(until) => return Ok(Some(until)),
+            Next::Erase(behind) => behind,
+        };
         self.transact(Access::Write, async |transaction| {
             transaction
                 .admit_one(&conversation.0, epoch, Access::Write)
@@ -44,6 +66,61 @@ impl Database {
 }
 
 impl Transaction {
+    async fn next_to_erase(
+        &self,
+        key: (Slot, RowKey),
+        deletion: &Deletion,
+        behind: Seq,
+    ) -> Result<Next, StoreError> {
+        let Some(log) = self.log(key).await?.filter(|log| log.has_index()) else {
+            return Ok(Next::Erase(behind));
+        };
+        let behind = self.skip_segments(&log, &deletion.account, behind).await?;
+        if Some(behind.0) < log.indexed {
+            return Ok(Next::Erase(behind));
+        }
+        if log.needs_indexing(&self.database) {
+            return Ok(Next::Index);
+        }
+        // The last page always takes the lock, which ends the erasure also in a room that keeps growing.
+        if let Some(until) = self.end_of_piece(key, behind).await?
+            && until.0 < log.head
+            && !self
+                .accounts_in(&log, behind.0, until.0)
+                .await?
+                .contains(&deletion.account)
+        {
+            return Ok(Next::Skip(until));
+        }
+        Ok(Next::Erase(behind))
+    }
+
+    /// Ends the erasure in a locked conversation.
+    async fn finish_erasure(
+        &mut self,
+        conversation: &ConversationId,
+        deletion: &Deletion,
+        (state, is_room): &(ConversationState, bool),
+    ) -> Result<(), StoreError> {
+        // The index stays for kept messages, because their tenant's erasure may still remove them.
+        if deletion.sent == SentMessages::Kept {
+            return Ok(());
+        }
+        let key = self.database.key_of(conversation);
+        if *is_room && self.is_quiet(key.0) {
+            self.unindex(key, &deletion.account).await?;
+        }
+        // A new version shows conversation lists that their preview may be gone. It makes the home reload the
+        // conversation, so it is raised once and not for every page.
+        let relations = if *is_room {
+            ROOM_RELATIONS
+        } else {
+            i16::from(state.relations.to_byte())
+        };
+        let row = self.conversation_row(conversation, state, relations);
+        self.upsert(vec![row]).await
+    }
+
     async fn erase_entries(
         &mut self,
         conversation: &ConversationId,
@@ -54,22 +131,15 @@ impl Transaction {
         let Some((state, is_room)) = self.lock_conversation(conversation).await? else {
             return Ok(None);
         };
-        let Some(until) = self.end_of_piece(conversation, behind).await? else {
-            // A new version shows conversation lists that their preview may be gone. It makes the home reload the
-            // conversation, so it is raised once and not for every page.
-            if deletion.sent == SentMessages::Erased {
-                let relations = match is_room {
-                    true => ROOM_RELATIONS,
-                    false => i16::from(state.relations.to_byte()),
-                };
-                let row = self.conversation_row(conversation, &state, relations);
-                self.upsert(vec![row]).await?;
-            }
+        let key = self.database.key_of(conversation);
+        let Some(until) = self.end_of_piece(key, behind).await? else {
+            self.finish_erasure(conversation, deletion, &(state, is_room))
+                .await?;
             return Ok(None);
         };
-        let clauses = "slot = ? AND conversation = ? AND lane = ? AND seq > ? AND seq <= ? ORDER BY seq";
-        let mut values = self.piece(conversation, behind);
-        values.push((until.0 as i64).into());
+        let clauses =
+            &format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? AND seq <= ? ORDER BY seq");
+        let values = values_of(key, &[behind.0, until.0]);
         let rows: Vec<entity::Message> = self.find_where(clauses, values).await?;
         let (mut changed, mut erases_content) = (Vec::new(), false);
         for row in rows {
@@ -87,8 +157,7 @@ impl Transaction {
         if deletion.sent == SentMessages::Erased {
             let seq = |row: &entity::Message| Seq(row.seq.unsigned_abs());
             let erased: Vec<Seq> = changed.iter().map(seq).collect();
-            let key = self.database.keys().conversation(conversation);
-            let of = (placement::slot(&conversation.0), &key);
+            let of = (key.0, &key.1);
             orphans = self
                 .scrub_annotations(of, (behind, until), deletion, &erased)
                 .await?;
@@ -104,7 +173,12 @@ impl Transaction {
             })
             .await?;
         }
-        Ok(Some(until))
+        if until < state.head {
+            return Ok(Some(until));
+        }
+        self.finish_erasure(conversation, deletion, &(state, is_room))
+            .await?;
+        Ok(None)
     }
 
     /// Erases the reactions among the entries at `places`.
@@ -161,33 +235,25 @@ impl Transaction {
         self.update(changed).await
     }
 
-    /// Returns the parameters that select a conversation's entries after `behind`.
-    fn piece(&self, conversation: &ConversationId, behind: Seq) -> Vec<sea_orm::Value> {
-        let mut values = self.conversation_key(conversation);
-        values.push(LANE.into());
-        values.push((behind.0 as i64).into());
-        values
-    }
-
-    /// Returns the last position of the next page. It reads only the entries' lengths.
-    async fn end_of_piece(
+    /// Returns the last position of the next page, which lies within one segment. It reads only the entries' lengths.
+    pub(super) async fn end_of_piece(
         &self,
-        conversation: &ConversationId,
+        key: (Slot, RowKey),
         behind: Seq,
     ) -> Result<Option<Seq>, StoreError> {
         let text = format!(
             "SELECT seq, LENGTH(sealed) FROM tim_message \
-             WHERE slot = ? AND conversation = ? AND lane = ? AND seq > ? ORDER BY seq LIMIT {PAGE_ENTRIES}"
+             WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? ORDER BY seq LIMIT {SEGMENT}"
         );
-        let values = self.piece(conversation, behind);
+        let values = values_of(key, &[behind.0]);
         let mut bytes = 0;
         let mut last = None;
-        for (seq, Length(length)) in self.query(MESSAGE.select(), &text, values).await? {
+        for (Seq(seq), Length(length)) in self.query(MESSAGE.select(), &text, values).await? {
             bytes += length as i64;
-            if bytes > PAGE_BYTES && last.is_some() {
+            if last.is_some_and(|Seq(last)| bytes > PAGE_BYTES || seq > last.next_multiple_of(SEGMENT)) {
                 break;
             }
-            last = Some(seq);
+            last = Some(Seq(seq));
         }
         Ok(last)
     }

@@ -277,6 +277,16 @@ impl StorageKeys {
         self.keyed(b"report digest", &[encoded])
     }
 
+    /// An account's name in one room's rows of `tim_segment_account`.
+    pub(crate) fn pseudonym(&self, conversation: &RowKey, account: &AccountId) -> RowKey {
+        self.keyed(b"pseudonym", &[conversation, account.as_bytes()])
+    }
+
+    /// The key of a background job, or of its item.
+    pub(crate) fn job(&self, parts: &[&[u8]]) -> RowKey {
+        self.keyed(b"job", parts)
+    }
+
     /// The key of a login token.
     pub(crate) fn token(&self, token: &[u8]) -> RowKey {
         self.keyed(b"token", &[token])

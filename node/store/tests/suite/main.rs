@@ -37,6 +37,7 @@ mod host;
 mod hosting_task;
 mod import;
 mod inbox;
+mod jobs;
 mod journal;
 mod level;
 mod lists;

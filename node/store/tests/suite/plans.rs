@@ -55,7 +55,8 @@ const WALKS: [&str; 4] = [
     "until_ms > ? AND version > ?",
 ];
 /// Lookups that must use these indexes. With any other, they would scan a conversation from its start.
-const SEARCHES: [(&str, &str); 10] = [
+const SEARCHES: [(&str, &str); 11] = [
+    ("m.client_key BETWEEN k.low", "tim_message_client"),
     ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
     ("e.mid <= ?", "tim_event_order"),
@@ -136,6 +137,15 @@ async fn check(engine: Engine) {
 async fn fill_retention_floors(fresh: &Fresh) {
     fresh
         .sql("INSERT INTO tim_trimmed SELECT slot + 1, conversation, 1, 1 FROM tim_conversation")
+        .await;
+    // These claim that each room's first entry is indexed, so that an erasure searches the index.
+    fresh
+        .sql("INSERT INTO tim_segment_progress SELECT slot, conversation, 1, 1 FROM tim_conversation")
+        .await;
+    fresh
+        .sql(
+            "INSERT INTO tim_segment_account SELECT slot, conversation, account, 256, 1 FROM tim_room_member",
+        )
         .await;
 }
 
@@ -326,7 +336,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory")
+            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory, tim_segment_account, tim_segment_progress")
                 .await;
         }
     }

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
 use crate::support::people::{OPEN, People, to_room};
 use crate::support::raw::{self, Raw};
 use crate::support::receiver::Receiver;
+use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::complete::{TimRequest, event, message, op};
@@ -250,4 +250,25 @@ async fn webhooks_name_offline_recipients_and_report_changes_to_messages() {
         events.iter().all(|event| event["type"] != "message.reacted"),
         "it is not configured"
     );
+}
+
+#[tim_macros::scenario]
+async fn removed_device_loses_its_cursors_and_returns_without_a_backlog() {
+    let cluster = TestCluster::start_with(1, &["d0"], "").await;
+    let (alice, _) = cluster.friends("alice", "bob").await;
+    device(&cluster, 0, "alice", "laptop").await.0.close().await;
+    cluster
+        .login(0, "bob")
+        .await
+        .send_text(&alice, "read on the phone")
+        .await;
+    let (mut phone, _) = device(&cluster, 0, "alice", "phone").await;
+    let named = "SELECT COUNT(DISTINCT class) FROM tim_member WHERE class >= 64";
+    let devices = || sqlite::sum(&cluster.directory.path().join("data"), named);
+    eventually("both have cursors", async || devices() == 2).await;
+    phone.call(removal("laptop")).await;
+    phone.close().await;
+    cluster.advance(Duration::from_mins(1)).await;
+    eventually("the laptop's are deleted", async || devices() == 1).await;
+    assert_eq!(device(&cluster, 0, "alice", "laptop").await.1, [""; 0]);
 }

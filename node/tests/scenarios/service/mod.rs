@@ -5,6 +5,7 @@
 mod calls;
 mod cost;
 mod inbox;
+mod jobs;
 mod messenger;
 mod tenant_settings;
 

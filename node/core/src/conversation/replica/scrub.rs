@@ -33,6 +33,22 @@ impl Replica {
 }
 
 impl EventRecord {
+    /// Returns every account for which [`Self::without_account`] changes the record of a room.
+    #[must_use]
+    pub fn accounts(&self) -> Vec<&AccountId> {
+        let mut accounts = vec![&self.peer];
+        accounts.extend(&self.header.audience);
+        for write in &self.header.writes {
+            match write {
+                Write::Leaders(leaders) => accounts.extend(leaders.managers.iter().chain([&leaders.founder])),
+                Write::Managers(managers) => accounts.extend(managers),
+                Write::Founder(account) | Write::Manager(account, _) => accounts.push(account),
+                _ => accounts.extend(write.member()),
+            }
+        }
+        accounts
+    }
+
     /// Returns the record without a deleted account, or `None` if nothing changes.
     #[must_use]
     pub fn without_account(&self, account: &AccountId) -> Option<Self> {

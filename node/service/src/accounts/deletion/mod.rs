@@ -7,16 +7,17 @@
 //! 3. **Erase**, once none of its requests can be in flight ([`tim_config::Deletion::settle_seconds`]): its messages,
 //!    cursors and lists are removed, and finally the task.
 //!
-//! Every step is idempotent, so no progress is shared between nodes. The node that owns the task in the current view
-//! (`is_our_turn`) runs it, and the next owner restarts it if that node fails. Rows that a repartition is copying are
-//! erased after the copy.
+//! Every step is idempotent. The node that owns the task in the current view (`is_our_turn`) runs it, and the next owner continues
+//! at the stored position. Rows that a repartition is copying are erased after the copy.
 
 mod abandoned;
 mod address;
+mod erasure;
+pub mod segments;
 mod steps;
 
 use crate::accounts::{Accounts, blocks};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -25,10 +26,13 @@ use tim_core::duty::Duty;
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Deletion, RareRows};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::{AbortHandle, JoinSet};
 
 /// Mean interval between polls for deletions whose notification was missed or whose owner has changed.
 const POLL_INTERVAL_MS: u64 = 10_000;
+/// The accounts that a node erases at once, so that a large one does not hold up the others.
+const ERASURES_MAX: usize = 4;
 /// The end of a deleted account's block: never.
 const FOR_EVER_MS: i64 = i64::MAX;
 
@@ -141,8 +145,15 @@ pub async fn run(accounts: Arc<Accounts>) {
         .wait_for(|members| members.view().contains(&accounts.runtime.name))
         .await;
     let (mut detached, mut is_signalled) = (HashSet::new(), true);
+    let mut erasures = Erasures {
+        tasks: JoinSet::new(),
+        running: HashMap::new(),
+        turns: Arc::new(Semaphore::new(ERASURES_MAX)),
+    };
     loop {
-        let wait_ms = match Box::pin(poll(&accounts, &mut detached, is_signalled)).await {
+        erasures.remove_finished();
+        let own = Box::pin(poll(&accounts, &mut detached, &erasures, is_signalled)).await;
+        let wait_ms = match erasures.start(&accounts, own) {
             Some(erasable_in_ms) => random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms),
             None => random::jittered_ms(POLL_INTERVAL_MS),
         };
@@ -153,13 +164,13 @@ pub async fn run(accounts: Arc<Accounts>) {
     }
 }
 
-/// Polls all databases once and advances this node's deletions. Returns the milliseconds until the next detached
-/// account may be erased, if there is one.
+/// Polls all databases once. Detaches the accounts of this node's deletions, and returns those deletions.
 async fn poll(
     accounts: &Arc<Accounts>,
     detached: &mut HashSet<AccountId>,
+    erasures: &Erasures,
     is_signalled: bool,
-) -> Option<u64> {
+) -> Vec<Deletion> {
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
         // The last probe may be older than a deletion that this node knows of.
@@ -186,37 +197,49 @@ async fn poll(
     }
     found.retain(|deletion| is_our_turn(&accounts.runtime, &deletion.account));
     for deletion in &found {
-        if !detached.contains(&deletion.account) {
+        // An erasure retries by itself, and may already have freed the ID.
+        if !detached.contains(&deletion.account) && !erasures.running.contains_key(&deletion.account) {
             match Box::pin(steps::detach(&accounts.runtime, deletion)).await {
                 Ok(()) => {
                     detached.insert(deletion.account.clone());
                 }
-                Err(stopped) => stopped.log(),
+                Err(stopped) => tracing::debug!(?stopped, "a deleted account is detached later"),
             }
         }
     }
-    erase(accounts, &found, detached).await
+    found
 }
 
-async fn erase(accounts: &Arc<Accounts>, found: &[Deletion], detached: &HashSet<AccountId>) -> Option<u64> {
-    let settle_ms = settle_ms(&accounts.runtime);
-    let mut next = None;
-    for deletion in found.iter().filter(|one| detached.contains(&one.account)) {
-        let left_ms = deletion
-            .begun_ms
-            .saturating_add(settle_ms)
-            .saturating_sub(clock::wall_ms());
-        if let Ok(left_ms @ 1..) = u64::try_from(left_ms) {
-            next = Some(next.map_or(left_ms, |next: u64| next.min(left_ms)));
-            continue;
-        }
-        match Box::pin(steps::erase(accounts, deletion)).await {
-            Ok(()) => {
-                accounts.runtime.metrics.account_deleted();
-                tracing::info!("an account has been deleted");
-            }
-            Err(stopped) => stopped.log(),
-        }
+/// This node's erasures. They are tasks, so that new deletions are detached meanwhile.
+struct Erasures {
+    tasks: JoinSet<()>,
+    running: HashMap<AccountId, AbortHandle>,
+    turns: Arc<Semaphore>,
+}
+
+impl Erasures {
+    fn remove_finished(&mut self) {
+        while self.tasks.try_join_next().is_some() {}
+        self.running.retain(|_, task| !task.is_finished());
     }
-    next
+
+    /// Starts those that have settled. Returns the milliseconds until the next one has, if there is one.
+    fn start(&mut self, accounts: &Arc<Accounts>, deletions: Vec<Deletion>) -> Option<u64> {
+        let mut waits_ms = Vec::new();
+        for deletion in deletions {
+            let due_ms = deletion.begun_ms.saturating_add(settle_ms(&accounts.runtime));
+            if let Ok(wait_ms @ 1..) = u64::try_from(due_ms.saturating_sub(clock::wall_ms())) {
+                waits_ms.push(wait_ms);
+                continue;
+            }
+            self.running.entry(deletion.account.clone()).or_insert_with(|| {
+                self.tasks.spawn(erasure::run(
+                    Arc::clone(accounts),
+                    Arc::clone(&self.turns),
+                    deletion,
+                ))
+            });
+        }
+        waits_ms.into_iter().min()
+    }
 }

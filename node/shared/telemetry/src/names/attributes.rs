@@ -106,6 +106,10 @@ attributes! {
         description: "database name in the partition map",
     }
 
+    JOB_NAME = "tim.job.name" {
+        description: "kind of background job, as in `tim status`",
+    }
+
     PRESENCE_FOUND = "tim.presence.found" {
         description: "sessions found",
     }

@@ -644,6 +644,18 @@ metrics! {
         attributes: [DATABASE_NAME],
     }
 
+    JOB_AGE: Gauge = "tim.job.age" {
+        unit: "s",
+        description: "time for which this node's oldest background job of a kind has been unfinished; 0 without one",
+        attributes: [JOB_NAME],
+    }
+
+    JOB_SKIPPED: Gauge = "tim.job.skipped" {
+        unit: "{item}",
+        description: "conversations and files that this node's unfinished background jobs have skipped after an error",
+        attributes: [JOB_NAME],
+    }
+
     MIGRATION_PENDING: Gauge = "tim.migration.pending" {
         unit: "{step}",
         description: "online schema migrations (index builds and backfills) that are not complete",

@@ -15,6 +15,7 @@ use crate::error::StoreError;
 use crate::fence::{Access, FenceState};
 use crate::schema::Table;
 use crate::statement::{Row, read_row};
+use crate::throttle::Throttle;
 use crate::transaction::Transaction;
 
 /// The batch size adapts so that a transaction takes about this long.
@@ -31,6 +32,7 @@ pub(super) struct Batches {
     rows: u32,
     rows_max: u32,
     pub(super) updated: u64,
+    throttle: Throttle,
 }
 
 impl Batches {
@@ -40,6 +42,7 @@ impl Batches {
             rows: BATCH_ROWS_MIN.min(rows_max),
             rows_max,
             updated: 0,
+            throttle: Throttle::default(),
         }
     }
 
@@ -48,15 +51,14 @@ impl Batches {
         self.rows = 1;
     }
 
-    /// Adapts the size to the duration of a batch. Returns the pause, which leaves the database alone half of the time.
-    fn adapt(&mut self, took: Duration) -> Duration {
+    /// Adapts the size to the duration of a batch.
+    fn adapt(&mut self, took: Duration) {
         let rows = if took > BATCH_DURATION {
             self.rows / 2
         } else {
             self.rows.saturating_add(self.rows / 4)
         };
         self.rows = rows.max(BATCH_ROWS_MIN).min(self.rows_max);
-        took.max(PAUSE_MIN)
     }
 }
 
@@ -99,7 +101,12 @@ impl Runner<'_> {
             batches.updated += updated;
             (self.observe)(Event::Updated(updated));
         }
-        Ok(outcome.unwrap_or_else(|| Outcome::Continue(batches.adapt(started.elapsed()))))
+        if let Some(outcome) = outcome {
+            return Ok(outcome);
+        }
+        batches.adapt(started.elapsed());
+        let pause = batches.throttle.pause(self.database, started.elapsed()).await;
+        Ok(Outcome::Continue(pause.max(PAUSE_MIN)))
     }
 
     /// Returns the outcome unless more batches follow, and the number of updated rows.
@@ -213,11 +220,12 @@ mod tests {
     fn batch_size_follows_the_duration_within_its_bounds() {
         let mut batches = Batches::new(Pace::default());
         for _ in 0..100 {
-            assert_eq!(batches.adapt(Duration::from_millis(1)), PAUSE_MIN);
+            batches.adapt(Duration::from_millis(1));
         }
         assert_eq!(batches.rows, 10_000);
         let slow = Duration::from_secs(1);
-        assert_eq!((batches.adapt(slow), batches.rows), (slow, 5_000));
+        batches.adapt(slow);
+        assert_eq!(batches.rows, 5_000);
         for _ in 0..100 {
             batches.adapt(slow);
         }

@@ -304,10 +304,11 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
     let mut retention = Retention::default();
     (retention.direct.age_ns, retention.direct.undelivered_ns) = (Some(1), Some(OWED_FOR_NS));
     let trim = async |hosted: &[&User]| {
-        let walked = database.trim_page(&retention, None, now_ns()).await.unwrap();
-        let hosted = Vec::from_iter(hosted.iter().map(|user| user.address));
-        let removed = database.trim_waiting(&walked.waiting[0], &hosted, now_ns()).await;
-        walked.removed + removed.unwrap()
+        let mut page = database.retention_page(&retention, None, now_ns()).await.unwrap();
+        assert_eq!(page.addresses.len(), 2);
+        page.addresses = Vec::from_iter(hosted.iter().map(|user| user.address));
+        database.trim_batch(&mut page).await;
+        page.removed
     };
     let cursor = |user: &User| CursorId {
         conversation: chat.id(),

@@ -53,6 +53,21 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
         .erase_entries(EPOCH, &pair.id, &deletion, Seq(0))
         .await
         .unwrap();
+    crate::jobs::erase(database, room.conversation, "member-1", SentMessages::Erased).await;
+    database.unindexed_rooms(None).await.unwrap();
+    database
+        .remove_cursors(&[(pair.id, EPOCH)], account, &[tim_core::id::DeviceClass(1)])
+        .await
+        .unwrap();
+    let carriers = [None, Some(7)].map(|client_id| {
+        let carrier = tim_store::attachment::Carrier {
+            key: Default::default(),
+            client_id,
+            content: Default::default(),
+        };
+        ((pair.id, carrier), EPOCH)
+    });
+    database.live_carriers(&carriers).await.unwrap();
     for conversation in [&pair.id, &room.conversation] {
         let removed = database.remove_traces(EPOCH, conversation, account).await;
         assert_eq!(removed.unwrap(), Removal::Done);

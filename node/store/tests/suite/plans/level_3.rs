@@ -284,12 +284,6 @@ async fn expire(own: &Cluster) {
     let mut behind = None;
     loop {
         let walked = database.trim_page(&retention, behind, later_ns).await.unwrap();
-        for waiting in &walked.waiting {
-            database
-                .trim_waiting(waiting, &[alice.address], later_ns)
-                .await
-                .unwrap();
-        }
         behind = walked.next;
         if behind.is_none() {
             break;

@@ -1,0 +1,163 @@
+//! The progress of this node's unfinished jobs, for its status and metrics.
+
+use crate::log_limit::LogLimit;
+use parking_lot::Mutex;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tim_core::id::DatabaseName;
+use tim_proto::control::v1::JobStatus;
+use tokio::time::Instant;
+
+/// The alert `TimJobOverdue` has the same limit.
+pub(crate) const OVERDUE: Duration = Duration::from_hours(24);
+/// A job without a problem is listed only from this age on, so that the status of a small cluster stays quiet.
+const LISTED_FROM: Duration = Duration::from_secs(10);
+
+/// The kinds of jobs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    AccountDeletion,
+    Retention,
+    FileCollection,
+    MailboxExpiry,
+    JournalTrimming,
+    KeyRotation,
+    AccountIndex,
+    SegmentIndex,
+    OnlineMigration,
+}
+
+impl Kind {
+    pub const ALL: [Self; 9] = [
+        Self::AccountDeletion,
+        Self::Retention,
+        Self::FileCollection,
+        Self::MailboxExpiry,
+        Self::JournalTrimming,
+        Self::KeyRotation,
+        Self::AccountIndex,
+        Self::SegmentIndex,
+        Self::OnlineMigration,
+    ];
+
+    /// Returns its name in the status and the metrics, from which the key of its record also derives.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AccountDeletion => "account deletion",
+            Self::Retention => "retention",
+            Self::FileCollection => "file collection",
+            Self::MailboxExpiry => "mailbox expiry",
+            Self::JournalTrimming => "journal trimming",
+            Self::KeyRotation => "key rotation",
+            Self::AccountIndex => "account index",
+            Self::SegmentIndex => "segment index",
+            Self::OnlineMigration => "online migration",
+        }
+    }
+}
+
+/// The part of a run that the status shows.
+#[derive(Debug, Clone)]
+pub(crate) struct Progress {
+    pub(crate) kind: Kind,
+    pub(crate) database: DatabaseName,
+    pub(crate) began: Instant,
+    /// How long the job had been due when this run began.
+    pub(crate) late: Duration,
+    pub(crate) percent: Option<u32>,
+    pub(crate) skipped: u64,
+    pub(crate) problem: String,
+}
+
+impl Progress {
+    pub(crate) fn age(&self) -> Duration {
+        self.late + self.began.elapsed()
+    }
+}
+
+/// The fields of [`JobStatus`].
+#[derive(Debug, Clone, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Status {
+    pub name: &'static str,
+    pub database: String,
+    pub pending: u64,
+    pub age_seconds: u64,
+    pub percent: Option<u32>,
+    pub skipped: u64,
+    pub overdue: bool,
+    pub problem: String,
+}
+
+/// The runs of this node.
+#[derive(Debug, Default)]
+pub struct Registry {
+    runs: Mutex<Vec<Weak<Mutex<Progress>>>>,
+    pub(crate) skip_log: LogLimit,
+    pub(crate) overdue_log: LogLimit,
+}
+
+impl Registry {
+    /// Lists a run for as long as the result exists.
+    pub(crate) fn add(&self, kind: Kind, database: DatabaseName) -> Arc<Mutex<Progress>> {
+        let progress = Arc::new(Mutex::new(Progress {
+            kind,
+            database,
+            began: Instant::now(),
+            late: Duration::ZERO,
+            percent: None,
+            skipped: 0,
+            problem: String::new(),
+        }));
+        let mut runs = self.runs.lock();
+        runs.retain(|run| run.strong_count() > 0);
+        runs.push(Arc::downgrade(&progress));
+        progress
+    }
+
+    /// Returns one entry for each kind and database.
+    pub fn status(&self) -> Vec<Status> {
+        let runs = Vec::from_iter(self.runs.lock().iter().filter_map(Weak::upgrade));
+        let mut runs = Vec::from_iter(runs.iter().map(|run| run.lock().clone()));
+        runs.retain(|run| run.age() >= LISTED_FROM || !run.problem.is_empty());
+        runs.sort_by_cached_key(|run| std::cmp::Reverse(run.age()));
+        let mut entries = BTreeMap::new();
+        for run in runs {
+            let entry = entries
+                .entry((run.kind, run.database.clone()))
+                .or_insert_with(|| Status {
+                    name: run.kind.name(),
+                    database: run.database.to_string(),
+                    pending: 0,
+                    age_seconds: run.age().as_secs(),
+                    percent: run.percent,
+                    skipped: 0,
+                    overdue: run.age() > OVERDUE,
+                    problem: String::new(),
+                });
+            entry.pending += 1;
+            entry.skipped += run.skipped;
+            if entry.problem.is_empty() {
+                entry.problem = run.problem;
+            }
+        }
+        entries.into_values().collect()
+    }
+}
+
+impl From<Status> for JobStatus {
+    fn from(status: Status) -> Self {
+        Self {
+            name: status.name.to_owned(),
+            database: status.database,
+            n_pending: status.pending,
+            age_seconds: status.age_seconds,
+            percent: status.percent,
+            n_skipped: status.skipped,
+            overdue: status.overdue,
+            problem: status.problem,
+        }
+    }
+}

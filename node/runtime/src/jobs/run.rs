@@ -1,0 +1,287 @@
+//! One job on one node, from when it is due until a pass has handled every item.
+
+use super::{Job, Kind, POLL, Stopped};
+use crate::job_status::{OVERDUE, Progress};
+use crate::{Runtime, clock};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::node::{JOB_OVERDUE, JOB_SKIPPED};
+use tim_core::backoff::Backoff;
+use tim_core::id::{DatabaseName, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_store::job::JobRecord;
+use tim_store::{Database, Throttle};
+use tokio::time::{Instant, sleep};
+
+/// The most work that a new owner repeats. A shorter job writes no record.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest wait before a stopped pass continues.
+const RETRY_MAX: Duration = Duration::from_secs(10);
+/// Lets a writer that waits for a batch's locks have its turn.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+
+/// The state of a run, which its job updates between batches.
+pub struct Run<'a> {
+    runtime: &'a Runtime,
+    job: &'a dyn Job,
+    /// Holds the record.
+    database: DatabaseName,
+    key: [u8; 16],
+    /// `None` until the job has asked for it. One that never does has no record.
+    position: Option<Vec<u8>>,
+    /// The items that this pass has skipped.
+    skipped: u64,
+    has_record: bool,
+    saved: Instant,
+    batch_began: Instant,
+    throttles: BTreeMap<DatabaseName, Throttle>,
+    progress: Arc<Mutex<Progress>>,
+}
+
+impl std::fmt::Debug for Run<'_> {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.progress.fmt(formatter)
+    }
+}
+
+impl<'a> Run<'a> {
+    /// `subject` tells the run from others of the same kind in that database.
+    pub fn new(runtime: &'a Runtime, job: &'a dyn Job, database: DatabaseName, subject: &[u8]) -> Self {
+        Self {
+            key: runtime
+                .databases
+                .store()
+                .job_key(&[job.kind().name().as_bytes(), subject]),
+            progress: runtime.jobs.add(job.kind(), database.clone()),
+            runtime,
+            job,
+            database,
+            position: None,
+            skipped: 0,
+            has_record: false,
+            saved: Instant::now(),
+            batch_began: Instant::now(),
+            throttles: BTreeMap::new(),
+        }
+    }
+
+    /// Makes passes until one has skipped nothing. The backoff between them doubles up to `backoff_max`. Returns `false` if the job
+    /// was handed over before.
+    pub fn finish(self, backoff_max: Duration) -> BoxFuture<'a, bool> {
+        Box::pin(self.make_passes(backoff_max))
+    }
+
+    async fn make_passes(mut self, backoff_max: Duration) -> bool {
+        let (mut passes, mut stops) = (0_u32, 0_u32);
+        loop {
+            let began = Instant::now();
+            let (max, failures) = match self.pass().await {
+                Ok(()) if self.skipped == 0 => break,
+                Ok(()) => {
+                    self.progress.lock().skipped = std::mem::take(&mut self.skipped);
+                    self.position.iter_mut().for_each(Vec::clear);
+                    (backoff_max, &mut passes)
+                }
+                Err(Stopped::HandedOver) => return false,
+                Err(Stopped::Waiting(what)) => {
+                    self.set_problem(format!("waiting for {what}"));
+                    (RETRY_MAX, &mut stops)
+                }
+                Err(Stopped::Failed(report)) => {
+                    self.set_problem(format!("{}: {}", report.cause().code, report.observed()));
+                    if began.elapsed() > RETRY_MAX {
+                        stops = 0;
+                    }
+                    (RETRY_MAX, &mut stops)
+                }
+            };
+            self.checkpoint().await;
+            sleep(Backoff { min: POLL, max }.delay(*failures)).await;
+            *failures = failures.saturating_add(1);
+        }
+        if self.has_record
+            && let Ok(database) = self.store()
+            && let Err(error) = database.finish_job(self.key, clock::wall_ms()).await
+        {
+            tracing::debug!(%error, "failed to delete a job's record");
+        }
+        true
+    }
+
+    async fn pass(&mut self) -> Result<(), Stopped> {
+        self.check()?;
+        self.batch_began = Instant::now();
+        let job = self.job;
+        job.pass(self).await
+    }
+
+    fn check(&self) -> Result<(), Stopped> {
+        let databases = &self.runtime.databases;
+        if !databases.is_open(&self.database) || !self.job.may_run(&self.database) {
+            return Err(Stopped::HandedOver);
+        }
+        // These free space, so they also try a failing database, whose disk may be full.
+        let frees_space = matches!(
+            self.job.kind(),
+            Kind::JournalTrimming | Kind::FileCollection | Kind::MailboxExpiry
+        );
+        let error = databases.error_at(&self.database).filter(|_| !frees_space);
+        error.map_or(Ok(()), |report| Err(report.into()))
+    }
+
+    pub fn database(&self) -> DatabaseName {
+        self.database.clone()
+    }
+
+    /// Returns the database's handle. Errors on it do not count against the database's health.
+    pub fn store(&self) -> Result<Database, Report> {
+        self.runtime
+            .databases
+            .store()
+            .database(&self.database)
+            .map_err(|error| error.report())
+    }
+
+    /// Counts the job's age from this time, in Unix milliseconds, unless it is older.
+    pub fn set_due(&self, due_ms: i64) {
+        let age = Duration::from_millis(clock::wall_ms().saturating_sub(due_ms).max(0).unsigned_abs());
+        let mut progress = self.progress.lock();
+        progress.late = progress.late.max(age.saturating_sub(progress.began.elapsed()));
+    }
+
+    /// Returns where this or another node has stopped. It is empty at the start of a pass.
+    #[crate::boxed]
+    pub async fn position(&mut self) -> Result<Vec<u8>, Report> {
+        if self.position.is_none() {
+            let record = self.store()?.job_record(self.key).await;
+            if let Some(record) = record.map_err(|error| error.report())? {
+                self.set_due(record.due_ms);
+                self.skipped = record.skipped;
+                self.has_record = true;
+                self.position = Some(record.position);
+            }
+        }
+        Ok(self.position.get_or_insert_default().clone())
+    }
+
+    /// Sets the position, which must name no account or conversation.
+    pub fn set_position(&mut self, position: Vec<u8>) {
+        self.position = Some(position);
+    }
+
+    pub fn set_progress(&self, done: usize, total: usize) {
+        self.progress.lock().percent = (done * 100).checked_div(total).map(|percent| percent as u32);
+    }
+
+    /// Ends a page of a scan in slot order: sets the position and the progress, and pauses for at least `pause`.
+    #[crate::boxed]
+    pub async fn next_page(&mut self, slot: Slot, position: Vec<u8>, pause: Duration) -> Result<(), Stopped> {
+        let map = self.runtime.databases.map();
+        let slots_before = |end: u32| -> usize {
+            let ranges = map.ranges_of(&self.database);
+            ranges
+                .map(|range| map.end_of(range.from).0.min(end).saturating_sub(range.from.0) as usize)
+                .sum()
+        };
+        self.set_progress(slots_before(slot.0), slots_before(SLOT_COUNT));
+        self.set_position(position);
+        self.pause(self.database(), pause).await
+    }
+
+    /// Reports an item that has failed. The pass continues, and another follows it.
+    pub fn skip(&mut self, item: &str, slot: Slot, error: &Report) {
+        self.skipped += 1;
+        let problem = format!(
+            "skipped {item} in slot {}: {}: {}",
+            slot.0,
+            error.cause().code,
+            error.observed()
+        );
+        let observed = format!("{} has {problem}", self.job.kind().name());
+        self.runtime
+            .jobs
+            .skip_log
+            .warn(&Report::new(&JOB_SKIPPED, observed));
+        let mut progress = self.progress.lock();
+        progress.skipped = progress.skipped.max(self.skipped);
+        progress.problem = problem;
+    }
+
+    /// Ends a batch: stores the position if that is due, and pauses for as long as the database's health requires.
+    #[crate::boxed]
+    pub async fn pace(&mut self) -> Result<(), Stopped> {
+        self.pause(self.database(), PAUSE_MIN).await
+    }
+
+    /// [`Self::pace`] after a batch in the database that holds a slot.
+    #[crate::boxed]
+    pub async fn pace_at(&mut self, slot: Slot) -> Result<(), Stopped> {
+        self.pause(self.runtime.databases.place_slot(slot).0, PAUSE_MIN)
+            .await
+    }
+
+    async fn pause(&mut self, name: DatabaseName, mut pause: Duration) -> Result<(), Stopped> {
+        if self.progress.lock().skipped == 0 {
+            self.progress.lock().problem.clear();
+        }
+        let worked = self.batch_began.elapsed();
+        self.checkpoint().await;
+        if let Ok(database) = self.runtime.databases.store().database(&name) {
+            pause = pause.max(
+                self.throttles
+                    .entry(name)
+                    .or_default()
+                    .pause(&database, worked)
+                    .await,
+            );
+        }
+        sleep(pause).await;
+        self.batch_began = Instant::now();
+        self.check()
+    }
+
+    fn set_problem(&self, problem: String) {
+        tracing::debug!(job = self.job.kind().name(), database = %self.database, problem, "a job continues later");
+        self.progress.lock().problem = problem;
+    }
+
+    /// At most once per [`SAVE_INTERVAL`], stores the record and warns of an overdue job.
+    #[crate::boxed]
+    async fn checkpoint(&mut self) {
+        if self.saved.elapsed() < SAVE_INTERVAL {
+            return;
+        }
+        self.saved = Instant::now();
+        let age = self.progress.lock().age();
+        if age > OVERDUE {
+            let (name, hours) = (self.job.kind().name(), age.as_secs() / 3_600);
+            let observed = format!(
+                "{name} in database {} has been unfinished for {hours} hours",
+                self.database
+            );
+            self.runtime
+                .jobs
+                .overdue_log
+                .warn(&Report::new(&JOB_OVERDUE, observed));
+        }
+        let (Some(position), Ok(()), Ok(database)) = (self.position.clone(), self.check(), self.store())
+        else {
+            return;
+        };
+        let now_ms = clock::wall_ms();
+        let record = JobRecord {
+            position,
+            due_ms: now_ms - age.as_millis() as i64,
+            skipped: self.skipped,
+        };
+        self.has_record = true;
+        // The job continues without it, because a full disk must not stop deletions.
+        if let Err(error) = database.save_job(self.key, &record, now_ms).await {
+            tracing::debug!(%error, "failed to store a job's position");
+        }
+    }
+}

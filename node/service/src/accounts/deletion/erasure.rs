@@ -1,0 +1,214 @@
+//! The job that erases a deleted account's data, and then its task.
+//!
+//! Each finished conversation leaves the account's list, so the stored position only has to cover the one in progress. The peer of a
+//! direct conversation keeps it listed, because the peer's own deletion finds its messages through that list.
+
+use super::address::close_address_of;
+use super::steps::{detach_one, notify_others};
+use super::{abandoned, frees_id, is_our_turn, settle_ms};
+use crate::accounts::Accounts;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
+use tim_core::placement;
+use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_store::{DeletedId, Deletion, Listed, ListedConversation, Removal};
+use tokio::sync::Semaphore;
+
+/// The longest wait before skipped conversations are tried again.
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
+
+struct Erasure {
+    accounts: Arc<Accounts>,
+    turns: Arc<Semaphore>,
+    account: AccountId,
+    begun_ms: i64,
+    /// The position in each unfinished conversation, by [`Self::log_key`].
+    positions: Mutex<HashMap<[u8; 16], Seq>>,
+}
+
+/// Returns once the account is erased, or another node has taken over. It holds one of `turns` while it works.
+#[crate::boxed]
+pub(super) async fn run(accounts: Arc<Accounts>, turns: Arc<Semaphore>, deletion: Deletion) {
+    let Deletion {
+        account, begun_ms, ..
+    } = deletion;
+    let job = Erasure {
+        accounts,
+        turns,
+        account,
+        begun_ms,
+        positions: Mutex::default(),
+    };
+    let (runtime, id) = (&job.accounts.runtime, job.account.as_bytes());
+    let (database, _) = runtime.databases.place_slot(placement::slot(id));
+    let run = Run::new(runtime, &job, database, &[id, &begun_ms.to_be_bytes()].concat());
+    run.set_due(begun_ms.saturating_add(settle_ms(runtime)));
+    run.finish(BACKOFF_MAX).await;
+}
+
+/// Returns whether a removal needs another call.
+fn has_more(removal: Removal) -> Result<bool, Stopped> {
+    match removal {
+        Removal::Done => Ok(false),
+        Removal::Some => Ok(true),
+        Removal::Copying => Err(Stopped::COPYING),
+    }
+}
+
+/// Checks the result of a removal that has a single page.
+fn done(removal: Removal) -> Result<(), Stopped> {
+    has_more(removal).map(drop)
+}
+
+impl Job for Erasure {
+    fn kind(&self) -> Kind {
+        Kind::AccountDeletion
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        is_our_turn(&self.accounts.runtime, &self.account)
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(self.erase(run))
+    }
+}
+
+impl Erasure {
+    async fn erase(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let runtime = &self.accounts.runtime;
+        let _turn = self.turns.acquire().await;
+        if let Some((log, seq)) = run.position().await?.split_first_chunk()
+            && let Ok(seq) = seq.try_into()
+        {
+            self.positions.lock().insert(*log, Seq(u64::from_be_bytes(seq)));
+        }
+        // Meanwhile the policy may have changed, or another node may have finished and freed the ID.
+        let pending = runtime.databases.pending_deletion(&self.account).await?;
+        let Some(deletion) = &pending.filter(|pending| pending.begun_ms == self.begun_ms) else {
+            return Ok(());
+        };
+        Box::pin(close_address_of(runtime, deletion)).await?;
+        let conversations = runtime.databases.listed(&self.account).await?;
+        let mut is_complete = true;
+        for (index, listed) in conversations.iter().enumerate() {
+            let slot = placement::slot(&listed.conversation.0);
+            run.set_progress(index, conversations.len());
+            match self.erase_from(run, deletion, listed).await {
+                Ok(()) => run.pace_at(slot).await?,
+                Err(Stopped::Failed(report)) => {
+                    run.skip("a conversation", slot, &report);
+                    is_complete = false;
+                }
+                stopped => return stopped,
+            }
+        }
+        if is_complete {
+            self.finish(run, deletion).await?;
+            runtime.metrics.account_deleted();
+            tracing::info!("an account has been deleted");
+        }
+        Ok(())
+    }
+
+    async fn erase_from(
+        &self,
+        run: &mut Run<'_>,
+        deletion: &Deletion,
+        listed: &ListedConversation,
+    ) -> Result<(), Stopped> {
+        let runtime = &self.accounts.runtime;
+        let (databases, account, conversation) = (&runtime.databases, &self.account, &listed.conversation);
+        // Repeated, because a request may have been in flight when the account was first detached.
+        detach_one(runtime, deletion, listed).await?;
+        self.erase_entries(run, deletion, conversation).await?;
+        self.remove_grants(run, deletion, conversation).await?;
+        if let Some(senders) = abandoned::deleted_senders(runtime, deletion, listed).await? {
+            for account in senders {
+                let earlier = Deletion {
+                    account,
+                    ..deletion.clone()
+                };
+                self.remove_grants(run, &earlier, conversation).await?;
+                self.erase_entries(run, &earlier, conversation).await?;
+            }
+            let mut behind = matches!(listed.what, Listed::Room(_)).then_some(Seq(0));
+            while let Some(seq) = behind {
+                behind = databases.erase_room_details(conversation, seq).await?;
+                run.pace_at(placement::slot(&conversation.0)).await?;
+            }
+        }
+        notify_others(runtime, deletion, listed);
+        done(databases.remove_traces(conversation, account).await?)?;
+        if frees_id(&self.accounts, deletion)
+            && matches!(&listed.what, Listed::Direct(peer) if peer != account)
+        {
+            databases.hide_history(conversation, account).await?;
+        }
+        done(databases.remove_listing(account, conversation).await?)
+    }
+
+    /// A position is void under another policy, and after a rewind, which may have undone the work before it.
+    fn log_key(&self, deletion: &Deletion, conversation: &ConversationId) -> [u8; 16] {
+        let databases = &self.accounts.runtime.databases;
+        let (policy, epoch) = ([deletion.sent as u8], databases.rewind_epoch().to_be_bytes());
+        databases
+            .store()
+            .job_key(&[&conversation.0, deletion.account.as_bytes(), &policy, &epoch])
+    }
+
+    async fn erase_entries(
+        &self,
+        run: &mut Run<'_>,
+        deletion: &Deletion,
+        conversation: &ConversationId,
+    ) -> Result<(), Stopped> {
+        let databases = &self.accounts.runtime.databases;
+        loop {
+            let log = self.log_key(deletion, conversation);
+            let behind = self.positions.lock().get(&log).copied().unwrap_or(Seq(0));
+            let Some(next) = databases.erase_entries(conversation, deletion, behind).await? else {
+                return Ok(());
+            };
+            self.positions.lock().insert(log, next);
+            run.set_position([&log[..], &next.0.to_be_bytes()].concat());
+            run.pace_at(placement::slot(&conversation.0)).await?;
+        }
+    }
+
+    async fn remove_grants(
+        &self,
+        run: &mut Run<'_>,
+        deletion: &Deletion,
+        conversation: &ConversationId,
+    ) -> Result<(), Stopped> {
+        let databases = &self.accounts.runtime.databases;
+        while has_more(databases.remove_grants(conversation, deletion).await?)? {
+            run.pace_at(placement::slot(&conversation.0)).await?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, run: &mut Run<'_>, deletion: &Deletion) -> Result<(), Stopped> {
+        let (databases, account) = (&self.accounts.runtime.databases, &self.account);
+        // No other account can read these two, so they are removed even if sent messages are kept.
+        for conversation in [
+            placement::system_conversation(account),
+            placement::direct_conversation(account, account),
+        ] {
+            while has_more(databases.remove_conversation(&conversation).await?)? {
+                run.pace_at(placement::slot(&conversation.0)).await?;
+            }
+        }
+        done(databases.remove_reports_about(account).await?)?;
+        let id = if frees_id(&self.accounts, deletion) {
+            DeletedId::Free
+        } else {
+            DeletedId::Taken
+        };
+        done(databases.finish_deletion(account, id).await?)
+    }
+}

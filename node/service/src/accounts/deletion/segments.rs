@@ -1,0 +1,57 @@
+//! The job that indexes the complete segments of rooms' logs, so that a deletion reads only those that name its account.
+
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::duty::Duty;
+use tim_core::feature::Feature;
+use tim_core::id::DatabaseName;
+use tim_node_runtime::Runtime;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_store::job::KeyCursor;
+
+/// The pause before the first pass, which lets a rolling update end, and between two passes.
+const FIRST: Duration = Duration::from_mins(10);
+const INTERVAL: Duration = Duration::from_hours(1);
+const PAGE_PAUSE: Duration = Duration::from_millis(100);
+
+struct Indexing(Arc<Runtime>);
+
+/// Runs until the process ends.
+#[crate::boxed]
+pub async fn run(runtime: Arc<Runtime>) {
+    tokio::time::sleep(FIRST).await;
+    jobs::repeat(&runtime, &Indexing(Arc::clone(&runtime)), INTERVAL).await;
+}
+
+impl Job for Indexing {
+    fn kind(&self) -> Kind {
+        Kind::SegmentIndex
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.0.databases.store().features().enables(Feature::Jobs)
+            && self.0.owns(Duty::SegmentIndex(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(scan(run))
+    }
+}
+
+async fn scan(run: &mut Run<'_>) -> Result<(), Stopped> {
+    loop {
+        let after = KeyCursor::decode(&run.position().await?);
+        let page = run.store()?.unindexed_rooms(after).await;
+        let (mut rooms, next) = page.map_err(|error| error.report())?;
+        while let Some(room) = rooms.pop() {
+            match run.store()?.index_segment(room).await {
+                Ok(true) => rooms.push(room),
+                Ok(false) => {}
+                Err(error) => run.skip("a room", room.slot(), &error.report()),
+            }
+            run.pace().await?;
+        }
+        let Some(next) = next else { return Ok(()) };
+        run.next_page(next.slot(), next.encode(), PAGE_PAUSE).await?;
+    }
+}

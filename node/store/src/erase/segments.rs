@@ -1,0 +1,247 @@
+//! The index that leads from an account to the parts of a room's log that name it.
+//!
+//! A background job indexes each *segment* of a log once it is complete, so a message's commit does not pay for that. Only a reaction
+//! can add an account to a complete segment, and its commit writes the row. A needless row only costs a read.
+
+use std::collections::BTreeSet;
+
+use tim_core::conversation::ConversationState;
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, Seq, Slot};
+use tim_core::placement::SLOT_COUNT;
+
+use crate::column::{KeyedId, RowSlot};
+use crate::decode::result_columns;
+use crate::entity::{self, CONVERSATION, MESSAGE, ROOM, SEGMENT_ACCOUNT};
+use crate::entry::StoredEntry;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::job::KeyCursor;
+use crate::keys::RowKey;
+use crate::read::ENTRY_COLUMNS;
+use crate::schema::{LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::rows::{Behind, SlotRange, condition};
+use crate::statement::join;
+use crate::store::Database;
+use crate::transaction::Transaction;
+
+/// The entries in a segment. Stored rows depend on it.
+pub(crate) const SEGMENT: u64 = 256;
+const PAGE_ROOMS: usize = 500;
+
+const LOG_COLUMNS: &str = "c.slot, c.conversation, c.head, c.relations, p.up_to";
+const WITH_PROGRESS: &str =
+    "LEFT JOIN tim_segment_progress p ON p.slot = c.slot AND p.conversation = c.conversation";
+
+result_columns! {
+    /// A conversation's log, and the position up to which it is indexed.
+    pub(super) struct Log {
+        key: (Slot, RowKey),
+        head: u64,
+        relations: i16,
+        indexed: Option<u64>,
+    }
+}
+
+impl Log {
+    /// A deletion changes most of a direct conversation, and removes one between addresses in another way.
+    pub(super) fn has_index(&self) -> bool {
+        self.relations & (ROOM_RELATIONS | SIGNED) == ROOM_RELATIONS
+    }
+
+    pub(super) fn needs_indexing(&self, database: &Database) -> bool {
+        let has_segment = self.indexed.unwrap_or(0) + SEGMENT <= self.head;
+        has_segment && self.has_index() && database.features().enables(Feature::Jobs)
+    }
+}
+
+/// Returns the parameters of `slot = ? AND conversation = ?`, followed by positions.
+pub(super) fn values_of((slot, conversation): (Slot, RowKey), positions: &[u64]) -> Vec<sea_orm::Value> {
+    let mut values = vec![slot.0.cast_signed().into(), conversation.to_vec().into()];
+    values.extend(
+        positions
+            .iter()
+            .map(|seq| sea_orm::Value::from(seq.cast_signed())),
+    );
+    values
+}
+
+impl Database {
+    /// Returns the rooms of the next page that have segments to index, and the cursor for the page after it.
+    pub async fn unindexed_rooms(
+        &self,
+        after: Option<KeyCursor>,
+    ) -> Result<(Vec<KeyCursor>, Option<KeyCursor>), StoreError> {
+        let all = SlotRange {
+            from: Slot(0),
+            until: Slot(SLOT_COUNT),
+        };
+        let behind = &Behind::key::<entity::Room>(after.map(|cursor| cursor.0));
+        let logs = self.transact(Access::Read, async |transaction| {
+            let (condition, values) = condition(self.engine(), &ROOM, all, behind);
+            let text = format!(
+                "SELECT {LOG_COLUMNS} FROM (SELECT slot, conversation FROM tim_room WHERE {condition} \
+                 ORDER BY slot, conversation LIMIT {PAGE_ROOMS}) page {} tim_conversation c \
+                 ON c.slot = page.slot AND c.conversation = page.conversation {WITH_PROGRESS} \
+                 ORDER BY page.slot, page.conversation",
+                join(self.engine())
+            );
+            transaction.query::<Log>(ROOM.select(), &text, values).await
+        });
+        let logs = logs.await?;
+        let rooms = logs.iter().filter(|log| log.needs_indexing(self));
+        let cursor = |log: &Log| KeyCursor(log.key);
+        Ok((rooms.map(cursor).collect(), logs.last().map(cursor)))
+    }
+
+    /// Indexes a room's next segment without locking the room. Returns `false` if there was none, or if its range accepts no
+    /// writes here. Safe to repeat.
+    pub async fn index_segment(&self, KeyCursor(key): KeyCursor) -> Result<bool, StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction.take(&[key.0]).await?;
+            let log = transaction.log(key).await?;
+            let is_writable = transaction.writable_fence(key.0).is_some();
+            let Some(log) = log.filter(|log| is_writable && log.needs_indexing(self)) else {
+                return Ok(false);
+            };
+            transaction.index_segment(&log).await.map(|()| true)
+        })
+        .await
+    }
+
+    /// Returns the row for an account's reaction to the message at `seq`, if its segment is complete in `state`.
+    ///
+    /// It does not wait for the feature level, because another node may already have seen that and begun to index.
+    pub(crate) fn reaction_row(
+        &self,
+        key: (Slot, RowKey),
+        account: &AccountId,
+        seq: Seq,
+        state: &ConversationState,
+    ) -> Option<entity::SegmentAccount> {
+        let last_seq = seq.0.next_multiple_of(SEGMENT);
+        let has_index =
+            state.room.is_some() && !state.replica.as_ref().is_some_and(|replica| replica.is_signed);
+        (has_index && last_seq <= state.head.0).then(|| self.segment_row(key, account, last_seq))
+    }
+
+    fn segment_row(&self, key: (Slot, RowKey), account: &AccountId, last_seq: u64) -> entity::SegmentAccount {
+        entity::SegmentAccount {
+            slot: RowSlot(key.0),
+            conversation: KeyedId(key.1),
+            pseudonym: KeyedId(self.keys().pseudonym(&key.1, account)),
+            last_seq: last_seq.cast_signed(),
+            version: 1,
+        }
+    }
+}
+
+impl Transaction {
+    pub(super) async fn log(&self, key: (Slot, RowKey)) -> Result<Option<Log>, StoreError> {
+        let text = format!(
+            "SELECT {LOG_COLUMNS} FROM tim_conversation c {WITH_PROGRESS} WHERE c.slot = ? AND c.conversation = ?"
+        );
+        self.first(CONVERSATION.select(), &text, values_of(key, &[]))
+            .await
+    }
+
+    async fn index_segment(&mut self, log: &Log) -> Result<(), StoreError> {
+        let complete = log.head - log.head % SEGMENT;
+        let mut behind = log.indexed.unwrap_or(0);
+        let mut up_to = complete;
+        let mut accounts = BTreeSet::new();
+        // The first entry decides the segment, because retention may have removed earlier ones.
+        while behind < up_to
+            && let Some(Seq(until)) = self.end_of_piece(log.key, Seq(behind)).await?
+            && until <= up_to
+        {
+            accounts.append(&mut self.accounts_in(log, behind, until).await?);
+            up_to = until.next_multiple_of(SEGMENT);
+            behind = until;
+        }
+        let rows = accounts
+            .iter()
+            .map(|account| self.database.segment_row(log.key, account, up_to));
+        let rows = rows.collect();
+        self.insert_absent(rows).await?;
+        let progress = entity::SegmentProgress {
+            slot: RowSlot(log.key.0),
+            conversation: KeyedId(log.key.1),
+            up_to: up_to.cast_signed(),
+            // It works as a version because it only grows.
+            version: up_to.cast_signed(),
+        };
+        self.upsert(vec![progress]).await
+    }
+
+    /// Returns the accounts whose deletion may change the entries of a room in `(behind, until]`, their reactions or their events.
+    pub(super) async fn accounts_in(
+        &self,
+        log: &Log,
+        mut behind: u64,
+        until: u64,
+    ) -> Result<BTreeSet<AccountId>, StoreError> {
+        let within = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
+        let values = |behind| values_of(log.key, &[behind, until]);
+        let mut accounts = BTreeSet::new();
+        let text = format!(
+            "SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE {within} AND lane = {LANE} ORDER BY seq"
+        );
+        for stored in self
+            .query::<StoredEntry>(MESSAGE.select(), &text, values(behind))
+            .await?
+        {
+            let (entry, _) = self.database.hashed_entry(&log.key.1, stored)?;
+            accounts.insert(entry.sender);
+            accounts.extend(entry.audience);
+        }
+        if log.relations & REPLICATED != 0 {
+            for row in self.find_where::<entity::Event>(within, values(behind)).await? {
+                let record = self
+                    .database
+                    .event_record(&log.key.1, (row.event.0, row.sealed))?;
+                accounts.extend(record.accounts().into_iter().cloned());
+            }
+        }
+        accounts.remove(&AccountId::system());
+        loop {
+            let piece = self.find_piece(within, "seq", values(behind)).await?;
+            for row in piece.rows {
+                let row = self.database.decode_annotation_row(row)?;
+                behind = row.seq.0;
+                accounts.extend(row.annotations.reactions.into_keys());
+            }
+            if piece.last {
+                return Ok(accounts);
+            }
+        }
+    }
+
+    /// Advances `behind` past the indexed segments that do not name an account.
+    pub(super) async fn skip_segments(
+        &self,
+        log: &Log,
+        account: &AccountId,
+        behind: Seq,
+    ) -> Result<Seq, StoreError> {
+        let Some(indexed) = log.indexed.filter(|indexed| behind.0 < *indexed) else {
+            return Ok(behind);
+        };
+        let text = "SELECT last_seq FROM tim_segment_account WHERE slot = ? AND conversation = ? AND last_seq > ? \
+                    AND pseudonym = ? ORDER BY last_seq LIMIT 1";
+        let mut values = values_of(log.key, &[behind.0]);
+        let pseudonym = self.database.keys().pseudonym(&log.key.1, account);
+        values.push(pseudonym.to_vec().into());
+        let last_seq: Option<u64> = self.first(SEGMENT_ACCOUNT.select(), text, values).await?;
+        let start = last_seq.map_or(indexed, |last_seq| last_seq.saturating_sub(SEGMENT));
+        Ok(Seq(start.clamp(behind.0, indexed)))
+    }
+
+    /// Deletes an account's rows, once the room no longer names it.
+    pub(super) async fn unindex(&self, key: (Slot, RowKey), account: &AccountId) -> Result<(), StoreError> {
+        let text = "DELETE FROM tim_segment_account WHERE slot = ? AND conversation = ? AND pseudonym = ?";
+        let mut values = values_of(key, &[]);
+        values.push(self.database.keys().pseudonym(&key.1, account).to_vec().into());
+        self.run(SEGMENT_ACCOUNT.delete(), text, values).await.map(drop)
+    }
+}

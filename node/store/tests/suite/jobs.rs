@@ -1,0 +1,327 @@
+//! The batches of background jobs cost the same at two sizes that differ tenfold.
+
+use bytes::Bytes;
+use tim_core::conversation::{
+    EntryKind, Operation, RoomBody as _, RoomMute, RoomOperation, SentMessages, Submission,
+};
+use tim_core::feature::FeatureLevel;
+use tim_core::id::{ConversationId, DeviceClass, Mid, Seq};
+use tim_store::attachment::Carrier;
+use tim_store::job::JobRecord;
+use tim_store::{CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention};
+
+use crate::replication::site::Site;
+use crate::room::Room;
+use crate::support::{
+    EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, account, append_one, on_every_engine, submission, until,
+};
+
+on_every_engine!(
+    erasure_reads_only_the_segments_that_name_the_account,
+    erasure_finds_an_account_that_only_events_name,
+    retention_shares_its_statements_between_conversations,
+    messages_of_files_are_looked_up_together,
+    removed_devices_leave_only_the_furthest_cursor,
+    record_is_kept_until_its_job_finishes,
+);
+
+async fn statements(database: &Database, work: impl Future) -> u64 {
+    let before = database.statements_sent();
+    Box::pin(work).await;
+    database.statements_sent() - before
+}
+
+fn by_alice(room: &Room, target: &str, operation: RoomOperation, body: Bytes) -> Submission {
+    room.submission(&account("alice"), &account(target), operation, body)
+}
+
+/// Returns as many messages as a segment has.
+fn chatter(room: &Room) -> Vec<Submission> {
+    Vec::from_iter((0..256).map(|_| by_alice(room, "alice", RoomOperation::Message, "text".into())))
+}
+
+pub(crate) async fn index(database: &Database) {
+    for room in database.unindexed_rooms(None).await.unwrap().0 {
+        while database.index_segment(room).await.unwrap() {}
+    }
+}
+
+pub(crate) async fn erase(database: &Database, conversation: ConversationId, name: &str, sent: SentMessages) {
+    let deletion = Deletion {
+        account: account(name),
+        begun_ms: 1,
+        sent,
+        foreign: false,
+        is_lost: false,
+    };
+    let mut behind = Some(Seq(0));
+    while let Some(seq) = behind {
+        behind = database
+            .erase_entries(EPOCH, &conversation, &deletion, seq)
+            .await
+            .unwrap();
+    }
+}
+
+fn newest(count: u64) -> Retention {
+    let keep = Keep {
+        entries_max: Some(count),
+        undelivered_ns: Some(1),
+        age_ns: None,
+    };
+    Retention {
+        direct: keep,
+        room: keep,
+        system: keep,
+    }
+}
+
+async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
+    let mut costs = Vec::new();
+    for segments in [1, 10] {
+        let fresh = Fresh::new(engine).await;
+        let (database, mut room) = (&fresh.node_at(5).await, Room::named("room"));
+        room.ask(database, "alice", "alice", RoomOperation::Create)
+            .await
+            .unwrap();
+        let joined = room
+            .ask(database, "alice", "bob", RoomOperation::Pull)
+            .await
+            .unwrap();
+        for _ in 0..3 + segments {
+            room.run(database, chatter(&room)).await;
+        }
+        let said = room
+            .ask(database, "bob", "bob", RoomOperation::Message)
+            .await
+            .unwrap();
+        // One reaction before its segment is complete, and one after its segment is indexed.
+        room.ask(database, "bob", "bob", RoomOperation::React(Mid(said.0 - 1)))
+            .await
+            .unwrap();
+        room.run(database, chatter(&room)).await;
+        index(database).await;
+        room.ask(database, "bob", "bob", RoomOperation::React(Mid(512)))
+            .await
+            .unwrap();
+        let rows = async |table| fresh.sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await;
+        let entry = async |seq| {
+            database
+                .entry_at(EPOCH, &room.conversation, seq)
+                .await
+                .unwrap()
+                .unwrap()
+        };
+
+        erase(database, room.conversation, "bob", SentMessages::Kept).await;
+        assert!(!entry(joined).await.audience.contains(&account("bob")));
+        assert_eq!(rows("annotation").await, "2");
+        costs.push(
+            statements(
+                database,
+                erase(database, room.conversation, "bob", SentMessages::Erased),
+            )
+            .await,
+        );
+        assert_eq!(entry(said).await.kind, EntryKind::Tombstone);
+        assert_eq!(rows("annotation").await, "0");
+        assert_eq!(
+            rows("segment_account").await,
+            (4 + segments).to_string(),
+            "those of alice"
+        );
+
+        let mut page = database.retention_page(&newest(100), None, NOW_NS).await.unwrap();
+        while !page.is_done() {
+            database.trim_batch(&mut page).await;
+            assert!(std::mem::take(&mut page.removed) <= 500);
+        }
+        assert_eq!(
+            [rows("message").await, rows("segment_account").await],
+            ["101", "1"]
+        );
+    }
+    assert_eq!(costs[0], costs[1]);
+}
+
+async fn erasure_finds_an_account_that_only_events_name(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (site, room) = (Site::open(&fresh, 1).await.replicating(&[2]), Room::named("room"));
+    site.store.features().raise(FeatureLevel(5));
+    site.send(by_alice(&room, "alice", RoomOperation::Create, room.creation()))
+        .await;
+    let mute = RoomMute { until_ms: i64::MAX }.to_body();
+    for (operation, body) in [(RoomOperation::Pull, Bytes::new()), (RoomOperation::Mute, mute)] {
+        site.send(by_alice(&room, "mallory", operation, body)).await;
+        append_one(&site.database, site.batch(chatter(&room)).await).await;
+    }
+    let is_named = async || format!("{:?}", site.log(room.conversation, 257).await).contains("mallory");
+    assert!(is_named().await);
+    erase(&site.database, room.conversation, "mallory", SentMessages::Erased).await;
+    assert!(!is_named().await);
+    assert_eq!(
+        fresh.sum("up_to", "tim_segment_progress").await,
+        "512",
+        "the erasure has built the index"
+    );
+}
+
+/// Creates conversations with two notices, a message with a reaction, and another message. Returns the last messages.
+async fn chats(database: &Database, count: i64) -> Vec<(ConversationId, Carrier)> {
+    let (mut batches, mut carriers) = ([Vec::new(), Vec::new()], Vec::new());
+    for number in 0..count {
+        let pair = Pair::new("alice", &format!("bob{number}"));
+        let by_bob = |operation| submission(&pair, &pair.other, &pair.one, operation, b"x");
+        let accept = submission(&pair, &pair.one, &pair.other, Operation::AddFriend, b"");
+        let mut last = pair.message(b"last");
+        last.client_id = (number % 2 == 0).then_some(number);
+        carriers.push((
+            pair.id,
+            Carrier {
+                key: last.key,
+                client_id: last.client_id,
+                content: last.content_hash,
+            },
+        ));
+        batches[0].push(pair.batch(
+            0,
+            vec![by_bob(Operation::AddFriend), accept, pair.message(b"first")],
+        ));
+        batches[1].push(pair.batch(1, vec![by_bob(Operation::React(Mid(3))), last]));
+    }
+    for batches in batches {
+        database.append(&batches, NOW_NS).await.unwrap();
+    }
+    carriers
+}
+
+async fn retention_shares_its_statements_between_conversations(engine: Engine) {
+    let mut costs = Vec::new();
+    // SQLite and MySQL split a long insert into powers of two.
+    for count in [6, 64] {
+        let fresh = Fresh::new(engine).await;
+        let database = &fresh.node_at(5).await;
+        chats(database, count).await;
+        let trim = async {
+            let page = database.trim_page(&newest(1), None, 2 * NOW_NS).await.unwrap();
+            assert_eq!(page.removed, 4 * count.unsigned_abs());
+        };
+        costs.push(statements(database, trim).await);
+        assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_annotation").await, "0");
+    }
+    assert_eq!(costs[0], costs[1]);
+}
+
+async fn messages_of_files_are_looked_up_together(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = &fresh.node_at(5).await;
+    let mut wanted = Vec::from_iter(
+        chats(database, 40)
+            .await
+            .into_iter()
+            .map(|carrier| (carrier, EPOCH)),
+    );
+    let pair = Pair::new("alice", "bob0");
+    let revoke = submission(&pair, &pair.one, &pair.other, Operation::Revoke(Mid(5)), b"");
+    append_one(database, pair.batch(2, vec![revoke])).await;
+    wanted[1].0.0 = pair.id;
+    let look_up = async |count| {
+        let are_live = database.live_carriers(&wanted[..count]).await.unwrap();
+        assert_eq!(are_live, Vec::from_iter((0..count).map(|index| Ok(index > 1))));
+    };
+    let costs = [
+        statements(database, look_up(4)).await,
+        statements(database, look_up(40)).await,
+    ];
+    assert_eq!(costs[0], costs[1]);
+}
+
+async fn removed_devices_leave_only_the_furthest_cursor(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let cursors = [
+        ("alice", 1, 1),
+        ("alice", 64, 10),
+        ("alice", 65, 100),
+        ("bob", 64, 1_000),
+    ];
+    let advances = cursors.map(|(name, class, to)| CursorAdvance {
+        conversation: pair.id,
+        epoch: EPOCH,
+        account: account(name),
+        class: DeviceClass(class),
+        from: Seq(0),
+        to: Seq(to),
+    });
+    database.advance_cursors(&advances).await.unwrap();
+    let removed = [64, 65].map(DeviceClass);
+    database
+        .remove_cursors(&[(pair.id, EPOCH)], &pair.one, &removed)
+        .await
+        .unwrap();
+    assert_eq!(fresh.sum("position", "tim_member").await, "1101");
+}
+
+async fn record_is_kept_until_its_job_finishes(engine: Engine) {
+    let (fresh, job) = (Fresh::new(engine).await, [1; 16]);
+    let record = |byte| JobRecord {
+        position: vec![byte; 36],
+        due_ms: 5,
+        skipped: byte.into(),
+    };
+    for level in [4, 5] {
+        let database = fresh.node_at(level).await;
+        for byte in [1, 2] {
+            database.save_job(job, &record(byte), 0).await.unwrap();
+        }
+        assert_eq!(
+            database.job_record(job).await.unwrap(),
+            (level == 5).then(|| record(2))
+        );
+        database.finish_job(job, 0).await.unwrap();
+        assert_eq!(database.job_record(job).await.unwrap(), None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
+    const POLLS: u64 = 10;
+    for delivered in [1_000, 10_000] {
+        let fresh = Fresh::new(Engine::Postgres).await;
+        let (database, mut snapshot) = (fresh.node().await, Raw::open(&fresh).await);
+        snapshot
+            .run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+            .await;
+        let fill = format!(
+            "INSERT INTO tim_outbox SELECT 0, decode(md5(n::text || target), 'hex'), target, 0, n, '', 1 \
+             FROM generate_series(1, {delivered}) n, unnest(ARRAY[1, 4]) target; DELETE FROM tim_outbox"
+        );
+        Raw::open(&fresh).await.run(&fill).await;
+        let ([events, notices], began) = (<[PollPosition; 2]>::default(), std::time::Instant::now());
+        for _ in 0..POLLS {
+            database
+                .waiting_events_after(Recipient::Webhook, None, 100, &events)
+                .await
+                .unwrap();
+            database
+                .push_notices(NOW_NS / 1_000_000, 0, 100, &notices)
+                .await
+                .unwrap();
+        }
+        let looks_behind = 1 + began.elapsed().as_secs() / 5;
+        // A connection reports its counts when it closes.
+        database.close().await;
+        let counted = async |column| {
+            let text =
+                format!("SELECT {column} FROM pg_stat_user_indexes WHERE indexrelname = 'tim_outbox_order'");
+            fresh.sql(&text).await.parse::<u64>().unwrap()
+        };
+        until("the counts", || async { counted("idx_scan").await >= 2 * POLLS }).await;
+        let read = counted("idx_tup_read").await;
+        assert!(
+            read <= 2 * delivered * looks_behind,
+            "{read} rows for {delivered}"
+        );
+    }
+}

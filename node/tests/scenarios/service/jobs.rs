@@ -1,0 +1,133 @@
+//! The job runner, and what the jobs do when an item fails.
+
+use super::{roster, start, user};
+use crate::support::{eventually, sqlite};
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
+use tim_catalogue::{Report, storage};
+use tim_core::conversation::{EntryKind, Operation, SentMessages};
+use tim_core::id::{DatabaseName, Slot};
+use tim_node_runtime::clock;
+use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_node_service::Service;
+use tim_node_service::accounts::deletion;
+
+/// Has 30 items, of which each takes a second. It loses its duty after `budget` items.
+struct Counting {
+    budget: usize,
+    /// Fails once.
+    failing: Mutex<Option<u8>>,
+    visited: Mutex<Vec<u8>>,
+}
+
+impl Job for Counting {
+    fn kind(&self) -> Kind {
+        Kind::Retention
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        self.visited.lock().unwrap().len() < self.budget
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        Box::pin(async move {
+            for item in run.position().await?.pop().unwrap_or(0)..30 {
+                self.visited.lock().unwrap().push(item);
+                if self
+                    .failing
+                    .lock()
+                    .unwrap()
+                    .take_if(|failing| *failing == item)
+                    .is_some()
+                {
+                    run.skip("an item", Slot(0), &Report::new(&storage::TIMEOUT, "slow"));
+                }
+                run.next_page(Slot(0), vec![item + 1], Duration::from_secs(1))
+                    .await?;
+            }
+            Ok::<(), Stopped>(())
+        })
+    }
+}
+
+fn sql(service: &Service, text: &str) -> Option<String> {
+    let store = service.runtime.databases.store();
+    let database = store.database(&store.databases()[0]).unwrap();
+    let rows = sqlite::query(Path::new(database.place()), text);
+    rows.first().map(|row| row[0].text().to_owned())
+}
+
+#[tim_macros::scenario]
+async fn next_owner_inherits_the_position_the_age_and_the_skipped_items() {
+    let (service, _node) = start().await;
+    let runtime = &*service.runtime;
+    let job = |budget, failing| Counting {
+        budget,
+        failing: Mutex::new(failing),
+        visited: Mutex::default(),
+    };
+    let (first, second) = (job(25, Some(3)), job(99, None));
+    let run = |job| Run::new(runtime, job, runtime.databases.migrated().remove(0), &[]);
+    let overdue = run(&first);
+    overdue.set_due(clock::wall_ms() - 2 * 86_400_000);
+    assert!(!overdue.finish(Duration::ZERO).await);
+    assert_eq!(runtime.jobs.status(), []);
+
+    let is_overdue = async || runtime.jobs.status().iter().any(|job| job.overdue);
+    let (is_finished, ()) = tokio::join!(
+        run(&second).finish(Duration::ZERO),
+        eventually("overdue", is_overdue)
+    );
+    let visited = second.visited.lock().unwrap().clone();
+    assert!(is_finished && (15..=25).contains(&visited[0]), "{visited:?}");
+    assert_eq!(visited, Vec::from_iter((visited[0]..30).chain(0..30)));
+    assert_eq!(sql(&service, "SELECT due_ms FROM tim_job"), None);
+}
+
+#[tim_macros::scenario]
+async fn damaged_conversation_holds_up_only_the_end_of_its_own_deletion() {
+    let (service, _node) = start().await;
+    let alice = user(&service, "alice").await;
+    for name in ["bob", "carol", "dave"] {
+        roster(
+            &service,
+            &alice,
+            &user(&service, name).await,
+            Operation::AddFriend,
+        )
+        .await;
+    }
+    let first = "conversation = (SELECT MIN(conversation) FROM tim_message)";
+    sql(
+        &service,
+        &format!("UPDATE tim_message SET kind = kind + 900 WHERE {first}"),
+    );
+    deletion::begin(&service.accounts, &alice.account, SentMessages::Erased)
+        .await
+        .unwrap();
+    tokio::time::sleep(Duration::from_secs(
+        service.runtime.config.accounts.deletion.settle_seconds,
+    ))
+    .await;
+    let tombstones = format!(
+        "SELECT COUNT(*) FROM tim_message WHERE kind = {}",
+        EntryKind::Tombstone.to_code()
+    );
+    eventually("the others are erased", async || {
+        sql(&service, &tombstones).unwrap() == "2"
+    })
+    .await;
+    let job = service.runtime.jobs.status().remove(0);
+    assert_eq!((job.name, job.skipped), ("account deletion", 1), "{job:?}");
+
+    sql(
+        &service,
+        &format!("UPDATE tim_message SET kind = kind - 900 WHERE {first}"),
+    );
+    eventually("the end", async || {
+        deletion::list(&service.runtime).await.unwrap().is_empty()
+    })
+    .await;
+    assert_eq!(sql(&service, &tombstones).unwrap(), "3");
+}
