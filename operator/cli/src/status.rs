@@ -8,6 +8,7 @@ pub mod data_centers;
 pub mod document;
 pub mod exposure;
 pub mod federation;
+pub mod jobs;
 pub mod observation;
 pub mod rewind;
 pub mod room;

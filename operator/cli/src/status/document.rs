@@ -4,6 +4,7 @@ use super::capacity::{self, CapacityRow};
 use super::data_centers::{self, DataCenterRow};
 use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
+use super::jobs::{self, JobRow};
 use super::observation::{NodeObservation, Observation};
 use super::rewind::{self, RewindRow};
 use super::room;
@@ -72,6 +73,8 @@ pub struct StatusDocument {
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,
+    /// Background jobs that have a problem, or have run for ten seconds. They do not affect the verdict.
+    pub jobs: Vec<JobRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -267,6 +270,7 @@ impl StatusDocument {
             rewind: rewind::row(observation),
             exposure: exposure::row(observation),
             capacity: capacity::rows(observation),
+            jobs: jobs::rows(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

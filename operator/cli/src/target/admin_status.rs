@@ -31,6 +31,35 @@ pub(super) struct AdminStatus {
     security: Option<Security>,
     capacity: Vec<Advice>,
     rebalance: Option<Rebalance>,
+    jobs: Vec<Job>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Job {
+    name: String,
+    database: String,
+    pending: u64,
+    age_seconds: u64,
+    percent: Option<u32>,
+    skipped: u64,
+    overdue: bool,
+    problem: String,
+}
+
+impl Job {
+    fn reply(self) -> control::JobStatus {
+        control::JobStatus {
+            name: self.name,
+            database: self.database,
+            n_pending: self.pending,
+            age_seconds: self.age_seconds,
+            percent: self.percent,
+            n_skipped: self.skipped,
+            overdue: self.overdue,
+            problem: self.problem,
+        }
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -282,6 +311,7 @@ impl AdminStatus {
             security: self.security.map(Security::reply),
             rebalance: self.rebalance.map(Rebalance::reply),
             capacity: self.capacity.into_iter().map(Advice::reply).collect(),
+            jobs: self.jobs.into_iter().map(Job::reply).collect(),
             ..control::StatusReply::default()
         }
     }
@@ -433,6 +463,7 @@ mod tests {
             "security": {"exposedBy": null, "advice": [{"code": "TIM-N194", "detail": "open", "remedy": "close it"}]},
             "rebalance": {"state": "moving", "moved": 7, "cause": null},
             "capacity": [{"code": "TIM-N113", "detail": "full", "remedy": "add replicas"}],
+            "jobs": [{"name": "retention", "ageSeconds": 12, "percent": null}],
             "drain": {"sessionsRemaining": 7, "done": false},
             "dataCenter": {"name": "west", "peers": [
                 {"name": "east", "number": 1, "state": "Behind", "owed": 2, "oldestOwedSeconds": 14, "cause": null}
@@ -466,6 +497,7 @@ mod tests {
             (control::DataCenterState::Behind, 2, 14)
         );
         assert_eq!(reply.rebalance.as_ref().map(|run| run.n_moved), Some(7));
+        assert_eq!(reply.jobs[0].age_seconds, 12);
         assert_eq!(reply.capacity[0].detail, "full");
         assert_eq!(reply.security.unwrap().advice[0].remedy, "close it");
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);
