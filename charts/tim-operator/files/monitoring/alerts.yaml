@@ -53,6 +53,15 @@ groups:
       description: '{{ $labels.namespace }}/{{ $labels.pod }} is cut off from a dependency of the kind {{ $labels.tim_dependency_kind }}.'
       runbook: docs/how-to/alerts.md#timnodecutoff
 
+  - alert: TimJobOverdue
+    expr: max by (namespace, timcluster, tim_job_name) (tim_job_age_seconds{job="tim-node"}) > 86400
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A background job is overdue.
+      description: In {{ $labels.namespace }}/{{ $labels.timcluster }}, {{ $labels.tim_job_name }} has been unfinished for more than a day.
+      runbook: docs/how-to/alerts.md#timjoboverdue
+
   - alert: TimDrainStuck
     expr: max by (namespace, timcluster, pod) (tim_drain_session_remaining{job="tim-node"}) > 0
     for: 15m

@@ -67,6 +67,19 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimNodeCutOff", namespace="n", timcluster="chat", pod="chat-0", tim_dependency_kind="database"}', value: 1}
 
+- name: an overdue job, and one that finishes
+  interval: 1m
+  input_series:
+  - series: 'tim_job_age_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_job_name="retention"}'
+    values: 86400+60x16
+  - series: 'tim_job_age_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_job_name="key rotation"}'
+    values: 86400+60x10 0x5
+  promql_expr_test:
+  - expr: *node
+    eval_time: 16m
+    exp_samples:
+    - {labels: '{alertname="TimJobOverdue", namespace="n", timcluster="chat", tim_job_name="retention"}', value: 1}
+
 - name: a partition into equal halves
   interval: 1m
   input_series:
