@@ -65,7 +65,7 @@ pub(crate) async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRe
 }
 
 async fn account(cluster: &TestCluster) -> Raw {
-    account_at_level(cluster, FeatureLevel::SUPPORTED.0).await
+    account_at_level(cluster, FeatureLevel::SUPPORTED.into()).await
 }
 
 async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {
