@@ -67,7 +67,7 @@ async fn concurrent_relationship_changes_share_their_statements() {
     const PAIRS: u64 = 16;
     let (service, _node) = start().await;
     let (service, mut pairs) = (&*service, Vec::new());
-    for number in 0..=PAIRS {
+    for number in 0..PAIRS + 3 {
         pairs.push([
             user(service, &format!("one{number}")).await,
             user(service, &format!("other{number}")).await,
@@ -75,7 +75,7 @@ async fn concurrent_relationship_changes_share_their_statements() {
     }
     let room = &create_room(service, &user(service, "founder").await).await;
     let mut counts = Vec::new();
-    for pairs in [&pairs[..1], &pairs[1..]] {
+    for pairs in [&pairs[..1], &pairs[1..2], &pairs[2..3], &pairs[3..]] {
         let change = async |from: usize, operation: Operation| {
             let all = pairs
                 .iter()
@@ -97,8 +97,10 @@ async fn concurrent_relationship_changes_share_their_statements() {
         ]);
     }
     println!("friendship, removal, block and join; alone and {PAIRS} at once: {counts:?}");
-    assert!(counts[0][0] <= 36);
-    for (alone, together) in counts[0].into_iter().zip(counts[1]) {
+    // Background jobs add their statements to some of the counts.
+    let alone = counts[0].min(counts[1]).min(counts[2]);
+    assert!(alone[0] <= 36);
+    for (alone, together) in alone.into_iter().zip(counts[3]) {
         assert!(together <= alone * PAIRS / 4);
     }
 }
