@@ -336,7 +336,11 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
 #[tim_macros::scenario]
 async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
     for (config, level, cause) in [
-        ("[mailboxes]\nenabled = false\n", 4, "mailboxes.enabled"),
+        (
+            "[mailboxes]\nenabled = false\n",
+            FeatureLevel::SUPPORTED.into(),
+            "mailboxes.enabled",
+        ),
         ("[upgrade]\nhold_feature_level = 2\n", 2, "feature level 3"),
     ] {
         let cluster = TestCluster::start_with(1, &["d0"], config).await;
