@@ -53,12 +53,15 @@ fn resent_message_may_overtake_an_abandoned_request() {
     assert_eq!(run(&options).violations, []);
 }
 
-/// Seeds that end in 2 or 7 cut nodes off from databases.
+/// Seeds that end in 2 or 7 cut nodes off from databases. A short run may cut off all nodes or none, which shows nothing.
 #[test]
 fn chat_continues_beside_nodes_that_lose_a_database() {
-    let report = short(2);
-    assert_eq!(report.violations, []);
-    assert!(report.cutoffs > 0, "{report:?}");
+    let has_cutoffs = |seed| {
+        let report = short(seed);
+        assert_eq!(report.violations, [], "seed {seed}");
+        report.cutoffs > 0
+    };
+    assert!((2..50).step_by(5).any(has_cutoffs));
 }
 
 /// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost delivery.
