@@ -230,3 +230,18 @@ async fn only_the_system_sends_system_messages() {
         .await
         .unwrap();
 }
+
+#[tim_macros::scenario]
+async fn former_member_cannot_list_a_rooms_members() {
+    let (service, _node) = start().await;
+    let room = create_room(&service, &user(&service, "alice").await).await;
+    let bob = user(&service, "bob").await;
+    let members_after = async |operation| {
+        let command = membership(&room, operation, None);
+        service.send_path.submit(&bob, command).await.unwrap();
+        service.access.members(&room, &bob.account).await
+    };
+    assert_eq!(members_after(RoomOperation::Join).await.unwrap().len(), 2);
+    let refused = members_after(RoomOperation::Leave).await;
+    assert!(matches!(refused, Err(Error::Rule(Refusal::NotAMember))));
+}
