@@ -132,7 +132,8 @@ spec:
             properties:
               attempts:
                 default: 0
-                description: Number of attempts started. Each continues the previous one.
+                description: Number of attempts started. Each continues the previous
+                  one.
                 format: int32
                 type: integer
               backupName:
