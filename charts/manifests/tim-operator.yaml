@@ -1572,12 +1572,13 @@ spec:
                   keep them in memory. A change triggers a rolling restart.
                 properties:
                   redis:
-                    description: Keeps sessions in a standalone Redis or Valkey server.
-                      Redis Cluster and Sentinel are not supported.
+                    description: Keeps sessions in Redis or Valkey, which can be one
+                      server, a primary that sentinels monitor, or a Redis Cluster.
                     properties:
                       urlSecretRef:
-                        description: Secret that contains the `redis://` or `rediss://`
-                          URL. Nodes reload its content without a restart.
+                        description: Secret that contains the `redis://`, `redis+sentinel://`
+                          or `redis+cluster://` URL, with `rediss` for TLS. Nodes
+                          reload its content without a restart.
                         properties:
                           key:
                             default: url

@@ -10,6 +10,7 @@ mod patroni;
 mod pgbackrest;
 mod pgbouncer;
 mod redis;
+mod redis_group;
 mod seaweed;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use crate::Progress;
 pub use patroni::Patroni;
 pub use pgbouncer::PgBouncer;
 pub use redis::Redis;
+pub use redis_group::{RedisCluster, RedisSentinels};
 pub use seaweed::Seaweed;
 
 /// Poll interval while a server starts or stops.

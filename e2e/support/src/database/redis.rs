@@ -33,13 +33,18 @@ impl Redis {
     pub fn restart(&mut self) -> Result<()> {
         self.kill();
         let directory = new_directory()?;
-        let mut program = vec![text(binary("redis-server", "redis-server")?)];
+        // A sentinel needs a file for its state.
+        let file = directory.join("redis.conf");
+        std::fs::write(&file, "")?;
+        let mut program = vec![text(binary("redis-server", "redis-server")?), text(&file)];
         for (option, value) in [
             ("--bind", "127.0.0.1"),
             ("--port", &self.port.to_string()),
             ("--dir", &text(&directory)),
             ("--pidfile", &text(directory.join("pid"))),
             ("--requirepass", Self::PASSWORD),
+            ("--masterauth", Self::PASSWORD),
+            ("--repl-diskless-sync-delay", "0"),
             ("--save", ""),
         ] {
             program.extend([option.to_owned(), value.to_owned()]);

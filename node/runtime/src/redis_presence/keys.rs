@@ -3,6 +3,7 @@
 use crate::random;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hmac;
+use std::sync::Arc;
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId};
 use tim_core::presence::{ForeignSession, Registration, SessionEntry};
 
@@ -21,7 +22,7 @@ const TAG_BYTES: usize = 16;
 pub struct Keys {
     prefix: String,
     names: hmac::Key,
-    records: LessSafeKey,
+    records: Arc<LessSafeKey>,
 }
 
 impl Keys {
@@ -33,8 +34,22 @@ impl Keys {
         Ok(Self {
             prefix: format!("tim:{cluster_id}:v1:"),
             names: hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(secret, b"names").as_ref()),
-            records: LessSafeKey::new(records),
+            records: Arc::new(LessSafeKey::new(records)),
         })
+    }
+
+    /// Returns the keys of one node's registry in a Redis Cluster. The braces put them all in one slot.
+    pub(super) fn of_owner(&self, node: &str) -> Self {
+        Self {
+            prefix: format!("{}{{{node}}}:", self.prefix),
+            names: self.names.clone(),
+            records: Arc::clone(&self.records),
+        }
+    }
+
+    /// The set of all nodes that have had a registry in a Redis Cluster.
+    pub(super) fn owners(&self) -> String {
+        format!("{}owners", self.prefix)
     }
 
     /// A hash from session ID to record, for one account.
@@ -158,6 +173,10 @@ mod tests {
         assert_eq!(
             keys(1).account(&alice().account),
             "tim:chat:v1:account:82e0f48ee662cc65c3eb4483d9d47508"
+        );
+        assert_eq!(
+            keys(1).of_owner("chat-0").account(&alice().account),
+            "tim:chat:v1:{chat-0}:account:82e0f48ee662cc65c3eb4483d9d47508"
         );
     }
 

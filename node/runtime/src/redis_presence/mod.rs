@@ -4,10 +4,12 @@
 //! unusable, it passes the requests on unchanged, so that the embedded store serves them.
 
 mod keys;
+mod registries;
 mod registry;
 mod resets;
 mod server;
 mod task;
+mod url;
 
 pub use keys::Keys;
 pub use task::{Parts, run};

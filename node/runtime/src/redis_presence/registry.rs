@@ -1,8 +1,7 @@
 //! The session registry as Redis transactions on one connection.
 
 use super::keys::Keys;
-use super::server::within;
-use redis::aio::MultiplexedConnection;
+use super::server::{Link, within};
 use redis::{FromRedisValue, Pipeline, RedisResult, Value};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +14,7 @@ use tokio::time::Instant;
 
 /// Sessions per step of a sweep or scan.
 const PAGE: usize = 1_000;
-/// Interval between sweeps in the whole cluster.
+/// Interval between sweeps of a registry.
 pub(super) const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 /// A request that takes one round trip.
@@ -51,13 +50,13 @@ impl Responses {
 
 /// One connection's access to the registry. After an error it must be dropped.
 pub(super) struct Registry {
-    connection: MultiplexedConnection,
+    link: Link,
     keys: Arc<Keys>,
     timeout: Duration,
     duration: Histogram,
     /// A key that every transaction increments, so that a flush or a rollback shows as an unexpected value. It has no
-    /// expiry, so that no `volatile-*` policy evicts it.
-    counter: String,
+    /// expiry, so that no `volatile-*` policy evicts it. A visitor has none, because it never concludes that an account is offline.
+    counter: Option<String>,
     transactions: u64,
     has_lost_data: bool,
     /// The server's time in Unix milliseconds, and when it was read. Expiry does not depend on the nodes' clocks.
@@ -67,14 +66,14 @@ pub(super) struct Registry {
 impl Registry {
     /// Tries every command, so that a restrictive ACL fails here and not after the node has switched to Redis.
     pub(super) async fn open(
-        connection: MultiplexedConnection,
+        link: Link,
         keys: Arc<Keys>,
         node: &str,
         timeout: Duration,
     ) -> RedisResult<Self> {
         let mut registry = Self {
-            connection,
-            counter: keys.counter(node),
+            link,
+            counter: Some(keys.counter(node)),
             keys,
             timeout,
             duration: histogram(&names::PRESENCE_REDIS_DURATION),
@@ -83,7 +82,7 @@ impl Registry {
             clock: (0, Instant::now()),
         };
         let (key, mut pipe) = (registry.keys.scratch(), redis::pipe());
-        pipe.cmd("SET").arg(&registry.counter).arg(0);
+        pipe.cmd("SET").arg(registry.keys.counter(node)).arg(0);
         // In this order, each type's key is empty again before the next type uses it.
         for line in [
             "HSET 0 0",
@@ -105,6 +104,28 @@ impl Registry {
         }
         registry.commit(pipe, 0).await?;
         Ok(registry)
+    }
+
+    /// Returns access to the keys of another slot on the same connection.
+    pub(super) fn visit(&self, keys: Arc<Keys>) -> Self {
+        Self {
+            link: self.link.clone(),
+            keys,
+            timeout: self.timeout,
+            duration: self.duration.clone(),
+            counter: None,
+            transactions: 0,
+            has_lost_data: false,
+            clock: (0, Instant::now()),
+        }
+    }
+
+    /// Adds a node to [`Keys::owners`], and returns them all.
+    pub(super) async fn join_owners(&mut self, node: &str) -> RedisResult<Vec<String>> {
+        let mut pipe = redis::pipe();
+        pipe.cmd("SADD").arg(self.keys.owners()).arg(node).ignore();
+        pipe.cmd("SMEMBERS").arg(self.keys.owners());
+        self.commit(pipe, 0).await?.take()
     }
 
     /// Whether the server has lost writes since the last call.
@@ -325,19 +346,24 @@ impl Registry {
 
     /// Runs the commands atomically, and checks the counter and reads the clock in the same transaction.
     async fn commit(&mut self, mut pipe: Pipeline, size: usize) -> RedisResult<Responses> {
-        pipe.atomic().cmd("INCR").arg(&self.counter).cmd("TIME");
+        if let Some(counter) = &self.counter {
+            pipe.cmd("INCR").arg(counter);
+        }
+        pipe.atomic().cmd("TIME");
         let mut span = Span::root(&names::PRESENCE_REDIS, Kind::Client);
         span.set(attribute(&names::DB_SYSTEM_NAME, "redis"));
         let size = i64::try_from(size).unwrap_or(i64::MAX);
         span.set(attribute(&names::DB_OPERATION_BATCH_SIZE, size));
         let begun = Instant::now();
-        let result = within(self.timeout, pipe.query_async(&mut self.connection)).await;
+        let result = within(self.timeout, self.link.run(&pipe)).await;
         self.duration.record(begun.elapsed().as_secs_f64(), &[]);
         let mut values: Vec<Value> = result.inspect_err(|_| span.fail(REDIS_UNAVAILABLE.name))?;
-        let mut own = Responses(values.split_off(values.len().saturating_sub(2)).into_iter());
-        let (transactions, (seconds, micros)): (u64, (u64, u64)) = (own.take()?, own.take()?);
-        self.has_lost_data |= transactions != self.transactions + 1;
-        self.transactions = transactions;
+        let (seconds, micros): (u64, u64) = redis::from_redis_value(values.pop().unwrap_or(Value::Nil))?;
+        if self.counter.is_some() {
+            let transactions: u64 = redis::from_redis_value(values.pop().unwrap_or(Value::Nil))?;
+            self.has_lost_data |= transactions != self.transactions + 1;
+            self.transactions = transactions;
+        }
         self.clock = (seconds * 1_000 + micros / 1_000, Instant::now());
         Ok(Responses(values.into_iter()))
     }

@@ -1,11 +1,17 @@
 //! Connects to the configured server, checks that it is suitable, and explains failures without the password.
 
+use super::url::{Topology, Url, tcp_settings};
+use futures::FutureExt as _;
+use futures::future::select_ok;
 use redis::aio::MultiplexedConnection;
-use redis::io::tcp::TcpSettings;
+use redis::cluster::ClusterClient;
+use redis::cluster_async::ClusterConnection;
+use redis::sentinel::{SentinelClientBuilder, SentinelServerType};
 use redis::{
-    AsyncConnectionConfig, Client, ErrorKind, IntoConnectionInfo as _, RedisError, RedisResult,
-    TlsCertificates,
+    AsyncConnectionConfig, Client, ConnectionInfo, ErrorKind, Pipeline, RedisError, RedisResult,
+    TlsCertificates, TlsMode, Value,
 };
+use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -13,6 +19,25 @@ use tim_catalogue::{Report, node as causes};
 
 /// The first release with `ZMSCORE`. Valkey reports itself as Redis 7.2.
 const VERSION_MIN: (u32, u32) = (6, 2);
+/// The least wait before the library repeats a transaction whose slot is moving or has no primary.
+const RETRY_WAIT_MS: u64 = 50;
+
+/// A connection to the servers that hold the data.
+#[derive(Clone)]
+pub(super) enum Link {
+    Primary(MultiplexedConnection),
+    /// Follows moved slots and new primaries by itself.
+    Cluster(ClusterConnection),
+}
+
+impl Link {
+    pub(super) async fn run(&mut self, pipe: &Pipeline) -> RedisResult<Vec<Value>> {
+        match self {
+            Self::Primary(connection) => pipe.query_async(connection).await,
+            Self::Cluster(connection) => pipe.query_async(connection).await,
+        }
+    }
+}
 
 /// The contents of the configured files. Not `Debug`, because the URL holds the password.
 #[derive(Clone, PartialEq, Eq)]
@@ -32,67 +57,141 @@ impl Target {
         Ok(Self { url, authorities })
     }
 
-    /// Returns the connection and the server's `HOST:PORT`.
-    pub(super) async fn connect(&self, timeout: Duration) -> Result<(MultiplexedConnection, String), Report> {
-        let client = self.client()?;
-        let address = client.get_connection_info().addr().to_string();
-        let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(None)
-            .set_response_timeout(None);
-        let connecting = async {
-            let mut connection = client
-                .get_multiplexed_async_connection_with_config(&config)
-                .await?;
-            let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
-            Ok((connection, info))
+    /// Returns the connection and its `HOST:PORT`. For a Redis Cluster, those are the hosts of the URL.
+    #[crate::boxed]
+    pub(super) async fn connect(&self, timeout: Duration) -> Result<(Link, String), Report> {
+        let url = Url::parse(&self.url).map_err(invalid)?;
+        let clients = self.clients(&url)?;
+        let address = url.address();
+        let primary = match &url.topology {
+            Topology::Standalone => clients[0].clone(),
+            Topology::Sentinel { name, login } => {
+                let found = within(timeout, self.find_primary(&url, name, login)).await;
+                found.map_err(|error| explain(&address, error))?
+            }
+            Topology::Cluster => {
+                // The cluster client would hide why a host refuses, such as a wrong password.
+                let mut probes = Vec::new();
+                for client in clients {
+                    probes.push(connect_to(client, "cluster", timeout).boxed());
+                }
+                drop(select_ok(probes).await?);
+                let joined = within(timeout, self.join_cluster(&url, timeout)).await;
+                let (connection, primaries) = joined.map_err(|error| explain(&address, error))?;
+                for (primary, info) in &primaries {
+                    require_suitable(primary, info, "cluster")?;
+                }
+                return Ok((Link::Cluster(connection), address));
+            }
         };
-        let connected = within(timeout, Box::pin(connecting)).await;
-        let (connection, info) = connected.map_err(|error| explain(&address, error))?;
-        match unsuitable(&info) {
-            Some(reason) => Err(Report::new(
-                &causes::REDIS_UNSUPPORTED,
-                format!("Redis at {address} {reason}"),
-            )),
-            None => Ok((connection, address)),
-        }
+        connect_to(primary, "standalone", timeout).await
     }
 
-    /// No error quotes the URL: in a malformed one, any part may be the password.
-    fn client(&self) -> Result<Client, Report> {
-        let invalid = |reason| Report::new(&causes::REDIS_URL_INVALID, format!("the Redis URL {reason}"));
-        let url = self.url.as_str();
-        if !["redis://", "rediss://", "valkey://", "valkeys://"]
-            .iter()
-            .any(|scheme| url.starts_with(scheme))
-        {
-            return Err(invalid(
-                "must start with redis:// or rediss://; Redis Cluster, Sentinel and Unix sockets are not supported",
-            ));
-        }
-        if url.contains(['?', '#']) {
-            return Err(invalid("has a query or a fragment; no options are supported"));
-        }
-        if url.rsplit('@').next().is_some_and(|hosts| hosts.contains(',')) {
-            return Err(invalid(
-                "has several hosts; Redis Cluster and Sentinel are not supported",
-            ));
-        }
-        let malformed = |_| invalid("has an invalid host, port or database number");
-        let info = url.into_connection_info().map_err(malformed)?;
-        if info.redis_settings().username().is_some() && info.redis_settings().password().is_none() {
-            return Err(invalid("has a user but no password; a password follows a colon"));
-        }
-        let info = info.set_tcp_settings(TcpSettings::default().set_nodelay(true));
-        let Some(authorities) = &self.authorities else {
-            return Client::open(info).map_err(malformed);
-        };
-        let certificates = TlsCertificates {
+    fn certificates(&self) -> Option<TlsCertificates> {
+        Some(TlsCertificates {
             client_tls: None,
-            root_cert: Some(authorities.clone()),
-        };
-        Client::build_with_tls(info, certificates).map_err(|_| {
+            root_cert: Some(self.authorities.clone()?),
+        })
+    }
+
+    /// Returns one client for each host.
+    fn clients(&self, url: &Url) -> Result<Vec<Client>, Report> {
+        let clients = url.hosts.iter().map(|host| match self.certificates() {
+            Some(certificates) => Client::build_with_tls(host.clone(), certificates),
+            None => Client::open(host.clone()),
+        });
+        clients.collect::<RedisResult<_>>().map_err(|_| {
             invalid("does not fit presence.redis.ca_file, which needs rediss:// and PEM certificates")
         })
+    }
+
+    /// Asks the sentinels. When they demote a primary, they close its connections, and so the node asks again.
+    #[crate::boxed]
+    async fn find_primary(&self, url: &Url, name: &str, login: &ConnectionInfo) -> RedisResult<Client> {
+        let sentinels = Vec::from_iter(url.hosts.iter().map(|host| host.addr().clone()));
+        let primary = url.hosts[0].redis_settings();
+        let mut builder = SentinelClientBuilder::new(sentinels, name, SentinelServerType::Master)?
+            .set_client_to_redis_db(primary.db())
+            .set_client_to_redis_tcp_settings(tcp_settings());
+        if let Some(username) = primary.username() {
+            builder = builder.set_client_to_redis_username(username);
+        }
+        if let Some(password) = primary.password() {
+            builder = builder.set_client_to_redis_password(password);
+        }
+        if let Some(username) = login.redis_settings().username() {
+            builder = builder.set_client_to_sentinel_username(username);
+        }
+        if let Some(password) = login.redis_settings().password() {
+            builder = builder.set_client_to_sentinel_password(password);
+        }
+        if url.is_tls {
+            builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);
+        }
+        if let Some(certificates) = self.certificates() {
+            builder = builder
+                .set_client_to_redis_certificates(certificates.clone())
+                .set_client_to_sentinel_certificates(certificates);
+        }
+        let mut sentinels = builder.build()?;
+        sentinels.async_get_client().await
+    }
+
+    /// Also returns the `INFO` output of each primary, by its address.
+    #[crate::boxed]
+    async fn join_cluster(
+        &self,
+        url: &Url,
+        timeout: Duration,
+    ) -> RedisResult<(ClusterConnection, HashMap<String, String>)> {
+        let retries = timeout.as_millis() / u128::from(RETRY_WAIT_MS);
+        let mut builder = ClusterClient::builder(url.hosts.clone())
+            .tcp_settings(tcp_settings())
+            // The library waits twice for a server that is down, and must still finish in time.
+            .connection_timeout(timeout / 4)
+            .retries(u32::try_from(retries).unwrap_or(u32::MAX))
+            .retry_wait_formula(2 * RETRY_WAIT_MS, 1)
+            .min_retry_wait(RETRY_WAIT_MS);
+        if let Some(certificates) = self.certificates() {
+            builder = builder.certs(certificates);
+        }
+        let client = builder.build()?;
+        let mut connection = client.get_async_connection().await?;
+        let primaries: HashMap<String, String> = redis::cmd("INFO").query_async(&mut connection).await?;
+        Ok((connection, primaries))
+    }
+}
+
+fn invalid(reason: &str) -> Report {
+    Report::new(&causes::REDIS_URL_INVALID, format!("the Redis URL {reason}"))
+}
+
+/// Connects to one server, which must run in `mode`.
+async fn connect_to(client: Client, mode: &'static str, timeout: Duration) -> Result<(Link, String), Report> {
+    let address = client.get_connection_info().addr().to_string();
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(None)
+        .set_response_timeout(None);
+    let connecting = async {
+        let mut connection = client
+            .get_multiplexed_async_connection_with_config(&config)
+            .await?;
+        let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
+        Ok((connection, info))
+    };
+    let connected = within(timeout, Box::pin(connecting)).await;
+    let (connection, info) = connected.map_err(|error| explain(&address, error))?;
+    require_suitable(&address, &info, mode)?;
+    Ok((Link::Primary(connection), address))
+}
+
+fn require_suitable(address: &str, info: &str, mode: &str) -> Result<(), Report> {
+    match unsuitable(info, mode) {
+        Some(reason) => Err(Report::new(
+            &causes::REDIS_UNSUPPORTED,
+            format!("Redis at {address} {reason}"),
+        )),
+        None => Ok(()),
     }
 }
 
@@ -113,16 +212,16 @@ pub(super) async fn within<T>(
 }
 
 /// Returns why a server with this `INFO` output cannot be used.
-fn unsuitable(info: &str) -> Option<String> {
+fn unsuitable(info: &str, wanted_mode: &str) -> Option<String> {
     let field = |name: &str| {
         let mut values = info.lines().filter_map(|line| line.split_once(':'));
         values.find_map(|(key, value)| (key == name).then_some(value.trim()))
     };
     let mode = field("redis_mode").or_else(|| field("server_mode"));
-    if let Some(mode) = mode.filter(|mode| *mode != "standalone") {
+    if let Some(mode) = mode.filter(|mode| *mode != wanted_mode) {
         return Some(format!("runs in {mode} mode"));
     }
-    if field("role").is_some_and(|role| role != "master") {
+    if wanted_mode == "standalone" && field("role").is_some_and(|role| role != "master") {
         return Some("is a replica".to_owned());
     }
     if let Some(version) = field("redis_version") {
@@ -143,6 +242,12 @@ pub(super) fn explain(address: &str, error: RedisError) -> Report {
         ErrorKind::AuthenticationFailed => {
             return report(&causes::REDIS_ACCESS_DENIED, "the user or password was rejected");
         }
+        ErrorKind::MasterNameNotFoundBySentinel => {
+            return report(
+                &causes::REDIS_UNAVAILABLE,
+                "no sentinel knows a working primary with the name in the URL",
+            );
+        }
         ErrorKind::Parse | ErrorKind::UnexpectedReturnType => {
             return report(&causes::REDIS_UNAVAILABLE, "unexpected response");
         }
@@ -162,7 +267,7 @@ pub(super) fn explain(address: &str, error: RedisError) -> Report {
     };
     let cause = match first.code() {
         "NOAUTH" | "NOPERM" => &causes::REDIS_ACCESS_DENIED,
-        "READONLY" | "MOVED" => &causes::REDIS_UNSUPPORTED,
+        "READONLY" => &causes::REDIS_UNSUPPORTED,
         _ => &causes::REDIS_UNAVAILABLE,
     };
     let details = first.details().unwrap_or_default();
@@ -173,33 +278,15 @@ pub(super) fn explain(address: &str, error: RedisError) -> Report {
 mod tests {
     use super::*;
 
-    fn refusal(url: &str, authorities: Option<&[u8]>) -> Option<String> {
-        let target = Target {
-            url: url.to_owned(),
-            authorities: authorities.map(<[u8]>::to_vec),
-        };
-        target.client().err().map(|report| report.to_string())
-    }
-
     #[test]
-    fn unsupported_urls_are_refused_without_the_password() {
-        for (url, reason) in [
-            ("hunter2", "must start with"),
-            ("redis+sentinel://:hunter2@db/main", "Sentinel"),
-            ("redis://:hunter2@a:1,b:2", "several hosts"),
-            ("redis://:hunter2@db?timeout=1", "no options"),
-            ("rediss://:hunter2@db#insecure", "no options"),
-            ("redis://hunter2@db", "no password"),
-            ("redis://tim:1/hunter2@db", "database number"),
-            ("redis://:hunter2@", "invalid host"),
-        ] {
-            let shown = refusal(url, None).unwrap();
-            assert!(shown.contains(reason) && !shown.contains("hunter2"), "{shown}");
-        }
-        assert!(refusal("redis://db", Some(b"")).unwrap().contains("ca_file"));
-        for url in ["redis://db", "rediss://tim:a,b%23@[::1]:6380/2", "valkey://:x@db"] {
-            assert_eq!(refusal(url, None), None);
-        }
+    fn ca_file_needs_tls() {
+        let target = Target {
+            url: "redis://:hunter2@db".to_owned(),
+            authorities: Some(Vec::new()),
+        };
+        let refused = target.clients(&Url::parse(&target.url).unwrap());
+        let shown = refused.err().unwrap().to_string();
+        assert!(shown.contains("ca_file") && !shown.contains("hunter2"), "{shown}");
     }
 
     #[test]
@@ -219,7 +306,7 @@ mod tests {
                 Some("has maxmemory-policy allkeys-lru"),
             ),
         ] {
-            assert_eq!(unsuitable(info).as_deref(), reason);
+            assert_eq!(unsuitable(info, "standalone").as_deref(), reason);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The task that owns the Redis connection: batching, sweeps, fallback and reconnection.
 
+use super::registries::{Registries, Scan};
 use super::registry::{Operation, Registry, SWEEP_INTERVAL_MS};
 use super::resets::Resets;
 use super::server::{Target, explain};
@@ -43,7 +44,7 @@ pub struct Parts {
 }
 
 struct Connection {
-    registry: Registry,
+    registries: Registries,
     target: Target,
     address: String,
 }
@@ -56,8 +57,8 @@ struct Task {
     queue: mpsc::Receiver<Request>,
     /// Requests that were taken from the queue and have not succeeded yet.
     batch: Vec<(Operation, Reply)>,
-    /// Nodes whose sessions are being read, with their cursors.
-    scans: BTreeMap<NodeName, u64>,
+    /// Nodes whose sessions are being read.
+    scans: BTreeMap<NodeName, Scan>,
     /// Sessions that ended during a fallback. In Redis, they would count against their accounts' device limits.
     missed_removals: VecDeque<Registration>,
     is_connected: Arc<AtomicBool>,
@@ -148,10 +149,10 @@ async fn try_replacement(parts: Arc<Parts>, target: Arc<Reloaded<Target>>, conne
 
 async fn open(parts: &Parts, target: Target, name: &str) -> Result<Connection, Report> {
     let timeout = Duration::from_millis(parts.config.timeout_millis);
-    let (connection, address) = target.connect(timeout).await?;
-    let opened = Registry::open(connection, Arc::clone(&parts.keys), name, timeout).await;
+    let (link, address) = target.connect(timeout).await?;
+    let opened = Registries::open(link, Arc::clone(&parts.keys), name, timeout).await;
     Ok(Connection {
-        registry: opened.map_err(|error| explain(&address, error))?,
+        registries: opened.map_err(|error| explain(&address, error))?,
         target,
         address,
     })
@@ -164,23 +165,24 @@ impl Task {
         self.is_connected.store(true, Ordering::Relaxed);
         self.report_resets();
         tracing::info!(server = connection.address, "using Redis as the presence store");
-        let served = self.serve(&mut connection.registry, &connection.target).await;
+        let served = self.serve(&mut connection.registries, &connection.target).await;
         served.map_err(|error| explain(&connection.address, error))
     }
 
-    async fn serve(&mut self, registry: &mut Registry, target: &Target) -> RedisResult<()> {
+    async fn serve(&mut self, registries: &mut Registries, target: &Target) -> RedisResult<()> {
         // The embedded store has already seen these, so the results are not needed.
         let missed = PeerMessage::Unregister(std::mem::take(&mut self.missed_removals).into());
         let missed = Operation::Message(self.parts.name.clone(), missed);
-        registry.execute(&[&missed]).await?;
-        let (mut is_sweeping, mut tick) = (true, Instant::now());
+        registries.own.execute(&[&missed]).await?;
+        registries.find_owners().await?;
+        let mut tick = Instant::now();
         loop {
-            let is_idle = !is_sweeping && self.scans.is_empty();
+            let is_idle = !registries.is_sweeping() && self.scans.is_empty();
             self.fill_batch(is_idle.then_some(tick)).await;
-            self.execute_batch(registry).await?;
-            if let Some((node, cursor)) = self.scans.pop_first() {
-                let (next, sessions) = registry.scan(&node, cursor).await?;
-                self.scans.extend((next != 0).then_some((node, next)));
+            self.execute_batch(&mut registries.own).await?;
+            if let Some((node, scan)) = self.scans.pop_first() {
+                let (next, sessions) = registries.scan(&node, scan).await?;
+                self.scans.extend(next.map(|next| (node, next)));
                 self.post(StoreEvent::Orphaned(sessions), None);
             }
             if tick <= Instant::now() {
@@ -195,16 +197,14 @@ impl Task {
                     self.trial = Some(tokio::spawn(Box::pin(trial)));
                 }
                 self.report_resets();
-                is_sweeping |= registry.claim_sweep().await?;
+                registries.find_owners().await?;
+                registries.claim_sweeps().await?;
                 tick = Instant::now() + Duration::from_millis(SWEEP_INTERVAL_MS);
             }
-            if is_sweeping {
-                match registry.sweep().await? {
-                    Some(sessions) => self.post(StoreEvent::Expired(sessions), None),
-                    None => is_sweeping = false,
-                }
+            if let Some(sessions) = registries.sweep().await? {
+                self.post(StoreEvent::Expired(sessions), None);
             }
-            self.report_data_loss(registry);
+            self.report_data_loss(&mut registries.own);
         }
     }
 
@@ -221,7 +221,7 @@ impl Task {
                     size += operation.size().max(1);
                     self.batch.push((operation, reply));
                 }
-                Request::Scan(node) => drop(self.scans.insert(node, 0)),
+                Request::Scan(node) => drop(self.scans.insert(node, Scan::default())),
             }
             next = (size < BATCH_SIZE).then(|| self.queue.try_recv().ok()).flatten();
         }

@@ -289,7 +289,7 @@ causes! {
         what: "The Redis URL for the presence store cannot be used.",
         why: "Its Secret or file is missing, the URL is malformed or has unsupported options, or the CA file is unusable.",
         meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-        remedy: "put redis://[[USER]:PASSWORD@]HOST[:PORT][/DB] or rediss://... in the Secret of spec.presence.redis.urlSecretRef (presence.redis.url_file), and percent-encode the password",
+        remedy: "put redis://[[USER]:PASSWORD@]HOST[:PORT][/DB], redis+sentinel://HOST,HOST/NAME or redis+cluster://HOST,HOST (rediss for TLS) in the Secret of spec.presence.redis.urlSecretRef (presence.redis.url_file), and percent-encode the password",
         severity: Stays,
     }
 
@@ -309,7 +309,7 @@ causes! {
         what: "The Redis presence store denied access.",
         why: "The user or password is wrong or missing, or the user's ACL forbids a command or key.",
         meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-        remedy: "correct the credentials in the Redis URL, and allow the user ~tim:* +@read +@write +@transaction +@connection +info +time",
+        remedy: "correct the credentials in the Redis URL, and allow the user ~tim:* +@read +@write +@transaction +@connection +info +time, and in a Redis Cluster +cluster|slots; sentinels take their password from ?sentinel_password=",
         severity: Stays,
     }
 
@@ -319,7 +319,7 @@ causes! {
         what: "The Redis server cannot be used as a presence store.",
         why: "It is a cluster node, a Sentinel or a replica, is older than 6.2, or may evict any key.",
         meaning: "The node keeps serving with its embedded presence store and returns to Redis automatically. No stored message is lost.",
-        remedy: "use a standalone Redis 6.2 or Valkey primary whose maxmemory-policy is noeviction or volatile-*",
+        remedy: "use Redis 6.2 or Valkey with the maxmemory-policy noeviction or volatile-*, and the scheme for its mode: redis:// for a standalone primary, redis+sentinel:// or redis+cluster://",
         severity: Stays,
     }
 

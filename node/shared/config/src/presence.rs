@@ -19,8 +19,8 @@ pub struct Presence {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Redis {
-    /// File with the `redis://` or `rediss://` URL of a standalone Redis or Valkey primary. Reloaded when it changes.
-    /// Empty selects the embedded store.
+    /// File with the URL of Redis or Valkey: `redis://`, `redis+sentinel://` or `redis+cluster://`, with `rediss` for TLS.
+    /// Reloaded when it changes. Empty selects the embedded store.
     pub url_file: Outbound,
     /// PEM file with the certificate authorities to trust for `rediss://`. Empty uses the system's.
     pub ca_file: PathBuf,

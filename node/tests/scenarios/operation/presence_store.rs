@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod topologies;
+
 use crate::support::administered::Administered;
 use crate::support::database::Redis;
 use crate::support::load::Pair;
@@ -83,30 +85,34 @@ impl Chat {
     }
 
     /// `None` while the account's primary is unsure.
-    async fn is_online(&self, account: &str) -> Option<bool> {
+    async fn is_online(admin: &Administered, account: &str) -> Option<bool> {
         let path = format!("/accounts/{account}/sessions");
-        let (_, body) = self.admin.get(0, &path).await;
+        let (_, body) = admin.get(0, &path).await;
         body["online"].as_bool()
     }
 
     /// Sends a stored message at once, waits for a complete registry, and then sends a transient message.
     async fn recovers(&mut self, text: &str) {
         self.alice.say(&self.online[1], text).await;
-        let mut wait = Wait::start();
-        loop {
-            let mut is_complete = true;
-            for account in self.online.iter().chain(&self.offline) {
-                let answer = self.is_online(account).await;
-                assert_ne!(answer, Some(!self.online.contains(account)), "{text}");
-                is_complete &= answer.is_some();
+        let complete = async {
+            let mut wait = Wait::start();
+            loop {
+                let mut is_complete = true;
+                for account in self.online.iter().chain(&self.offline) {
+                    let answer = Self::is_online(&self.admin, account).await;
+                    assert_ne!(answer, Some(!self.online.contains(account)), "{text}");
+                    is_complete &= answer.is_some();
+                }
+                if is_complete {
+                    break;
+                }
+                assert!(wait.continues(), "{text}: the registry stays incomplete");
+                tokio::time::sleep(POLL).await;
             }
-            if is_complete {
-                break;
-            }
-            assert!(wait.continues(), "{text}: the registry stays incomplete");
-            tokio::time::sleep(POLL).await;
-        }
-        assert_eq!(self.bob.text().await, text);
+        };
+        // Bob confirms the message meanwhile, or a long recovery would resend it.
+        let ((), received) = tokio::join!(complete, self.bob.text());
+        assert_eq!(received, text);
         let mut transient = TimMessage::direct(self.online[1].as_str(), operation::STREAM);
         transient.data_string = Some("transient".to_owned());
         self.alice.send_struct(Command::Message, &transient).await;
@@ -116,8 +122,8 @@ impl Chat {
         self.bob.ping().await;
     }
 
-    /// Alice logs out. Hers must be the only offline event so far.
-    async fn assert_only_a_logout_is_reported(mut self) {
+    /// Alice logs out. Hers must be the only offline event so far. Returns the cluster and Bob, who stays online.
+    async fn assert_only_a_logout_is_reported(mut self) -> (Administered, Raw) {
         assert!(self.bob.silent(Command::Presence, POLL).await);
         self.alice.close().await;
         self.bob.frame(Command::Presence).await;
@@ -128,6 +134,7 @@ impl Chat {
         };
         self.webhooks.until("offline", |it| !offline(it).is_empty()).await;
         assert_eq!(offline(&self.webhooks), [self.online[0].as_str()]);
+        (self.admin, self.bob)
     }
 }
 
@@ -157,7 +164,7 @@ async fn heartbeats_refill_a_flushed_redis_and_no_account_is_reported_offline() 
     chat.recovers("after the flush").await;
     assert_eq!(account_keys(&redis), 2);
     await_metric(&chat.admin.cluster, "tim_presence_redis_resets_total 1").await;
-    chat.assert_only_a_logout_is_reported().await;
+    let _running = chat.assert_only_a_logout_is_reported().await;
     assert_eq!(account_keys(&redis), 1);
 }
 

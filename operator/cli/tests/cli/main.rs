@@ -12,6 +12,7 @@ mod demo;
 mod federation;
 mod frame;
 mod kubernetes;
+mod presence;
 mod proxy;
 mod public_host;
 mod released;
