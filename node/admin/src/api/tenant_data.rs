@@ -32,6 +32,8 @@ pub(super) struct ExportQuery {
     domain: Option<String>,
     /// `next` of the previous page.
     after: Option<String>,
+    /// The version of the format, the same for all pages. 3 adds unread messages, mutes and hidden history. Default: 2.
+    version: Option<u64>,
 }
 
 /// A piece of an exported message's file.
@@ -78,6 +80,8 @@ pub(super) struct TenantSummary {
     invitation_codes: usize,
     /// Whether a rewind is unconfirmed, so that data may be missing and return later.
     rewind_unconfirmed: bool,
+    /// The newest `version` of an export.
+    export_version: u64,
 }
 
 /// A page of an export.
@@ -126,6 +130,7 @@ pub(super) async fn summary(
             deletions,
             invitation_codes: codes?.len(),
             rewind_unconfirmed: !caller.service.runtime.databases.trusts_absence(),
+            export_version: tim_import_format::VERSION,
         })
     };
     Ok(Json(caller.read("summarize_tenant", work).await?))
@@ -142,7 +147,12 @@ pub(super) async fn export(
 ) -> Result<Json<TenantExport>, Problem> {
     let (service, tenant) = (Arc::clone(&caller.service), tenant(query.domain.as_deref())?);
     let concerned = Concerned::default().tenant(&tenant);
-    let work = async move { Ok(service.export_page(&tenant, query.after.as_deref()).await?) };
+    let version = query.version.unwrap_or(2);
+    let work = async move {
+        Ok(service
+            .export_page(&tenant, query.after.as_deref(), version)
+            .await?)
+    };
     let page = caller.change("export_tenant", concerned, work).await?;
     Ok(Json(TenantExport {
         lines: page.lines,

@@ -82,6 +82,26 @@ impl Envelope {
         Self::sealed(message, &self.stamp, 0).0
     }
 
+    /// Dates the content of an imported message that was edited in its source. Such an edit has no entry. Deliveries and
+    /// history still show the entry's timestamp.
+    ///
+    /// # Errors
+    /// If the body is damaged.
+    pub fn with_edit_time(body: &Bytes, edited_ns: i64) -> Result<Bytes, EnvelopeError> {
+        let mut envelope = Self::open(body)?;
+        envelope.stamp.timestamp = Some(edited_ns);
+        Ok(envelope.with_content(envelope.clone().message()?))
+    }
+
+    /// Returns the time from [`Self::with_edit_time`]. It trusts only imported entries, as another cluster can encode others.
+    #[must_use]
+    pub fn edit_time(entry: &Entry) -> Option<i64> {
+        if !entry.is_imported() {
+            return None;
+        }
+        Self::open(&entry.body).ok()?.stamp.timestamp
+    }
+
     /// Decodes a stored body.
     ///
     /// # Errors

@@ -1,12 +1,12 @@
 //! Bulk import: the changes that records make to a conversation, and the marks that keep imported history from being delivered.
 //!
-//! An import adds no notices, only messages. It remembers what it wrote in existing fields of member rows:
+//! An import adds only messages and friend requests. It remembers what it wrote in existing fields of member rows:
 //!
 //! | Row | Field | Holds |
 //! |---|---|---|
 //! | The system account's | `windows` | The [`Runs`] of imported messages |
 //! | The system account's | `applied` | The relations or the room as last imported, and the time of the newest imported message |
-//! | A member's | `applied` | Its role as last imported |
+//! | A member's | `applied` | Its role as last imported, and the end of its last imported mute in milliseconds |
 //!
 //! A repeated import changes a state only while it is as last imported.
 
@@ -17,6 +17,7 @@ mod members;
 mod messages;
 mod reactions;
 mod relations;
+mod restrictions;
 #[cfg(test)]
 mod tests;
 
@@ -49,6 +50,7 @@ pub enum Change {
     Member {
         account: AccountId,
         role: Role,
+        restrictions: Restrictions,
     },
     Message {
         /// Its `seq` is ignored, and its key comes from [`MessageKey::imported`].
@@ -60,15 +62,24 @@ pub enum Change {
         reactions: BTreeMap<AccountId, Bytes>,
     },
     /// Stands for a refused message. Later ones wait, so that it can still take its place once it is corrected.
-    Hold {
-        sent_ns: i64,
-    },
+    Hold { sent_ns: i64 },
     /// Requests the position of a message.
     Locate(MessageKey),
     Read {
         account: AccountId,
         first_unread: Option<MessageKey>,
+        last_cleared: Option<MessageKey>,
     },
+}
+
+/// What an account may not do in a room.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Restrictions {
+    /// Unix milliseconds; 0 for no mute.
+    pub muted_until_ms: i64,
+    pub is_mute_locked: bool,
+    /// The first and the last message of each period in which it was no member. `None` is the start of the room.
+    pub hidden: Vec<(Option<MessageKey>, MessageKey)>,
 }
 
 /// The settings of a room that a record turns on; see [`super::RoomSettings`].
@@ -177,6 +188,10 @@ pub enum Obstacle {
         "firstUnread: no imported message of this conversation has this ID; import that message, or correct the ID"
     )]
     NoMessage,
+    #[error(
+        "hidden or lastCleared: no imported message of this conversation has this ID, or a range ends before it begins; import the messages first, or correct the ID"
+    )]
+    NoBound,
 }
 
 /// What to do with a message that is older than one that its conversation already has.
@@ -284,15 +299,19 @@ impl Change {
     }
 
     /// Returns the messages that the decision looks up.
-    #[must_use]
-    pub fn keys(&self) -> [Option<MessageKey>; 2] {
-        match self {
-            Self::Message { entry, reply_to, .. } => [Some(entry.key), *reply_to],
-            Self::Read { first_unread, .. } => [*first_unread, None],
-            Self::Locate(key) => [Some(*key), None],
-            Self::Hold { .. } | Self::Relation { .. } | Self::Room { .. } | Self::Member { .. } => {
-                [None, None]
-            }
-        }
+    pub fn keys(&self) -> impl Iterator<Item = MessageKey> {
+        let (pair, ranges): (_, &[(Option<MessageKey>, MessageKey)]) = match self {
+            Self::Message { entry, reply_to, .. } => ([Some(entry.key), *reply_to], &[]),
+            Self::Read {
+                first_unread,
+                last_cleared,
+                ..
+            } => ([*first_unread, *last_cleared], &[]),
+            Self::Locate(key) => ([Some(*key), None], &[]),
+            Self::Member { restrictions, .. } => ([None, None], restrictions.hidden.as_slice()),
+            Self::Hold { .. } | Self::Relation { .. } | Self::Room { .. } => ([None, None], &[]),
+        };
+        let bounds = ranges.iter().flat_map(|&(first, last)| [first, Some(last)]);
+        pair.into_iter().chain(bounds).flatten()
     }
 }

@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer as _};
 
 use crate::record::{Message, ReadPosition, Record};
 
-/// The newest version of the format, which a header line may name. Version 2 only adds fields.
-pub const VERSION: u64 = 2;
+/// The newest version of the format, which a header line may name. Each version only adds fields.
+pub const VERSION: u64 = 3;
 /// The longest line, and the largest batch. The largest message fits as base64.
 pub const LINE_BYTES_MAX: usize = 12 << 20;
 /// An error can quote the input, so it is cut to this length.
@@ -98,6 +98,27 @@ fn described(error: &serde_json::Error) -> String {
 }
 
 fn addressed(message: Box<Message>) -> Result<Record, String> {
+    let has_more_than_text = [
+        message.room.is_some(),
+        message.data.is_some(),
+        message.udtype.is_some(),
+        message.udshow.is_some(),
+        message.extend.is_some(),
+        message.extra.is_some(),
+        message.reply_to.is_some(),
+        message.file.is_some(),
+        message.edited_at.is_some(),
+        !message.reactions.is_empty(),
+    ];
+    if message.friend_request && has_more_than_text.contains(&true) {
+        return Err(
+            "friendRequest: it has only `id`, `from`, `to`, `sentAt` and `text`; remove the other fields"
+                .to_owned(),
+        );
+    }
+    if message.edited_at.is_some_and(|edited| edited < message.sent_at) {
+        return Err("editedAt: it is before `sentAt`; correct the time".to_owned());
+    }
     match (&message.to, &message.room) {
         (None, None) => Err("a message needs `to`, `room` or both".to_owned()),
         _ => Ok(Record::Message(message)),
@@ -226,6 +247,14 @@ mod tests {
                 "data: expected standard base64",
             ),
             (r#""sentAt":1715938200123,"room":1.5"#, "room: invalid type"),
+            (
+                r#""sentAt":1715938200123,"editedAt":1715938200122"#,
+                "editedAt: it is before",
+            ),
+            (
+                r#""sentAt":1715938200123,"friendRequest":true,"replyTo":1"#,
+                "friendRequest: it has only",
+            ),
             (r#""text":"a""#, "missing field `sentAt`"),
         ] {
             let error = message(fields).unwrap_err();
@@ -234,7 +263,7 @@ mod tests {
         for (line, cause) in [
             (r#"{"account":1}"#, "missing field `type`"),
             (r#"{"type":"read","account":1}"#, "either `peer` or `room`"),
-            (r#"{"type":"header","version":3}"#, "version: 3 is unknown"),
+            (r#"{"type":"header","version":4}"#, "version: 4 is unknown"),
             (
                 r#"{"type":"block","account":1,"peer":2} {}"#,
                 "trailing characters",

@@ -231,6 +231,46 @@ pub struct Member {
     /// The relation.
     #[serde(default)]
     pub role: MemberRole,
+    /// The end of its mute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub muted_until: Option<Time>,
+    /// Whether only an administrator can change the mute.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mute_locked: bool,
+    /// The messages from the times when it was no member. They must be imported before this record.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hidden: Vec<MessageRange>,
+}
+
+impl Member {
+    /// Returns a record without restrictions.
+    #[must_use]
+    pub fn new(room: Id, account: Id, role: MemberRole) -> Self {
+        Self {
+            room,
+            account,
+            role,
+            muted_until: None,
+            mute_locked: false,
+            hidden: Vec::new(),
+        }
+    }
+}
+
+/// Consecutive messages of a conversation, by their IDs in the source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MessageRange {
+    /// The oldest message of the conversation by default.
+    #[serde(
+        default,
+        deserialize_with = "optional_source_id",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub first: Option<String>,
+    /// Inclusive.
+    #[serde(deserialize_with = "source_id")]
+    pub last: String,
 }
 
 /// The relation of a [`Member`].
@@ -300,6 +340,12 @@ pub struct Message {
     /// An account has one reaction to a message, so its last one counts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reactions: Vec<Reaction>,
+    /// The time of the edit that gave it this content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edited_at: Option<Time>,
+    /// Whether it is the notice of a friend request, which is not part of history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub friend_request: bool,
 }
 
 /// A reaction to a [`Message`].
@@ -345,4 +391,11 @@ pub struct ReadPosition {
         skip_serializing_if = "Option::is_none"
     )]
     pub first_unread: Option<String>,
+    /// The source's ID of the message up to which the reader has cleared its history.
+    #[serde(
+        default,
+        deserialize_with = "optional_source_id",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub last_cleared: Option<String>,
 }

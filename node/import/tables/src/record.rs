@@ -318,10 +318,10 @@ impl Values<'_> {
             (Some(MemberRole::Member) | None, Some(true)) => MemberRole::Manager,
             (role, _) => role.unwrap_or_default(),
         };
-        Ok(Member {
-            room: self.id(Party::Room)?,
-            account: self.id(Party::Account)?,
-            role: status.unwrap_or(role),
-        })
+        Ok(Member::new(
+            self.id(Party::Room)?,
+            self.id(Party::Account)?,
+            status.unwrap_or(role),
+        ))
     }
 }

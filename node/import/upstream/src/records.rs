@@ -86,6 +86,7 @@ pub(crate) fn send(
             peer: (!reader.is_room).then_some(Id::Number(reader.other)),
             room: reader.is_room.then_some(Id::Number(reader.other)),
             first_unread: reader.first_unread,
+            last_cleared: None,
         };
         output.send(reader.place, Ok(Record::Read(position)))
     })
@@ -198,11 +199,11 @@ fn room(scheme: &Scheme, row: &Row) -> Result<Record, String> {
 }
 
 fn member(relation: &Relation, role: MemberRole) -> Record {
-    Record::Member(Member {
-        room: Id::Number(relation.one),
-        account: Id::Number(relation.other),
+    Record::Member(Member::new(
+        Id::Number(relation.one),
+        Id::Number(relation.other),
         role,
-    })
+    ))
 }
 
 fn role(relation: &Relation) -> MemberRole {
@@ -242,6 +243,8 @@ fn message(scheme: &Scheme, row: &Row) -> Result<Box<Message>, String> {
         reply_to: None,
         file: None,
         reactions: Vec::new(),
+        edited_at: None,
+        friend_request: false,
     }))
 }
 

@@ -1,11 +1,12 @@
-//! The reads and writes of a bulk import.
+//! The reads and writes of a bulk import, and the reads of a tenant's export.
 
 use super::Databases;
 use super::forward::forward;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::import::Verdict;
-use tim_core::id::{AccountId, Seq};
+use tim_core::conversation::import::{Runs, Verdict};
+use tim_core::conversation::{Entry, RoomMember};
+use tim_core::id::{AccountId, ConversationId, Seq};
 use tim_store::import::{ConversationImport, Gap, ImportOptions};
 use tim_store::{Account, Block};
 
@@ -18,9 +19,21 @@ forward! {
     pub fn block_new_accounts(blocks: &[Block], now_ms: i64) -> Vec<()> => each(|block| block.account.as_bytes());
     pub fn kept_senders(accounts: &[AccountId]) -> Vec<bool> => each(AccountId::as_bytes);
     pub fn imported_within(gaps: &[Gap]) -> Vec<Vec<Seq>> => each(|gap| &gap.conversation.0[..]);
+    pub fn imported_runs(conversation: &ConversationId) -> Runs => read(&conversation.0);
+    pub fn count_outside_history(gap: &Gap) -> u64 => read(&gap.conversation.0);
+    pub fn newest_friend_request(conversation: &ConversationId) -> Option<Entry> => read(&conversation.0);
 }
 
 impl Databases {
+    /// See [`tim_store::Database::room_members`].
+    #[crate::boxed]
+    pub async fn all_room_members(&self, room: &ConversationId) -> Result<Vec<RoomMember>, Report> {
+        self.at(&room.0, false, |database, epoch| async move {
+            database.room_members(room, epoch).await
+        })
+        .await
+    }
+
     /// See [`tim_store::Database::import`]. After an error, some of the conversations may have changed.
     #[crate::boxed]
     pub async fn import(

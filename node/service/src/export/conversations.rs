@@ -9,12 +9,13 @@ use crate::directory::ListedAccount;
 use crate::error::Error;
 use crate::history::item::item;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::conversation::{Entry, Room, Standing};
-use tim_core::id::{AccountId, ConversationId, Mid, RoomId};
+use tim_core::conversation::{Entry, Room};
+use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
-use tim_import_format::{Attachment, Reaction, Record};
+use tim_import_format::{Attachment, Reaction, Record, Time};
 use tim_store::{Annotated, Listed, PageShape};
+use tim_wire::extension::TimHistoryItem;
 use tim_wire::extension::message::ATTACHMENT;
 
 #[derive(Clone, Copy)]
@@ -27,6 +28,7 @@ fn start_of(conversation: ConversationId) -> Resume {
     Resume {
         conversation,
         after: Mid(0),
+        member: None,
     }
 }
 
@@ -49,6 +51,10 @@ impl Output<'_> {
             .await?;
         if resume.is_none() {
             self.add(&records::account(&runtime.ids, listed));
+            if self.has_views {
+                self.count_waiting(placement::system_conversation(me), me, Seq(0))
+                    .await?;
+            }
             let conversations = Vec::from_iter(peers.keys().copied());
             let states = runtime.databases.conversation_states(&conversations).await?;
             for (peer, state) in peers.values().zip(states) {
@@ -73,6 +79,9 @@ impl Output<'_> {
             if let Some(stop) = self.messages(Between::Accounts(me, peer), start).await? {
                 return Ok(Some(stop));
             }
+            if self.has_views {
+                self.direct_readers(me, peer).await?;
+            }
         }
         Ok(None)
     }
@@ -91,28 +100,45 @@ impl Output<'_> {
         }
         if resume.is_none() {
             self.add(&records::room(room));
-            if room.settings.history_hidden {
-                self.warn("rooms with hidden history, which an import shows to all present members");
-            }
-            for (role, has_role) in records::ROLES {
-                let mut standings = Vec::from_iter((0..=u8::MAX).filter_map(Standing::from_byte));
-                standings.retain(|standing| has_role(*standing));
-                let accounts = runtime
-                    .databases
-                    .stored_room_accounts(&room.id, &standings)
-                    .await?;
-                self.meet(accounts.iter().cloned().collect::<BTreeSet<_>>())
-                    .await?;
-                for account in &accounts {
-                    if self.party(account) == Party::Live && *account != room.founder {
-                        self.add(&records::member(room, account, role));
-                    }
-                }
+            if !self.has_views {
+                self.unrestricted_members(room).await?;
             }
         }
-        let after = resume.map_or(Mid(0), |resume| resume.after);
-        self.messages(Between::Members(&room.id), Resume { conversation, after })
-            .await
+        let at = Resume {
+            conversation,
+            ..resume.unwrap_or(start_of(conversation))
+        };
+        if at.member.is_none() {
+            let stop = self.messages(Between::Members(&room.id), at).await?;
+            if stop.is_some() || !self.has_views {
+                return Ok(stop);
+            }
+        }
+        let member = self.room_readers(room, at.member.unwrap_or(0)).await?;
+        Ok(member.map(|_| Resume { member, ..at }))
+    }
+
+    /// Adds the members as version 2 has them.
+    #[crate::boxed]
+    async fn unrestricted_members(&mut self, room: &Room) -> Result<(), Error> {
+        if room.settings.history_hidden {
+            self.warn("rooms with hidden history, which an import shows to all present members");
+        }
+        let conversation = placement::room_conversation(&room.id);
+        let mut rows = self
+            .service
+            .runtime
+            .databases
+            .all_room_members(&conversation)
+            .await?;
+        rows.retain(|row| row.account != room.founder && !row.account.is_reserved());
+        let accounts = BTreeSet::from_iter(rows.iter().map(|row| row.account.clone()));
+        self.meet(accounts).await?;
+        rows.retain(|row| self.party(&row.account) == Party::Live);
+        for member in rows.iter().flat_map(|row| records::member(room, row)) {
+            self.add(&Record::Member(member));
+        }
+        Ok(())
     }
 
     async fn messages(&mut self, between: Between<'_>, mut at: Resume) -> Result<Option<Resume>, Error> {
@@ -173,23 +199,37 @@ impl Output<'_> {
         Ok(views)
     }
 
+    /// Returns a message's content, or the warning if it is left out. Its sender must have been met.
+    pub(super) fn content(
+        &self,
+        entry: &Entry,
+        annotated: &Annotated,
+    ) -> Result<TimHistoryItem, Option<&'static str>> {
+        match (self.party(&entry.sender), item(entry, annotated, &entry.sender)) {
+            (Party::Erased, _) => Err(None),
+            (Party::Foreign, _) => Err(Some("messages left out because the sender has another domain")),
+            (_, None) => Err(Some("messages left out because they are damaged")),
+            (_, Some(shown)) if is_encrypted(&shown.message) => {
+                Err(Some("messages left out because they are end-to-end encrypted"))
+            }
+            (_, Some(shown)) => Ok(shown),
+        }
+    }
+
     async fn message(
         &mut self,
         between: Between<'_>,
         entry: &Entry,
         annotated: &Annotated,
     ) -> Result<(), Error> {
-        let shown = match (self.party(&entry.sender), item(entry, annotated, &entry.sender)) {
-            (Party::Erased, _) => return Ok(()),
-            (Party::Foreign, _) => Err("messages left out because the sender has another domain"),
-            (_, None) => Err("messages left out because they are damaged"),
-            (_, Some(shown)) if is_encrypted(&shown.message) => {
-                Err("messages left out because they are end-to-end encrypted")
+        let shown = match self.content(entry, annotated) {
+            Ok(shown) => shown,
+            Err(warning) => {
+                if let Some(description) = warning {
+                    self.warn(description);
+                }
+                return Ok(());
             }
-            (_, Some(shown)) => Ok(shown),
-        };
-        let Ok(shown) = shown.inspect_err(|&description| self.warn(description)) else {
-            return Ok(());
         };
         let has_file = shown
             .message
@@ -197,6 +237,8 @@ impl Output<'_> {
             .as_ref()
             .is_some_and(|extend| extend.contains_key(ATTACHMENT));
         let mut record = records::message(entry, shown.message);
+        let edited_ns = shown.edited_at.filter(|_| self.has_views);
+        record.edited_at = edited_ns.map(|edited_ns| Time(edited_ns.max(entry.timestamp_ns)));
         if has_file {
             record.file = self.file(entry).await?;
         }

@@ -15,6 +15,9 @@ pub(super) struct Resume {
     pub(super) conversation: ConversationId,
     /// The last message that has been read.
     pub(super) after: Mid,
+    /// The hash of a room's next member, once its messages are complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) member: Option<u64>,
 }
 
 /// A page's `next`.

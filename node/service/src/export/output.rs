@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tim_core::conversation::SentMessages;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
-use tim_import_format::{LINE_BYTES_MAX, Record, VERSION};
+use tim_import_format::{LINE_BYTES_MAX, Record};
 
 /// A page ends once it has this size, or has read this many pages of history.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
@@ -38,6 +38,8 @@ pub(super) enum Party {
 pub(super) struct Output<'a> {
     pub(super) service: &'a Service,
     pub(super) reads: usize,
+    /// Whether the format has the fields of version 3.
+    pub(super) has_views: bool,
     tenant: &'a Tenant,
     parties: BTreeMap<AccountId, Party>,
     /// Read when the first deleted account is met.
@@ -48,14 +50,15 @@ pub(super) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub(super) fn new(service: &'a Service, tenant: &'a Tenant, is_first: bool) -> Self {
+    pub(super) fn new(service: &'a Service, tenant: &'a Tenant, version: u64, is_first: bool) -> Self {
         let mut page = ExportPage::default();
         if is_first {
-            page.lines = format!("{{\"type\":\"header\",\"version\":{VERSION}}}\n");
+            page.lines = format!("{{\"type\":\"header\",\"version\":{version}}}\n");
         }
         Self {
             service,
             reads: 0,
+            has_views: version >= 3,
             tenant,
             parties: BTreeMap::new(),
             being_erased: None,
@@ -76,7 +79,13 @@ impl<'a> Output<'a> {
     }
 
     pub(super) fn warn(&mut self, description: &'static str) {
-        *self.page.warnings.entry(description).or_default() += 1;
+        self.warn_of(1, description);
+    }
+
+    pub(super) fn warn_of(&mut self, count: u64, description: &'static str) {
+        if count > 0 {
+            *self.page.warnings.entry(description).or_default() += count;
+        }
     }
 
     /// Reads what [`Self::party`] needs.

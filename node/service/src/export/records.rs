@@ -4,12 +4,15 @@ use crate::accounts::bots::is_bot;
 use crate::accounts::bulk::{DEACTIVATED_UNTIL_MS, id_rule};
 use crate::directory::ListedAccount;
 use crate::profiles;
+use crate::tim::stored_message;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tim_core::conversation::{Entry, Relation, Relations, Room, Side, Standing};
+use tim_core::conversation::{Entry, Relation, Relations, Room, RoomMember, Side, Standing};
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
-use tim_import_format::{self as format, FriendshipState, Id, MemberRole, Profile, Record, Time};
+use tim_import_format::{
+    self as format, FriendshipState, Id, MemberRole, MessageRange, Profile, Record, Time,
+};
 use tim_wire::extension::message::{
     ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REPLY_TO,
 };
@@ -18,7 +21,7 @@ use tim_wire::{IdScheme, TimMessage};
 type HasRole = fn(Standing) -> bool;
 
 /// The roles that a member's row can have. Managers are among the members.
-pub(super) const ROLES: [(MemberRole, HasRole); 4] = [
+const ROLES: [(MemberRole, HasRole); 4] = [
     (MemberRole::Member, Standing::is_member),
     (MemberRole::Applicant, |standing| standing == Standing::APPLIED),
     (MemberRole::Banned, Standing::is_banned),
@@ -119,13 +122,52 @@ pub(super) fn room(room: &Room) -> Record {
     }))
 }
 
-pub(super) fn member(room: &Room, account: &AccountId, role: MemberRole) -> Record {
+/// Returns a record for each role of an account, without restrictions.
+pub(super) fn member(room: &Room, row: &RoomMember) -> Vec<format::Member> {
+    let roles = ROLES.into_iter().filter(|(_, has_role)| has_role(row.standing));
+    Vec::from_iter(roles.map(|(role, _)| with_role(room, &row.account, role)))
+}
+
+fn with_role(room: &Room, account: &AccountId, role: MemberRole) -> format::Member {
     let is_manager = role == MemberRole::Member && room.managers.contains(account);
-    Record::Member(format::Member {
-        room: id(room.id.as_str()),
-        account: id(account.as_str()),
-        role: if is_manager { MemberRole::Manager } else { role },
-    })
+    let role = if is_manager { MemberRole::Manager } else { role };
+    format::Member::new(id(room.id.as_str()), id(account.as_str()), role)
+}
+
+/// [`member`] with restrictions. The founder and former members have a record only if they have any.
+pub(super) fn restricted_member(
+    room: &Room,
+    row: &RoomMember,
+    hidden: Vec<MessageRange>,
+    now_ms: i64,
+) -> Vec<Record> {
+    let mut records = member(room, row);
+    let is_muted = row.muted_until_ms > now_ms;
+    if is_muted || !hidden.is_empty() {
+        let record = records
+            .pop()
+            .unwrap_or_else(|| with_role(room, &row.account, MemberRole::None));
+        records.push(format::Member {
+            muted_until: is_muted.then_some(Time(row.muted_until_ms.saturating_mul(1_000_000))),
+            mute_locked: is_muted && row.is_mute_locked,
+            hidden,
+            ..record
+        });
+    } else if row.account == room.founder {
+        records.clear();
+    }
+    records.into_iter().map(Record::Member).collect()
+}
+
+/// Returns the notice of a request, unless it is damaged or the account has sent it.
+pub(super) fn friend_request(entry: &Entry, to: &AccountId) -> Option<Record> {
+    let notice = stored_message(entry, to, false).filter(|_| entry.sender != *to)?;
+    Some(Record::Message(Box::new(format::Message {
+        to: Some(id(to.as_str())),
+        text: notice.data_string,
+        friend_request: true,
+        ..message(entry, TimMessage::default())
+    })))
 }
 
 /// Returns a message without its recipient, file and reactions. Its ID is its number.
@@ -157,5 +199,7 @@ pub(super) fn message(entry: &Entry, content: TimMessage) -> format::Message {
         reply_to: quoted.map(|mid| mid.to_string()),
         file: None,
         reactions: Vec::new(),
+        edited_at: None,
+        friend_request: false,
     }
 }

@@ -30,7 +30,10 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
     let reactions = reactions(&annotated.annotations);
     Some(TimHistoryItem {
-        edited_at: edit.as_ref().and_then(|edit| edit.timestamp),
+        edited_at: edit
+            .as_ref()
+            .and_then(|edit| edit.timestamp)
+            .or_else(|| Envelope::edit_time(entry)),
         message: match edit {
             Some(edit) => merge_edit(original, edit),
             None => original,

@@ -12,8 +12,10 @@ use crate::error::Error;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::{Report, storage};
-use tim_core::conversation::import::{Change, Late, Limits, Role, Rules, Settings, WantedRelation};
-use tim_core::conversation::{MAX_PROFILE_BYTES, RoomBody as _, RoomCreation, RoomProfile};
+use tim_core::conversation::import::{
+    Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
+};
+use tim_core::conversation::{MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -288,11 +290,38 @@ impl<'a> Batch<'a> {
             MemberRole::Blocked => Role::Blocked,
             MemberRole::None => Role::None,
         };
+        if record.hidden.len() > MAX_WINDOWS {
+            return Err(
+                format!("hidden: a member has at most {MAX_WINDOWS} ranges; merge the oldest").into(),
+            );
+        }
+        if record.mute_locked && record.muted_until.is_none() {
+            return Err("muteLocked: it needs `mutedUntil`; add the end of the mute"
+                .to_owned()
+                .into());
+        }
+        let store = self.importer.runtime.databases.store();
+        let key = |id: &str| store.imported_key(&placement::room_conversation(&room), id);
+        let hidden = record.hidden.iter();
+        let restrictions = Restrictions {
+            muted_until_ms: record.muted_until.map_or(0, |time| time.0 / 1_000_000),
+            is_mute_locked: record.mute_locked,
+            hidden: hidden
+                .map(|range| (range.first.as_deref().map(key), key(&range.last)))
+                .collect(),
+        };
         let group = self.room_group(&room);
-        if role != Role::None {
+        if role != Role::None || record.muted_until.is_some() {
             group.list_room(&account, &room);
         }
-        group.push(Some(index), Change::Member { account, role });
+        group.push(
+            Some(index),
+            Change::Member {
+                account,
+                role,
+                restrictions,
+            },
+        );
         Ok(())
     }
 
@@ -378,18 +407,19 @@ impl<'a> Batch<'a> {
             (Some(room), _) => placement::room_conversation(&self.directory.room(references, room)?),
             (None, peer) => {
                 let peer = peer.as_ref().unwrap_or(&record.account);
-                placement::direct_conversation(&account, &self.directory.account(references, "peer", peer)?)
+                placement::direct_conversation(&account, &self.directory.author(references, "peer", peer)?)
             }
         };
         let store = self.importer.runtime.databases.store();
-        let first_unread = record.first_unread.as_deref();
-        let first_unread = first_unread.map(|id| store.imported_key(&conversation, id));
+        let [first_unread, last_cleared] = [&record.first_unread, &record.last_cleared]
+            .map(|id| id.as_deref().map(|id| store.imported_key(&conversation, id)));
         let group = self.groups.entry(conversation).or_default();
         group.push(
             Some(index),
             Change::Read {
                 account,
                 first_unread,
+                last_cleared,
             },
         );
         Ok(())

@@ -34,6 +34,7 @@ pub(super) struct Addressed {
     pub(super) key: MessageKey,
     pub(super) sender: AccountId,
     is_bot: bool,
+    is_friend_request: bool,
     /// `None` for a message to a whole room.
     pub(super) to: Option<AccountId>,
     pub(super) room: Option<RoomId>,
@@ -103,6 +104,7 @@ pub(super) fn address(
         conversation,
         key,
         is_bot: directory.is_bot(&sender),
+        is_friend_request: message.friend_request,
         sender,
         to,
         room,
@@ -117,6 +119,7 @@ impl Addressed {
             seq: Seq(0),
             mid: None,
             kind: match self.to {
+                Some(_) if self.is_friend_request => EntryKind::FriendRequest,
                 Some(_) => EntryKind::Message,
                 None => EntryKind::RoomMessage,
             },
@@ -208,7 +211,11 @@ impl Addressed {
             extra: binaries(record.extra),
             ..TimMessage::default()
         };
-        let validated = Body::validated(given, self.room.as_ref());
+        let validated = if self.is_friend_request {
+            Ok(Body::notice(given.data_string.unwrap_or_default(), None))
+        } else {
+            Body::validated(given, self.room.as_ref())
+        };
         let mut message = *validated.map_err(|error| error.to_string())?.0;
         if self.is_bot {
             message
@@ -230,7 +237,11 @@ impl Addressed {
             extend.extend(keys.map(|(key, value)| (key.to_owned(), value)));
         }
         let to = self.to.as_ref().map(|to| Tid::of(to.as_str()));
-        let (body, _) = Envelope::seal(message, &Tid::of(self.sender.as_str()), to, None);
+        let (mut body, _) = Envelope::seal(message, &Tid::of(self.sender.as_str()), to, None);
+        if let Some(time) = record.edited_at {
+            body = Envelope::with_edit_time(&body, past("editedAt", time)?)
+                .map_err(|error| error.to_string())?;
+        }
         match body.len() <= BODY_BYTES_MAX {
             true => Ok(body),
             false => Err(format!(
@@ -257,6 +268,8 @@ fn is_same(stored: &Bytes, wanted: &Bytes) -> bool {
         let mut message = Envelope::open(body).and_then(Envelope::message).ok()?;
         let extend = message.extend.get_or_insert_default();
         extend.retain(|key, _| ![ATTACHMENT_SIZE, BOT, REPLY_TO].contains(&key.as_str()));
+        // An export of version 2 has the same message without the time of its edit.
+        message.timestamp = None;
         Some(message)
     };
     stored == wanted || content(stored) == content(wanted)

@@ -1,8 +1,8 @@
-//! The reads that compare a conversation's stored messages with a source.
+//! The reads that compare a conversation's stored messages with a source, and those that an export needs beside history.
 
 use bytes::Bytes;
 use tim_core::conversation::import::{Change, Found, Runs};
-use tim_core::conversation::{Annotations, EntryKind};
+use tim_core::conversation::{Annotations, Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq};
 use tim_core::placement;
 
@@ -49,9 +49,57 @@ impl Database {
         })
         .await
     }
+
+    /// Counts the application and system messages in a gap.
+    pub async fn count_outside_history(&self, epoch: Epoch, gap: &Gap) -> Result<u64, StoreError> {
+        self.read(async |transaction| transaction.count_outside_history(epoch, *gap).await)
+            .await
+    }
+
+    /// Returns a conversation's newest friend request, whether or not it is pending.
+    pub async fn newest_friend_request(
+        &self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+    ) -> Result<Option<Entry>, StoreError> {
+        self.read(async |transaction| transaction.newest_friend_request(epoch, conversation).await)
+            .await
+    }
+}
+
+fn is_outside_history(kind: EntryKind) -> bool {
+    matches!(
+        kind,
+        EntryKind::Application | EntryKind::RoomApplication | EntryKind::System
+    )
 }
 
 impl Transaction {
+    async fn count_outside_history(&mut self, epoch: Epoch, gap: Gap) -> Result<u64, StoreError> {
+        self.admit_one(&gap.conversation.0, epoch, Access::Read).await?;
+        let counts = self.entries_in(gap, is_outside_history, "COUNT(*)", "", None);
+        Ok(counts.await?.pop().unwrap_or(0))
+    }
+
+    async fn newest_friend_request(
+        &mut self,
+        epoch: Epoch,
+        conversation: &ConversationId,
+    ) -> Result<Option<Entry>, StoreError> {
+        self.admit_one(&conversation.0, epoch, Access::Read).await?;
+        let all = Gap {
+            conversation: *conversation,
+            after: Seq(0),
+            until: Seq(u64::MAX),
+        };
+        let is_request = |kind: EntryKind| kind == EntryKind::FriendRequest;
+        let newest = self.entries_in(all, is_request, "seq", "ORDER BY seq DESC LIMIT 1", None);
+        let Some(seq) = newest.await?.pop() else {
+            return Ok(None);
+        };
+        self.entry_at(conversation, Seq(seq)).await
+    }
+
     async fn imported_within(
         &mut self,
         gaps: &[(Gap, Epoch)],
@@ -65,7 +113,9 @@ impl Transaction {
         let mut results = Vec::with_capacity(gaps.len());
         for (admitted, (gap, _)) in admitted.into_iter().zip(gaps) {
             let prefix = MessageKey::IMPORTED_PREFIX.to_vec();
-            let found = self.messages_in(*gap, "seq", &rest, Some(prefix)).await?;
+            let found = self
+                .entries_in(*gap, EntryKind::is_message, "seq", &rest, Some(prefix))
+                .await?;
             results.push(admitted.map(|()| found.into_iter().map(Seq).collect()));
         }
         Ok(results)
@@ -84,7 +134,13 @@ impl Transaction {
                 after,
                 until,
             };
-            let newest = self.messages_in(gap, "timestamp_ns", "ORDER BY seq DESC LIMIT 1", None);
+            let newest = self.entries_in(
+                gap,
+                EntryKind::is_message,
+                "timestamp_ns",
+                "ORDER BY seq DESC LIMIT 1",
+                None,
+            );
             if let Some(timestamp_ns) = newest.await?.pop() {
                 return Ok(timestamp_ns.cast_signed());
             }
@@ -92,10 +148,11 @@ impl Transaction {
         Ok(0)
     }
 
-    /// Returns a numeric column of a gap's messages. `rest` ends the statement, and may have one parameter.
-    async fn messages_in(
+    /// Returns a numeric column of a gap's entries of some kinds. `rest` ends the statement, and may have one parameter.
+    async fn entries_in(
         &self,
         gap: Gap,
+        is_wanted: fn(EntryKind) -> bool,
         column: &str,
         rest: &str,
         parameter: Option<Vec<u8>>,
@@ -103,7 +160,7 @@ impl Transaction {
         let text = format!(
             "SELECT {column} FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
              AND seq > ? AND seq <= ? AND kind IN ({}) {rest}",
-            read::kinds(EntryKind::is_message),
+            read::kinds(is_wanted),
         );
         let mut values = self.conversation_key(&gap.conversation);
         for seq in [gap.after, gap.until] {

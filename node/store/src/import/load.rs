@@ -184,7 +184,7 @@ impl Transaction {
         let (mut keys, mut wanted) = (KeyRows::new(), Vec::<(usize, MessageKey)>::new());
         for (place, one) in imports.iter().enumerate() {
             if loaded[place].0.state.head > Seq(0) {
-                for key in one.import.changes.iter().flat_map(Change::keys).flatten() {
+                for key in one.import.changes.iter().flat_map(Change::keys) {
                     keys.row()
                         .number(wanted.len() as i64)
                         .bytes(&one.key)

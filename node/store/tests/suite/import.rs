@@ -89,6 +89,7 @@ fn read(first_unread: u8) -> Change {
     Change::Read {
         account: account("bob"),
         first_unread: Some(key(first_unread)),
+        last_cleared: None,
     }
 }
 
@@ -112,6 +113,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
     let joining = Change::Member {
         account: account("bob"),
         role: Role::Manager,
+        restrictions: Default::default(),
     };
     let imports = [
         of(pair.id, direct.chain([read(39)]).collect()),

@@ -75,6 +75,9 @@ pub struct TenantExportArguments {
     /// A new or empty directory, or that of an interrupted export
     #[arg(value_name = "DIRECTORY")]
     pub directory: PathBuf,
+    /// The format: 3, or 2 for an import into 0.5.0 [default: the newest that the node writes]
+    #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(2..=tim_import_format::VERSION))]
+    pub format_version: Option<u64>,
     /// Count the records and files without writing them
     #[arg(long)]
     pub dry_run: bool,

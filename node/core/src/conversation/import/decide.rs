@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::log::Log;
 use super::{Change, Decision, Found, Late, Obstacle, Rules, Runs, Unread, Verdict};
-use crate::conversation::{Applied, RoomMember, Side};
-use crate::id::{AccountId, ContentHash, MessageKey, Seq};
+use crate::conversation::{Applied, Prefix, RoomMember, Side, VersionVector};
+use crate::id::{AccountId, ContentHash, MessageKey, Mid, Seq};
 
 /// Decides `changes` against the locked rows of their conversation.
 #[must_use]
@@ -43,11 +43,19 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
                 wanted,
                 since_ns,
             } => relations.push((index, (Side::of(account, peer), *wanted, *since_ns))),
-            Change::Member { account, role } => members.entry(account).or_default().push((index, *role)),
+            Change::Member {
+                account,
+                role,
+                restrictions,
+            } => members
+                .entry(account)
+                .or_default()
+                .push((index, (*role, restrictions))),
             Change::Read {
                 account,
                 first_unread,
-            } => reads.push((index, account, *first_unread)),
+                last_cleared,
+            } => reads.push((index, account, *first_unread, *last_cleared)),
         }
     }
     messages.sort_unstable();
@@ -65,8 +73,8 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
     for (index, verdict) in indexes.into_iter().zip(decided) {
         verdicts[index] = verdict;
     }
-    for (index, account, first_unread) in reads {
-        verdicts[index] = decider.read(account, first_unread);
+    for (index, account, first_unread, last_cleared) in reads {
+        verdicts[index] = decider.read(account, first_unread, last_cleared);
     }
     decider.finish(verdicts)
 }
@@ -103,7 +111,12 @@ impl Decider {
         }
     }
 
-    fn read(&mut self, account: &AccountId, first_unread: Option<MessageKey>) -> Verdict {
+    fn read(
+        &mut self,
+        account: &AccountId,
+        first_unread: Option<MessageKey>,
+        last_cleared: Option<MessageKey>,
+    ) -> Verdict {
         let until = self.runs.newest();
         let wanted = match first_unread.map(|key| self.found.known.get(&key)) {
             None => Unread::default(),
@@ -115,9 +128,18 @@ impl Decider {
             Some(None) if self.rules.late == Late::Skip => return Verdict::LeftOut,
             Some(None) => return Verdict::Refused(Obstacle::NoMessage),
         };
+        let cleared: Mid = match last_cleared.map(|key| self.found.known.get(&key)) {
+            Some(Some((seq, _))) => (*seq).into(),
+            Some(None) if !self.runs.begin_by(self.found.trimmed) => {
+                return Verdict::Refused(Obstacle::NoBound);
+            }
+            _ => Mid(0),
+        };
         let state = self.found.readers.entry(account.clone()).or_default();
         let present = self.runs.unread(state.unread_import);
-        if present == wanted {
+        if cleared > state.cleared.end() {
+            state.cleared = Prefix::new(cleared, VersionVector::default());
+        } else if present == wanted {
             return Verdict::Unchanged;
         }
         state.unread_import = wanted;

@@ -6,7 +6,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::decide::Decider;
 use super::relations::{Combined, END, Halves};
-use super::{Obstacle, Role, Settings, Unread, Verdict};
+use super::restrictions::Resolved;
+use super::{Obstacle, Restrictions, Role, Settings, Unread, Verdict};
 use crate::conversation::{
     Applied, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember, RoomProfile,
     RoomSettings, Standing,
@@ -29,6 +30,11 @@ impl Status {
             words: ContentHash(words),
             at_ns: 0,
         }
+    }
+
+    fn is_mark_of(self, row: &RoomMember) -> bool {
+        row.applied
+            .is_some_and(|applied| applied.words == self.mark().words)
     }
 }
 
@@ -135,8 +141,10 @@ impl Decider {
         }
     }
 
-    pub(super) fn member(&mut self, account: &AccountId, roles: &[Role]) -> Vec<Verdict> {
+    pub(super) fn member(&mut self, account: &AccountId, records: &[(Role, &Restrictions)]) -> Vec<Verdict> {
+        let (roles, restrictions): (Vec<Role>, Vec<&Restrictions>) = records.iter().copied().unzip();
         let row = self.found.members.get(account);
+        let resolved = self.resolve(&restrictions, row.is_some_and(|row| row.standing.is_member()));
         let present = row.map_or(END, |row| [row.standing.room, row.standing.account]);
         let combined = Combined::new(present, roles.iter().map(|role| role.halves()).collect());
         let standing = Standing {
@@ -145,7 +153,53 @@ impl Decider {
         };
         let is_manager = standing.is_member() && roles.contains(&Role::Manager);
         let wanted = Status { standing, is_manager };
-        combined.verdicts(self.follow(account, wanted, combined.is_contradictory()))
+        combined.verdicts(match resolved {
+            Ok(resolved) => {
+                let verdict = self.follow(account, wanted, combined.is_contradictory());
+                self.restrict(account, &resolved, verdict)
+            }
+            Err(obstacle) => Verdict::Refused(obstacle),
+        })
+    }
+
+    /// Applies the restrictions of a member whose role has got `verdict`, and returns the verdict of both.
+    fn restrict(&mut self, account: &AccountId, resolved: &Resolved, verdict: Verdict) -> Verdict {
+        let is_stored = matches!(verdict, Verdict::Created | Verdict::Updated | Verdict::Unchanged);
+        if !is_stored || *resolved == Resolved::default() {
+            return verdict;
+        }
+        // A mute outlasts the membership, so a former member needs a row.
+        let before = self
+            .found
+            .members
+            .get(account)
+            .cloned()
+            .unwrap_or_else(|| RoomMember {
+                applied: Some(Status::default().mark()),
+                ..RoomMember::stranger(account.clone())
+            });
+        let standing = before.standing;
+        if ![false, true]
+            .into_iter()
+            .any(|is_manager| Status { standing, is_manager }.is_mark_of(&before))
+        {
+            return Verdict::Kept;
+        }
+        let mut row = before.clone();
+        resolved.apply(&mut row);
+        if row == before {
+            return verdict;
+        }
+        if let Some(obstacle) = self.found.obstacle {
+            return Verdict::Refused(obstacle);
+        }
+        self.found.members.insert(account.clone(), row);
+        self.changed_members.insert(account.clone());
+        self.is_changed = true;
+        match verdict {
+            Verdict::Unchanged => Verdict::Updated,
+            other => other,
+        }
     }
 
     fn follow(&mut self, account: &AccountId, wanted: Status, is_contradictory: bool) -> Verdict {
@@ -161,7 +215,7 @@ impl Decider {
         if wanted == present || (is_founder && wanted.standing.is_member()) {
             return Verdict::Unchanged;
         }
-        let is_changed_here = row.is_some_and(|row| row.applied != Some(present.mark()));
+        let is_changed_here = row.is_some_and(|row| !present.is_mark_of(row));
         if is_changed_here || (is_founder && self.imported_settings(&room).is_none()) {
             return Verdict::Kept;
         }

@@ -1,6 +1,7 @@
 //! The rules of an import, on a conversation in memory.
 
 mod order;
+mod restrictions;
 
 use super::*;
 use crate::conversation::{EntryKind, MAX_WINDOWS, Relations, RoomProfile, Standing};
@@ -50,6 +51,7 @@ fn read(first_unread: Option<u8>) -> Change {
     Change::Read {
         account: account("me"),
         first_unread: first_unread.map(key),
+        last_cleared: None,
     }
 }
 
@@ -81,7 +83,11 @@ fn room(topic: &str) -> Change {
 
 fn member(name: &str, role: Role) -> Change {
     let account = account(name);
-    Change::Member { account, role }
+    Change::Member {
+        account,
+        role,
+        restrictions: Restrictions::default(),
+    }
 }
 
 impl Conversation {

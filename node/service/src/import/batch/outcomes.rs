@@ -106,7 +106,9 @@ impl Batch<'_> {
             Verdict::Updated => (Outcome::Updated, ""),
             Verdict::Unchanged | Verdict::At(_) => (Outcome::Unchanged, ""),
             // Earlier batches have not stored their messages.
-            Verdict::Refused(Obstacle::NoMessage) if self.mode == Mode::Validate => (Outcome::Created, ""),
+            Verdict::Refused(Obstacle::NoMessage | Obstacle::NoBound) if self.mode == Mode::Validate => {
+                (Outcome::Created, "")
+            }
             Verdict::Differs(_) if self.mode == Mode::Compare => (Outcome::Updated, ""),
             Verdict::Differs(seq) => {
                 let reason = format!("{} (number {})", Obstacle::OtherMessage, seq.0);

@@ -38,12 +38,14 @@ impl Kind {
         "read",
     ];
 
-    /// Returns the first of the kinds that are sorted and sent together with this one.
-    pub(super) fn stage(self) -> Self {
-        match self {
-            Self::Block => Self::Friendship,
-            Self::Member => Self::Room,
-            other => other,
+    /// Returns the first of the kinds that are sorted and sent together with a record.
+    pub(super) fn stage(record: &Record) -> Self {
+        match record {
+            Record::Block(_) => Self::Friendship,
+            // It names messages, and must not join before they can be hidden.
+            Record::Member(member) if !member.hidden.is_empty() => Self::Read,
+            Record::Member(_) => Self::Room,
+            other => Self::of(other),
         }
     }
 
@@ -85,6 +87,7 @@ pub(super) struct Line {
     pub(super) position: i64,
     pub(super) place: Place,
     pub(super) kind: Kind,
+    pub(super) stage: Kind,
     /// See [`Key`].
     pub(super) subject: String,
     pub(super) part: i64,
@@ -100,6 +103,10 @@ impl Line {
             Ok(Some(Record::Message(message))) => Some(message),
             _ => None,
         }
+    }
+
+    pub(super) fn is_deleted_account(&self) -> bool {
+        matches!(Record::from_line(&self.bytes), Ok(Some(Record::Account(account))) if account.deleted)
     }
 
     pub(super) fn upload(&self) -> Option<Upload> {
@@ -184,15 +191,15 @@ impl Key {
                 let content = (
                     &it.text, &it.data, it.udtype, it.udshow, &it.extend, &it.extra, &it.file,
                 );
+                let state = (&it.reply_to, &it.reactions, it.edited_at, it.friend_request);
                 (key.part, key.rank) = (it.sent_at.0, it.id.parse().unwrap_or(i64::MAX));
-                key.claims.push((
-                    hash(&it.id),
-                    hash((one, room, it.sent_at, &it.reply_to, &it.reactions, content)),
-                ));
+                key.claims
+                    .push((hash(&it.id), hash((one, room, it.sent_at, state, content))));
             }
             Record::Read(it) => {
                 key.part = hash(("reader", one));
-                key.claims.push((key.part, hash(&it.first_unread)));
+                key.claims
+                    .push((key.part, hash((&it.first_unread, &it.last_cleared))));
             }
         }
         key

@@ -32,7 +32,7 @@ const CONFLICTS: &str = "
     DROP TABLE claim;";
 
 const LINES: &str = "
-    SELECT r.number, r.input, r.place, o.number, o.input, o.place, position, r.kind, r.subject, r.part, r.bytes, r.has_file
+    SELECT r.number, r.input, r.place, o.number, o.input, o.place, position, r.kind, r.subject, r.part, r.bytes, r.has_file, r.stage
     FROM sorted CROSS JOIN record r ON r.number = sorted.number
     LEFT JOIN conflict ON conflict.number = r.number LEFT JOIN record o ON o.number = conflict.other
     WHERE position > ?1 ORDER BY position";
@@ -87,7 +87,7 @@ impl Spool {
                     place.number,
                     place.input as i64,
                     place.text,
-                    kind.stage() as i64,
+                    Kind::stage(&record) as i64,
                     kind as i64,
                     key.subject,
                     key.part,
@@ -131,6 +131,7 @@ pub(super) fn each_line(
             position: row.get(6)?,
             place: own,
             kind,
+            stage: Kind::ALL[usize::from(row.get::<_, u8>(12)?)],
             subject: row.get(8)?,
             part: row.get(9)?,
             bytes: row.get(10)?,

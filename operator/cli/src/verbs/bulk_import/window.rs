@@ -52,10 +52,7 @@ impl Window {
 
     /// Returns false if the line belongs to the next window.
     fn push(&mut self, line: Line) -> bool {
-        if self
-            .last()
-            .is_some_and(|last| last.kind.stage() != line.kind.stage())
-        {
+        if self.last().is_some_and(|last| last.stage != line.stage) {
             return false;
         }
         if self.last().is_none_or(|last| self.cuts_between(last, &line)) {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
 use tim_catalogue::command_line::TENANT_JOB_STOPPED;
-use tim_import_format::Attachment;
+use tim_import_format::{Attachment, VERSION};
 
 /// Output of `tim tenants export`. The counts include those of the interrupted runs that it has resumed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -41,6 +41,8 @@ struct State {
     document: ExportDocument,
     after: Option<String>,
     is_complete: bool,
+    /// `None` is version 2, for which nodes of 0.5.0 accept no parameter.
+    version: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -92,7 +94,7 @@ pub(super) async fn run(
         endpoint,
         arguments,
     }
-    .all()
+    .all(summary.export_version.unwrap_or(2).min(VERSION))
     .await?;
     for (description, count) in &document.warnings {
         terminal.message(sanitize(&format!("warning: {description}: {count}")));
@@ -119,13 +121,19 @@ impl Export<'_> {
         )
     }
 
-    async fn all(&self) -> Outcome<ExportDocument> {
+    /// `newest` is the newest format that both this program and the node know.
+    async fn all(&self, newest: u64) -> Outcome<ExportDocument> {
         let TenantExportArguments {
             domain,
             directory,
             dry_run,
+            format_version,
             ..
         } = self.arguments;
+        let version = format_version.unwrap_or(newest);
+        if version > newest {
+            return Err(self.stopped(format!("the node writes only format {newest}; upgrade it first")));
+        }
         let opened = (!dry_run)
             .then(|| ExportDirectory::open::<State>(directory))
             .transpose();
@@ -138,10 +146,19 @@ impl Export<'_> {
         };
         let mut state = resumed.flatten().unwrap_or(State {
             document,
+            version: Some(version).filter(|version| *version > 2),
             ..State::default()
         });
         if state.document.domain != *domain {
             return Err(self.stopped("it holds a part of another tenant's export; name a new directory"));
+        }
+        if format_version.is_some() && state.version.unwrap_or(2) != version {
+            return Err(self.stopped("it holds a part of an export in another format; name a new directory"));
+        }
+        if state.version.is_none() {
+            self.terminal.message(
+                "warning: format 2 has no unread messages, mutes, hidden or cleared history, or edit times",
+            );
         }
         let progress = Progress::new(
             self.terminal,
@@ -170,7 +187,9 @@ impl Export<'_> {
 
     /// Saves the files of the next page, and returns its lines.
     async fn page(&self, state: &mut State, directory: Option<&ExportDirectory>) -> Outcome<String> {
+        let version = state.version.map(|version| version.to_string());
         let query = [
+            ("version", version.as_deref()),
             ("domain", Some(self.arguments.domain.as_str())),
             ("after", state.after.as_deref()),
         ];

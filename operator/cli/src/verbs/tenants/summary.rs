@@ -14,6 +14,8 @@ pub(super) struct Summary {
     pub(super) deletions: u64,
     invitation_codes: u64,
     pub(super) rewind_unconfirmed: bool,
+    /// Nodes of 0.5.0 omit it.
+    pub(super) export_version: Option<u64>,
 }
 
 impl Summary {
