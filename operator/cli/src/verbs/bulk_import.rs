@@ -91,6 +91,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
             tally.print(&progress);
         }
     }
+    let is_erased = tally.is_erased();
     let document = tally.into_document();
     if global.output.is_document() {
         write_document(terminal, global.output, &document)?;
@@ -99,6 +100,12 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
     }
     match document.failure() {
         Some(observed) => Err(Failure::new(&command_line::RECORDS_REFUSED, observed).exit(Exit::Unhealthy)),
+        None if is_erased => Err(Failure::new(
+            &command_line::RECORDS_REFUSED,
+            "nothing is imported, because the source's accounts were deleted in this cluster",
+        )
+        .remedy("import into another cluster; the names of deleted accounts stay taken in this one")
+        .exit(Exit::Unhealthy)),
         None => Ok(Exit::Done),
     }
 }

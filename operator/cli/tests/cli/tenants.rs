@@ -54,7 +54,8 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
     );
 
     let out = old.folder.path().join("out");
-    let records = json!({"account": 3, "block": 1, "friendship": 1, "member": 1, "message": 3, "room": 1});
+    let records =
+        json!({"account": 3, "block": 1, "friendship": 1, "member": 1, "message": 3, "read": 1, "room": 1});
     let counted = document(
         &old,
         "tenant-export",
@@ -82,14 +83,7 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
         std::fs::read(file).unwrap(),
         std::fs::read(examples.join("agenda.txt")).unwrap()
     );
-    assert_eq!(
-        document(&old, "tenant-erasure", &["tenants", "erase", "", "--yes"])["deletions"],
-        0
-    );
-    assert_eq!(
-        document(&old, "room-list", &["rooms", "list"])["items"],
-        json!([])
-    );
+    erasure_is_final(&old);
     assert_eq!(old.exit_code(&["down"]), 0);
 
     let new = start();
@@ -100,5 +94,57 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
     );
     assert_eq!(moved["comparison"]["message"]["verified"], 3);
     assert_eq!(document(&new, "room-list", &["rooms", "list"]), rooms);
+    format_3_imports_whole(&new);
     assert_eq!(new.exit_code(&["down"]), 0);
+}
+
+/// The fixture is an export with every field of version 3, whose messages an import gives the same numbers.
+fn format_3_imports_whole(place: &Place) {
+    let fixture =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/import/format/fixtures/version-3.jsonl");
+    document(
+        place,
+        "bulk-import",
+        &["bulk-import", fixture.to_str().unwrap(), "--dry-run"],
+    );
+    document(place, "bulk-import", &["bulk-import", fixture.to_str().unwrap()]);
+    let lines = |file: &Path| {
+        let mut lines = Vec::from_iter(std::fs::read_to_string(file).unwrap().lines().map(str::to_owned));
+        lines.sort_unstable();
+        lines
+    };
+    let export = |version: &str| {
+        document(
+            place,
+            "tenant-export",
+            &["tenants", "export", "shop", version, "--format-version", version],
+        );
+        lines(&place.folder.path().join(version).join("records.jsonl"))
+    };
+    assert_eq!(export("3"), lines(&fixture));
+    let (released, newest) = (export("2").concat(), lines(&fixture).concat());
+    for field in [
+        "mutedUntil",
+        "muteLocked",
+        "hidden",
+        "editedAt",
+        "friendRequest",
+        "lastCleared",
+    ] {
+        assert!(newest.contains(field) && !released.contains(field), "{field}");
+    }
+}
+
+fn erasure_is_final(old: &Place) {
+    assert_eq!(
+        document(old, "tenant-erasure", &["tenants", "erase", "", "--yes"])["deletions"],
+        0
+    );
+    assert_eq!(document(old, "room-list", &["rooms", "list"])["items"], json!([]));
+    let again = old.run(&["bulk-import", "out/records.jsonl"]);
+    assert_eq!(again.status.code(), Some(3), "{again:?}");
+    assert!(
+        String::from_utf8_lossy(&again.stderr).contains("import into another cluster"),
+        "{again:?}"
+    );
 }

@@ -75,6 +75,8 @@ pub(super) struct Tally {
     /// The last conversation whose waiting messages were reported.
     waiting: String,
     unprinted: Vec<String>,
+    /// Whether all records so far were skipped, apart from those of deleted accounts, which store nothing either.
+    is_all_skipped: bool,
 }
 
 impl Tally {
@@ -84,6 +86,7 @@ impl Tally {
             inputs,
             waiting: String::new(),
             unprinted: Vec::new(),
+            is_all_skipped: true,
             imported: Default::default(),
             compared: Default::default(),
             defined: Defined::default(),
@@ -110,6 +113,8 @@ impl Tally {
                 .or(of_file)
                 .or_else(|| self.conflict(line));
             let outcome = refusal.as_ref().map_or(outcome, |_| Outcome::Refused);
+            self.is_all_skipped =
+                self.is_all_skipped && (outcome == Outcome::Skipped || line.is_deleted_account());
             match mode {
                 Mode::Compare => self.compared[line.kind as usize].add(outcome),
                 Mode::Apply | Mode::Validate => self.imported[line.kind as usize].add(outcome),
@@ -261,6 +266,12 @@ impl Tally {
     /// Prints the new findings.
     pub(super) fn print(&mut self, progress: &Progress<'_>) {
         self.unprinted.drain(..).for_each(|line| progress.message(&line));
+    }
+
+    /// Returns whether the cluster has nothing of the source, because its accounts were deleted there.
+    pub(super) fn is_erased(&self) -> bool {
+        let accounts = Kind::Account as usize;
+        self.is_all_skipped && self.imported[accounts].skipped + self.compared[accounts].skipped > 0
     }
 
     pub(super) fn into_document(mut self) -> BulkImportDocument {

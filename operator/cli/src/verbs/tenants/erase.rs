@@ -74,6 +74,9 @@ pub(super) async fn run(
         terminal.message(
             "This deletes them with all messages and files in every data centre, and cannot be undone.",
         );
+        terminal.message(
+            "Their names stay taken, so an export of this tenant can only be imported into another cluster.",
+        );
         confirm(terminal, &name, arguments.yes)?;
         match erase(terminal, endpoint, arguments, global.timeout.unwrap_or(STALL_MAX)).await? {
             left if left.is_empty() => (
