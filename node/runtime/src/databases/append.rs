@@ -1,8 +1,11 @@
 //! The storage operations of homes: loading conversation versions, and the group commit.
 
 use super::Databases;
+use super::health::Evidence;
 use tim_catalogue::Cause;
-use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome, MemberCursor, Operation};
+use tim_core::conversation::{
+    BatchResult, ConversationBatch, ConversationOutcome, MemberCursor, Operation, Verdict,
+};
 use tim_core::feature::Feature;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
@@ -24,7 +27,24 @@ fn add_first_cursor(batch: &ConversationBatch, outcome: &mut ConversationOutcome
     }
 }
 
+fn has_stored(outcome: &ConversationOutcome) -> bool {
+    let is_stored = |verdict: &Verdict| matches!(verdict, Verdict::Store { .. });
+    matches!(outcome, ConversationOutcome::Done { verdicts, .. } if verdicts.iter().any(is_stored))
+}
+
 impl Databases {
+    /// Records the outcome of a group commit in the database's health.
+    fn note_append(&self, name: &DatabaseName, result: &Result<Vec<ConversationOutcome>, StoreError>) {
+        self.note(name, result, true);
+        match result {
+            Ok(outcomes) if outcomes.iter().any(has_stored) => self.health.stored_message(name),
+            Err(error @ StoreError::DiskFull { .. }) => {
+                self.record_failure(name, error.report(), Evidence::NoSpaceForMessages);
+            }
+            _ => {}
+        }
+    }
+
     /// Loads the versions of conversations. Returns `None` if the database fails.
     #[crate::boxed]
     pub async fn load(
@@ -68,7 +88,7 @@ impl Databases {
             event_ns: self.event_clock.now_ns(),
         };
         let mut result = database.append_at(&conversations, now).await;
-        self.note(name, &result, true);
+        self.note_append(name, &result);
         let cause = result.as_ref().err().map(StoreError::cause);
         // A retry would keep the senders waiting until an administrator frees space.
         if matches!(result, Err(StoreError::DiskFull { .. }))

@@ -21,6 +21,10 @@ const REFUSE_AFTER_MS: u64 = 5_000;
 /// Errors that the probe cannot reproduce count as resolved when none has occurred for this long.
 const QUIET_MS: u64 = 15_000;
 
+/// How long after the last rejected message only a stored one shows that space is available. The node may have no homes by then.
+/// It exceeds the delay of the alert.
+const MESSAGE_AWAITED_MS: u64 = 300_000;
+
 /// The kind of a database's failure, which decides what is refused and what clears it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
@@ -30,6 +34,8 @@ pub(super) enum Evidence {
     Transient,
     /// Writes fail. Reads continue, and only a successful write clears it.
     OnlyWrites,
+    /// A message found no space. Other rows may still fit, so only a stored message clears it.
+    NoSpaceForMessages,
     /// The probe's write failed. Reads continue, and only a successful probe clears it.
     Unwritable,
     /// Statements fail although the probe may pass. Refuses nothing, because the cause may be a single row.
@@ -87,6 +93,7 @@ struct Failure {
     /// The start of the failure.
     since: Moment,
     evidence: Evidence,
+    last_seen: Moment,
     /// When the failure was last seen, or a write was last let through.
     last_probe: Moment,
 }
@@ -129,7 +136,12 @@ impl DatabaseHealth {
         let failures = self.failures.lock();
         failures
             .iter()
-            .filter(|(_, failure)| !matches!(failure.evidence, Evidence::OnlyWrites | Evidence::Rejected))
+            .filter(|(_, failure)| {
+                matches!(
+                    failure.evidence,
+                    Evidence::Certain | Evidence::Transient | Evidence::Unwritable
+                )
+            })
             .map(|(database, _)| database.clone())
             .collect()
     }
@@ -153,12 +165,30 @@ impl DatabaseHealth {
             (Evidence::Rejected, Evidence::Rejected) => !wrote,
             (Evidence::Unwritable, _)
             | (Evidence::Certain, Evidence::Transient)
+            | (Evidence::NoSpaceForMessages, Evidence::OnlyWrites)
             | (_, Evidence::Rejected) => true,
             // A server that refuses connections also makes operations time out.
             _ => *error.cause() == causes::TIMEOUT && *known.report.cause() == causes::UNREACHABLE,
         });
         if !is_known_better {
             self.raise(&mut failures, database, report_of(error), evidence, now);
+        }
+    }
+
+    /// Records that a message has been stored.
+    pub(super) fn stored_message(&self, database: &DatabaseName) {
+        self.clear_if(database, |failure| {
+            failure.evidence == Evidence::NoSpaceForMessages
+        });
+    }
+
+    /// Lets any write clear a full disk once no message has been rejected for [`MESSAGE_AWAITED_MS`].
+    fn stop_awaiting_message(&self, database: &DatabaseName, now: Moment) {
+        if let Some(failure) = self.failures.lock().get_mut(database)
+            && failure.evidence == Evidence::NoSpaceForMessages
+            && now.since_ms(failure.last_seen) >= MESSAGE_AWAITED_MS
+        {
+            failure.evidence = Evidence::OnlyWrites;
         }
     }
 
@@ -171,8 +201,9 @@ impl DatabaseHealth {
         now: Moment,
     ) {
         let Err(error) = result else {
+            self.stop_awaiting_message(database, now);
             return self.clear_if(database, |failure| match failure.evidence {
-                Evidence::OnlyWrites => false,
+                Evidence::OnlyWrites | Evidence::NoSpaceForMessages => false,
                 Evidence::Rejected => now.since_ms(failure.last_probe) >= QUIET_MS,
                 Evidence::Certain | Evidence::Transient | Evidence::Unwritable => true,
             });
@@ -198,7 +229,7 @@ impl DatabaseHealth {
         }
     }
 
-    /// Records a failure that the connection manager has found.
+    /// Records a failure that the caller has classified.
     pub(super) fn record_failure(&self, database: &DatabaseName, report: Report, evidence: Evidence) {
         self.raise(
             &mut self.failures.lock(),
@@ -226,7 +257,7 @@ impl DatabaseHealth {
             .filter(continues)
             .map_or(now, |known| known.since);
         let effect = match evidence {
-            Evidence::OnlyWrites => Effect::Told,
+            Evidence::OnlyWrites | Evidence::NoSpaceForMessages => Effect::Told,
             Evidence::Rejected if now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
             _ => Effect::Partial,
         };
@@ -234,6 +265,7 @@ impl DatabaseHealth {
             report: report.clone(),
             since,
             evidence,
+            last_seen: now,
             last_probe: now,
         };
         failures.insert(database.clone(), failure);
@@ -248,7 +280,7 @@ impl DatabaseHealth {
         self.clear_if(database, |failure| match failure.evidence {
             Evidence::Certain | Evidence::Transient => true,
             Evidence::OnlyWrites | Evidence::Rejected => wrote,
-            Evidence::Unwritable => false,
+            Evidence::Unwritable | Evidence::NoSpaceForMessages => false,
         });
     }
 
@@ -313,11 +345,15 @@ impl DatabaseHealth {
             Evidence::Certain => true,
             Evidence::Transient | Evidence::Unwritable => now.since_ms(failure.since) >= REFUSE_AFTER_MS,
             Evidence::Rejected => false,
-            Evidence::OnlyWrites if now.since_ms(failure.last_probe) >= PROBE_INTERVAL_MS => {
-                failure.last_probe = now;
-                false
+            Evidence::OnlyWrites | Evidence::NoSpaceForMessages => {
+                // The messages that pass may be stored by other nodes, which clears nothing here.
+                let passes = now.since_ms(failure.last_probe) >= PROBE_INTERVAL_MS
+                    || now.since_ms(failure.last_seen) >= REFUSE_AFTER_MS;
+                if passes {
+                    failure.last_probe = now;
+                }
+                !passes
             }
-            Evidence::OnlyWrites => true,
         };
         refuses.then(|| failure.report.clone())
     }
@@ -333,7 +369,10 @@ impl DatabaseHealth {
             .is_some_and(|failure| match failure.evidence {
                 Evidence::Certain => true,
                 Evidence::Transient => now.since_ms(failure.since) >= REFUSE_AFTER_MS,
-                Evidence::OnlyWrites | Evidence::Unwritable | Evidence::Rejected => false,
+                Evidence::OnlyWrites
+                | Evidence::NoSpaceForMessages
+                | Evidence::Unwritable
+                | Evidence::Rejected => false,
             })
     }
 }
@@ -386,6 +425,29 @@ mod tests {
         health.answered(&database(), true);
         assert!(health.at(&database()).is_none() && health.is_healthy());
         assert!(registry.reports().is_empty());
+    }
+
+    #[test]
+    fn disk_that_rejected_a_message_is_full_until_one_is_stored_or_none_is_sent_for_long() {
+        let (health, name) = (DatabaseHealth::new(Arc::default()), database());
+        let full = StoreError::DiskFull {
+            database: database(),
+            place: "db:5432".to_owned(),
+        };
+        let is_healthy_after_other_writes = |delay_ms| {
+            health.record_failure(&name, full.report(), Evidence::NoSpaceForMessages);
+            let now = crate::clock::now().plus_ms(delay_ms);
+            health.failed(&name, &full, true, now);
+            health.probed(&name, &Ok(()), Successes::default(), now);
+            health.answered(&name, true);
+            health.is_healthy()
+        };
+        assert!(!is_healthy_after_other_writes(120_000));
+        let later = crate::clock::now().plus_ms(REFUSE_AFTER_MS);
+        assert!((0..2).all(|_| health.refuses_writes(&name, later).is_none()));
+        health.stored_message(&name);
+        assert!(health.is_healthy());
+        assert!(is_healthy_after_other_writes(MESSAGE_AWAITED_MS));
     }
 
     fn rejected() -> StoreError {
