@@ -185,7 +185,9 @@ impl Databases {
         {
             let before = self.health.answers(&name);
             let works = match within(QUERY_TIMEOUT, Box::pin(database.probe())).await {
-                Some(probed) => probed.is_ok(),
+                Some(Ok(())) => true,
+                // Its reads would be stale if the peer wrote elsewhere.
+                Some(Err(error)) => error.is_read_only_mode(),
                 // It is only busy if other requests succeed.
                 None => self.health.answers(&name) != before,
             };

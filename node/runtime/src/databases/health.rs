@@ -38,6 +38,8 @@ pub(super) enum Evidence {
     NoSpaceForMessages,
     /// The probe's write failed. Reads continue, and only a successful probe clears it.
     Unwritable,
+    /// The server is in read-only mode. Reads continue, and only a successful probe clears it.
+    ReadOnlyMode,
     /// Statements fail although the probe may pass. Refuses nothing, because the cause may be a single row.
     Rejected,
 }
@@ -59,6 +61,7 @@ impl Evidence {
             | StoreError::FenceRefused { .. } => None,
             StoreError::Engine { .. } | StoreError::CommitInDoubt { .. } => Some(Self::Rejected),
             StoreError::CommitStalled { .. } => Some(Self::Unwritable),
+            _ if error.is_read_only_mode() => Some(Self::ReadOnlyMode),
             StoreError::DiskFull { .. } => Some(Self::OnlyWrites),
             StoreError::Unreachable { reason, .. } if reason.is_refusal() => Some(Self::Certain),
             // Only one connection may be broken or have timed out.
@@ -205,7 +208,9 @@ impl DatabaseHealth {
             return self.clear_if(database, |failure| match failure.evidence {
                 Evidence::OnlyWrites | Evidence::NoSpaceForMessages => false,
                 Evidence::Rejected => now.since_ms(failure.last_probe) >= QUIET_MS,
-                Evidence::Certain | Evidence::Transient | Evidence::Unwritable => true,
+                Evidence::Certain | Evidence::Transient | Evidence::Unwritable | Evidence::ReadOnlyMode => {
+                    true
+                }
             });
         };
         let after = self.answers(database);
@@ -257,7 +262,7 @@ impl DatabaseHealth {
             .filter(continues)
             .map_or(now, |known| known.since);
         let effect = match evidence {
-            Evidence::OnlyWrites | Evidence::NoSpaceForMessages => Effect::Told,
+            Evidence::OnlyWrites | Evidence::NoSpaceForMessages | Evidence::ReadOnlyMode => Effect::Told,
             Evidence::Rejected if now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
             _ => Effect::Partial,
         };
@@ -280,7 +285,7 @@ impl DatabaseHealth {
         self.clear_if(database, |failure| match failure.evidence {
             Evidence::Certain | Evidence::Transient => true,
             Evidence::OnlyWrites | Evidence::Rejected => wrote,
-            Evidence::Unwritable | Evidence::NoSpaceForMessages => false,
+            Evidence::Unwritable | Evidence::NoSpaceForMessages | Evidence::ReadOnlyMode => false,
         });
     }
 
@@ -342,7 +347,7 @@ impl DatabaseHealth {
         let mut failures = self.failures.lock();
         let failure = failures.get_mut(database)?;
         let refuses = match failure.evidence {
-            Evidence::Certain => true,
+            Evidence::Certain | Evidence::ReadOnlyMode => true,
             Evidence::Transient | Evidence::Unwritable => now.since_ms(failure.since) >= REFUSE_AFTER_MS,
             Evidence::Rejected => false,
             Evidence::OnlyWrites | Evidence::NoSpaceForMessages => {
@@ -372,6 +377,7 @@ impl DatabaseHealth {
                 Evidence::OnlyWrites
                 | Evidence::NoSpaceForMessages
                 | Evidence::Unwritable
+                | Evidence::ReadOnlyMode
                 | Evidence::Rejected => false,
             })
     }

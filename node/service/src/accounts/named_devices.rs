@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tim_catalogue::storage::{DISK_FULL, READ_ONLY};
 use tim_config::Cursors;
 use tim_core::device::{self, Constraints, DeviceList, Identity};
 use tim_core::feature::Feature;
@@ -125,8 +126,14 @@ impl LoginDevice {
             list.register(identity, constraints, now_ms)
                 .ok_or_else(no_free_class)
         };
-        let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await?;
-        let assigned = assigned.ok_or(Error::WrongPassword)??;
+        let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await;
+        if let (Err(report), Some(class)) = (&assigned, self.known_class())
+            && (*report.cause() == READ_ONLY || *report.cause() == DISK_FULL)
+        {
+            // A later login updates the device's record.
+            return Ok(class);
+        }
+        let assigned = assigned?.ok_or(Error::WrongPassword)??;
         devices::log_out_classes(runtime, account, &assigned.evicted).await;
         if !assigned.evicted.is_empty() {
             runtime.databases.removed_devices.push(account.clone(), |()| {});

@@ -188,8 +188,8 @@ causes! {
         reason: "DatabaseReadOnly",
         what: "A database is read-only.",
         why: "The DSN leads to a standby or replica, a failover is in progress, or the server is in read-only mode.",
-        meaning: "The node closes its connections and reconnects until it reaches a server that accepts writes. Other databases are unaffected.",
-        remedy: "complete the failover, or point the DSN at the primary",
+        meaning: "Writes fail, and the node reconnects until it reaches a server that accepts them. Reads continue on a primary in read-only mode, but not on a standby. Other databases are unaffected.",
+        remedy: "complete the failover, point the DSN at the primary, or end the server's read-only mode",
         severity: Retried,
     }
 

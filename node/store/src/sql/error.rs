@@ -94,7 +94,7 @@ pub enum StoreError {
         place: String,
         reason: DriverError,
     },
-    /// The server is a standby or in read-only mode. Nothing changed; its connections were closed; retry.
+    /// The server is a standby or in read-only mode. Nothing changed; the pool looks for a writable one; retry.
     #[error("database {database} ({place}) does not accept writes: {reason}")]
     ReadOnly {
         database: DatabaseName,
@@ -308,6 +308,12 @@ impl StoreError {
         matches!(self, Self::Unreachable { reason, .. } if reason.fault == Fault::Closed)
     }
 
+    /// Returns whether the server that the cluster uses rejects writes, but still serves reads.
+    #[must_use]
+    pub fn is_read_only_mode(&self) -> bool {
+        matches!(self, Self::ReadOnly { reason, .. } if reason.fault == Fault::ReadOnlyMode)
+    }
+
     /// Returns whether the database may have been changed.
     #[must_use]
     pub fn changed(&self) -> Changed {
@@ -416,7 +422,7 @@ impl StoreError {
     pub fn report(&self) -> Report {
         let report = Report::new(self.cause(), self.to_string());
         let remedy = match self {
-            Self::Unreachable { reason, .. } => reason.remedy(),
+            Self::Unreachable { reason, .. } | Self::ReadOnly { reason, .. } => reason.remedy(),
             Self::Overloaded { .. } => {
                 Some("retry later; if it persists, raise storage.connections_max or add nodes or databases")
             }

@@ -579,7 +579,7 @@ impl Database {
                 place,
                 reason,
             },
-            Fault::ReadOnly => StoreError::ReadOnly {
+            Fault::ReadOnly | Fault::ReadOnlyMode => StoreError::ReadOnly {
                 database,
                 place,
                 reason,

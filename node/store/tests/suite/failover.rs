@@ -15,7 +15,7 @@ use crate::support::{Engine, Fresh, limited, limited_node, on_every_server, stat
 on_every_server!(
     silent_connections_are_closed_and_replaced,
     silent_connections_to_a_user_database_are_replaced,
-    server_that_becomes_read_only_is_left,
+    read_only_server_serves_reads_unless_it_is_a_copy,
 );
 
 const FOUR: Limits = Limits {
@@ -67,7 +67,7 @@ async fn silent_connections_to_a_user_database_are_replaced(engine: Engine) {
     until("a query succeeds", || async { query().await.is_ok() }).await;
 }
 
-async fn server_that_becomes_read_only_is_left(engine: Engine) {
+async fn read_only_server_serves_reads_unless_it_is_a_copy(engine: Engine) {
     let kind = if engine == Engine::Postgres {
         Kind::Postgres
     } else {
@@ -106,7 +106,33 @@ async fn server_that_becomes_read_only_is_left(engine: Engine) {
         ("TIM-S119", Changed::No),
         "{error}"
     );
+    assert!(error.is_read_only_mode(), "{error}");
+    state_of(&database, &pair).await;
+    let (_store, started) = limited_node(&dsn, FOUR);
+    started.prepare().await.unwrap();
+    state_of(&started, &pair).await;
+    started.close().await;
+    if kind == Kind::Postgres {
+        let pooler = PgBouncer::start(server.port(), "pool_mode = transaction").unwrap();
+        let dsn = format!("postgres://postgres@127.0.0.1:{}/{name}", pooler.port());
+        let (_store, pooled) = limited_node(&dsn, FOUR);
+        assert!(pooled.probe().await.unwrap_err().is_read_only_mode());
+        state_of(&pooled, &pair).await;
+    }
+
+    // On a replica, the row names another server.
+    let reverse_server = || {
+        let text = "START TRANSACTION READ WRITE; UPDATE tim_timeline SET server = reverse(server); COMMIT";
+        server.sql_in(&name, text).unwrap();
+    };
+    reverse_server();
+    until("the server is left", || async {
+        !database.probe().await.unwrap_err().is_read_only_mode()
+    })
+    .await;
     until("no connection is kept", || async { proxy.open() == 0 }).await;
+    assert_eq!(database.ping().await.unwrap_err().cause().code, "TIM-S119");
+    reverse_server();
     set_read_only("OFF");
     until("the probe passes", || async { database.probe().await.is_ok() }).await;
     pair.send(&database, 2).await.unwrap();

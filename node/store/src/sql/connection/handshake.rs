@@ -10,6 +10,7 @@ use sqlx::ConnectOptions as _;
 
 use super::batch::Prepared;
 use super::hosts::{Lineage, Standing};
+use super::pool::close_later;
 use super::{Driver, Isolation, Limits, compatible, within};
 use crate::dsn::{Host, Options, Role, Server};
 use crate::error::{DriverError, Fault};
@@ -37,7 +38,7 @@ const POSTGRES_FACTS: &str = "BEGIN; SELECT current_setting('transaction_read_on
 /// The use of a pool's connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A partition database: it must accept writes, and needs the store's session settings.
+    /// A partition database: it must be a primary, and needs the store's session settings.
     Partition,
     /// The external user database: it may be a replica, and keeps its own settings.
     External,
@@ -49,6 +50,8 @@ pub(super) struct Connection {
     pub(super) driver: Driver,
     /// Nothing may outlive a transaction, because the next one may run in another server session.
     pub(super) stateless: bool,
+    /// The server was in read-only mode at the handshake.
+    pub(super) is_read_only: bool,
     pub(super) prepared: Prepared,
     pub(super) opened: Instant,
     /// The server's ID of the session. A stateless connection reads it again for each transaction.
@@ -69,6 +72,7 @@ enum Timeouts {
 
 /// The results of the handshake.
 struct Facts {
+    is_read_only: bool,
     stateless: bool,
     session: Option<u64>,
     timeouts: Timeouts,
@@ -96,9 +100,9 @@ pub(super) struct Connector {
     pub(super) purpose: Purpose,
     /// The host that worked last. It is tried first.
     preferred: AtomicUsize,
-    /// Present if there are hosts to compare.
+    /// Absent for the external user database.
     lineage: Option<Lineage>,
-    /// When they were last compared.
+    /// When the hosts were last compared.
     compared: Mutex<Option<Instant>>,
 }
 
@@ -112,7 +116,7 @@ impl Connector {
             },
             purpose,
             preferred: AtomicUsize::new(0),
-            lineage: lineage.filter(|_| server.hosts.len() > 1),
+            lineage,
             compared: Mutex::default(),
         }
     }
@@ -141,7 +145,8 @@ impl Connector {
         &self.server.hosts[self.preferred.load(Ordering::Relaxed)].place
     }
 
-    /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one.
+    /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one. A host in read-only
+    /// mode is used only if none accepts writes.
     pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
         for file in &self.server.files {
             // The driver would fail in mid-handshake, and would not name the file.
@@ -156,14 +161,26 @@ impl Connector {
         let first = self.preferred.load(Ordering::Relaxed);
         let compared = *self.compared.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut failures, mut writable) = (Vec::new(), Vec::new());
+        let mut read_only = None;
         for index in (first..hosts.len()).chain(0..first) {
             let opened = within(self.limits.connect, Box::pin(self.open(&hosts[index]))).await;
             match opened.unwrap_or_else(|| Err(self.timed_out())) {
+                Ok((_, connection)) if connection.is_read_only => {
+                    failures.push((index, DriverError::read_only(Fault::ReadOnly)));
+                    if read_only.is_none() {
+                        read_only = Some((index, connection));
+                    } else {
+                        close_later(connection);
+                    }
+                }
                 Ok((standing, connection)) => {
                     let is_chosen = |at: Instant| {
                         standing.is_current() || (at.elapsed() < CHOICE_LIFETIME && !standing.is_superseded())
                     };
-                    if self.lineage.is_none() || (index == first && compared.is_some_and(is_chosen)) {
+                    if self.lineage.is_none()
+                        || hosts.len() == 1
+                        || (index == first && compared.is_some_and(is_chosen))
+                    {
                         self.preferred.store(index, Ordering::Relaxed);
                         return Ok(connection);
                     }
@@ -171,6 +188,13 @@ impl Connector {
                 }
                 Err(error) => failures.push((index, error)),
             }
+        }
+        if let Some((index, connection)) = read_only {
+            if writable.is_empty() {
+                self.preferred.store(index, Ordering::Relaxed);
+                return Ok(connection);
+            }
+            close_later(connection);
         }
         Box::pin(self.choose(writable, failures)).await
     }
@@ -235,11 +259,20 @@ impl Connector {
         match prepared {
             Ok(facts) => {
                 let standing = match &self.lineage {
-                    Some(lineage) => lineage.standing(&mut driver).await,
-                    None => Standing::default(),
+                    Some(lineage) if facts.is_read_only || self.server.hosts.len() > 1 => {
+                        lineage.standing(&mut driver).await
+                    }
+                    _ => Standing::default(),
                 };
+                if facts.is_read_only && !standing.is_current() {
+                    // It is a replica or a former primary. An open transaction makes a pooler drop its server connection too.
+                    let _ = driver.plain("BEGIN").await;
+                    driver.close().await;
+                    return Err(DriverError::read_only(Fault::ReadOnly));
+                }
                 let connection = Connection {
                     driver,
+                    is_read_only: facts.is_read_only,
                     stateless: facts.stateless,
                     session: facts.session,
                     timeouts: facts.timeouts,
@@ -273,6 +306,7 @@ impl Connector {
         }
         driver.plain(text).await.map_err(DriverError::of_handshake)?;
         Ok(Facts {
+            is_read_only: facts.is_on() && self.purpose == Purpose::Partition,
             stateless,
             session: facts.number(3),
             timeouts: Timeouts::Constant,
@@ -285,8 +319,8 @@ impl Connector {
         {
             return Err(DriverError::new(Fault::ReadOnly, "the server is a standby"));
         }
-        if read_only && (self.purpose == Purpose::Partition || role == Role::ReadWrite) {
-            return Err(DriverError::read_only());
+        if read_only && role == Role::ReadWrite {
+            return Err(DriverError::read_only(Fault::ReadOnly));
         }
         if (role == Role::ReadOnly && !read_only) || (role == Role::Standby && !standby) {
             let text = "the server is a primary, which target_session_attrs excludes";
@@ -329,7 +363,8 @@ impl Connector {
 
     async fn prepare_mysql(&self, driver: &mut Driver) -> Result<Facts, DriverError> {
         const SESSION: &str = "CAST(CONNECTION_ID() AS CHAR)";
-        let facts = |session, timeouts| Facts {
+        let facts = |session, timeouts, is_read_only| Facts {
+            is_read_only,
             stateless: false,
             session,
             timeouts,
@@ -339,7 +374,7 @@ impl Connector {
                 .plain(format!("SELECT {SESSION}"))
                 .await
                 .map_err(DriverError::of_handshake)?;
-            return Ok(facts(response.number(0), Timeouts::Constant));
+            return Ok(facts(response.number(0), Timeouts::Constant, false));
         }
         let version = compatible::check_product(driver).await?;
         let query = format!("{}, {SESSION}", driver.read_only_query());
@@ -362,16 +397,20 @@ impl Connector {
                 format!("wait_timeout = {idle}, max_execution_time = {millis}"),
             )
         };
-        let settings = format!(
+        let mut settings = format!(
             "SET SESSION {timeouts}, innodb_lock_wait_timeout = {lock}, lock_wait_timeout = {lock}, \
              sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'; \
              SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
         );
+        if response.is_on() {
+            // A privileged user could write despite `read_only`.
+            settings += ", READ ONLY";
+        }
         driver.plain(settings).await.map_err(DriverError::of_handshake)?;
-        Ok(facts(response.number(1), kind))
+        Ok(facts(response.number(1), kind, response.is_on()))
     }
 
-    /// The statements that begin a transaction. If they return `on`, the server has become read-only. On a stateless
+    /// The statements that begin a transaction. If they return `on`, the server must be left. On a stateless
     /// connection, the second column is the session ID.
     pub(super) fn begin_text(&self, connection: &Connection, isolation: Isolation) -> String {
         let begin = match (&connection.driver, isolation) {
@@ -392,6 +431,9 @@ impl Connector {
             (false, _) => return begin.to_owned(),
             (true, Purpose::External) => "'off'::text",
             // A pooler can switch to a standby without closing its clients' connections.
+            (true, Purpose::Partition) if connection.is_read_only => {
+                "CASE WHEN pg_is_in_recovery() THEN 'on' ELSE 'off' END"
+            }
             (true, Purpose::Partition) => "current_setting('transaction_read_only')",
         };
         format!(

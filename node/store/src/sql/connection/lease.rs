@@ -16,6 +16,9 @@ use crate::error::{DriverError, Fault};
 /// A request that is cancelled after waiting this long counts as timed out.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
 
+/// While a server is in read-only mode, rejected writes replace the pool's connections at most this often.
+const READ_ONLY_LIFETIME: Duration = Duration::from_secs(1);
+
 /// A connection taken from a pool. Dropping it rolls its transaction back.
 #[derive(Debug)]
 pub(crate) struct Lease {
@@ -97,7 +100,11 @@ impl Lease {
         match self.request(connector.limits.connect, text, None).await {
             Ok(response) => {
                 self.remains.session = response.number(1).or(self.connection()?.session);
-                self.reject_read_only(&response)
+                if response.is_on() {
+                    self.leave_server();
+                    return Err(DriverError::read_only(Fault::ReadOnly));
+                }
+                Ok(())
             }
             Err(error) => {
                 // It broke while it was idle, as those that were idle for longer probably did.
@@ -200,11 +207,15 @@ impl Lease {
         self.remains.has_named_lock = true;
     }
 
-    /// Fails, and retires all connections, if the server has become read-only.
+    /// Fails if the server has become read-only.
     pub(crate) async fn check_writable(&mut self) -> Result<(), DriverError> {
         let text = self.connection()?.driver.read_only_query();
         let response = self.run(text.to_owned(), None).await?;
-        self.reject_read_only(&response)
+        if response.is_on() {
+            self.write_was_rejected();
+            return Err(DriverError::read_only(Fault::ReadOnlyMode));
+        }
+        Ok(())
     }
 
     /// The driver's connection, for a caller that applies its own deadline and then ends the transaction.
@@ -301,19 +312,21 @@ impl Lease {
         };
         let result = result.map_err(DriverError::from);
         match result.as_ref().map_err(|error| error.fault) {
-            Err(Fault::ReadOnly) => self.leave_server(),
+            Err(Fault::ReadOnlyMode) => self.write_was_rejected(),
             Err(Fault::Connection | Fault::Tls) => self.connection = None,
             _ => {}
         }
         result
     }
 
-    fn reject_read_only(&mut self, response: &Response) -> Result<(), DriverError> {
-        if response.is_on() {
+    /// Looks for a writable server, unless the connection has just been opened for want of one.
+    fn write_was_rejected(&mut self) {
+        let is_recent = |connection: &Connection| {
+            connection.is_read_only && connection.opened.elapsed() < READ_ONLY_LIFETIME
+        };
+        if !self.connection.as_ref().is_some_and(is_recent) {
             self.leave_server();
-            return Err(DriverError::read_only());
         }
-        Ok(())
     }
 
     /// Only a new connection can reach the new primary.

@@ -37,8 +37,10 @@ pub(crate) enum Fault {
     Tls,
     /// The server's connection limit is reached.
     Crowded,
-    /// The server is a standby or otherwise rejects all writes.
+    /// The server rejects all writes, and may lack commits, as a standby does.
     ReadOnly,
+    /// The server that the cluster uses has rejected a write because it is in read-only mode. It still serves reads.
+    ReadOnlyMode,
     /// The only host that accepts writes is a former primary.
     Superseded,
     /// The statement timed out, or no connection became available.
@@ -69,8 +71,9 @@ impl DriverError {
         Self::new(Fault::Timeout, "no response within the time limit")
     }
 
-    pub(crate) fn read_only() -> Self {
-        Self::new(Fault::ReadOnly, "the server accepts only read-only transactions")
+    /// `fault` is [`Fault::ReadOnly`] or [`Fault::ReadOnlyMode`].
+    pub(crate) fn read_only(fault: Fault) -> Self {
+        Self::new(fault, "the server accepts only read-only transactions")
     }
 
     /// An error while connecting, which is never the fault of one statement.
@@ -125,6 +128,10 @@ impl DriverError {
             Fault::Tls => {
                 Some("check the server's certificate against the TLS mode, CA file and host name in the DSN")
             }
+            Fault::ReadOnlyMode => Some(
+                "check the server's free space, and turn off default_transaction_read_only on PostgreSQL or read_only on MySQL; \
+                 during a switchover or a move, complete it",
+            ),
             _ => None,
         }
     }
@@ -219,7 +226,7 @@ fn postgres_fault(code: &str) -> Fault {
         "57014" => Fault::Timeout,
         "53100" => Fault::Full,
         "42501" | "3D000" => Fault::Denied,
-        "25006" => Fault::ReadOnly,
+        "25006" => Fault::ReadOnlyMode,
         "53300" => Fault::Crowded,
         "25P03" => Fault::Connection,
         _ if code.starts_with("08") || code.starts_with("57P") => Fault::Connection,
@@ -237,7 +244,7 @@ fn mysql_fault(number: u16) -> Fault {
         1044 | 1045 | 1049 | 1129 | 1130 | 1142 | 1143 | 1227 | 1698 | 1820 | 1862 | 3118 | 4151 => {
             Fault::Denied
         }
-        1290 | 1792 | 1836 | 1874 => Fault::ReadOnly,
+        1290 | 1792 | 1836 | 1874 => Fault::ReadOnlyMode,
         1040 | 1203 | 1226 => Fault::Crowded,
         1047 | 1053 | 1152..=1161 | 1184 | 1927 | 2006 | 2013 | 4031 => Fault::Connection,
         _ => Fault::Other,
