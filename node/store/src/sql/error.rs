@@ -422,7 +422,9 @@ impl StoreError {
     pub fn report(&self) -> Report {
         let report = Report::new(self.cause(), self.to_string());
         let remedy = match self {
-            Self::Unreachable { reason, .. } | Self::ReadOnly { reason, .. } => reason.remedy(),
+            Self::Unreachable { reason, .. }
+            | Self::ReadOnly { reason, .. }
+            | Self::UnsupportedServer { reason, .. } => reason.remedy(),
             Self::Overloaded { .. } => {
                 Some("retry later; if it persists, raise storage.connections_max or add nodes or databases")
             }

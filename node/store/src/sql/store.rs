@@ -589,7 +589,7 @@ impl Database {
                 reason: reason.to_string(),
             },
             Fault::Stalled => StoreError::CommitStalled { database, reason },
-            Fault::Unsupported => StoreError::UnsupportedServer {
+            Fault::Unsupported | Fault::NoNamedLocks => StoreError::UnsupportedServer {
                 database,
                 place,
                 reason,

@@ -49,6 +49,8 @@ pub(crate) enum Fault {
     Stalled,
     /// The server speaks the protocol, but cannot hold a partition.
     Unsupported,
+    /// The server is part of a cluster that forbids `GET_LOCK`.
+    NoNamedLocks,
     /// The login was refused, or a privilege is missing.
     Denied,
     /// No space left.
@@ -128,6 +130,10 @@ impl DriverError {
             Fault::Tls => {
                 Some("check the server's certificate against the TLS mode, CA file and host name in the DSN")
             }
+            Fault::NoNamedLocks => Some(
+                "on Percona XtraDB Cluster, set pxc_strict_mode = MASTER and lead all nodes to one writer; \
+                 on MariaDB, install the latest patch release",
+            ),
             Fault::ReadOnlyMode => Some(
                 "check the server's free space, and turn off default_transaction_read_only on PostgreSQL or read_only on MySQL; \
                  during a switchover or a move, complete it",
@@ -165,6 +171,14 @@ impl DriverError {
         }
     }
 
+    fn of_mysql(number: u16, message: &str) -> Self {
+        let fault = match number {
+            1105 | 1235 if message.contains("GET_LOCK") => Fault::NoNamedLocks,
+            _ => mysql_fault(number),
+        };
+        Self::new(fault, format!("{message} (error {number})"))
+    }
+
     fn of_database(error: &dyn DatabaseError) -> Self {
         let (source, message) = (error.as_error(), error.message());
         if let Some(error) = source.downcast_ref::<PgDatabaseError>() {
@@ -177,8 +191,7 @@ impl DriverError {
                 rejection: code.as_bytes().try_into().ok().filter(|_| goes_on),
             }
         } else if let Some(error) = source.downcast_ref::<MySqlDatabaseError>() {
-            let number = error.number();
-            Self::new(mysql_fault(number), format!("{message} (error {number})"))
+            Self::of_mysql(error.number(), message)
         } else if source.is::<SqliteError>() {
             Self::new(sqlite_fault(error.code().as_deref()), message)
         } else {
@@ -254,6 +267,19 @@ fn mysql_fault(number: u16) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cluster_that_forbids_the_migration_lock_gets_a_remedy() {
+        for number in [1105, 1235] {
+            let remedy = |message| DriverError::of_mysql(number, message).remedy();
+            assert!(
+                remedy("prohibits use of GET_LOCK")
+                    .unwrap()
+                    .contains("pxc_strict_mode = MASTER")
+            );
+            assert_eq!(remedy("another error"), None);
+        }
+    }
 
     #[test]
     fn engine_error_codes_are_classified() {
