@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
-pub mod chat_checker;
+pub use tim_chat_checker as chat_checker;
+
 pub mod generate;
 pub mod kubernetes;

@@ -128,6 +128,11 @@ impl UserSettings {
     fn note_outcome(&self, index: usize, sent_at: Instant, outcome: Result<Sent, SendError>) {
         let mut log = self.log.lock();
         log.slowest = log.slowest.max(sent_at.elapsed());
+        if outcome.is_ok()
+            && let Some(previous) = log.last_acknowledged.replace(Instant::now())
+        {
+            log.longest_pause = log.longest_pause.max(previous.elapsed());
+        }
         log.sent[index].outcome = match outcome {
             Ok(Sent { mid: Some(mid), .. }) => Outcome::Stored { mid },
             Ok(Sent { mid: None, .. }) => Outcome::Unknown("acknowledged without a number".to_owned()),

@@ -9,11 +9,13 @@
 //! which is allowed if its confirmation was not durable. A repeat with another `mid` was stored twice, which is a
 //! violation.
 
+#![allow(missing_docs, reason = "internal crate")]
+
 mod history;
 mod person;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
@@ -77,6 +79,8 @@ pub struct Tally {
     pub breaks: usize,
     /// Highest acknowledgement latency.
     pub slowest: Duration,
+    /// The longest time between two acknowledgements for one user.
+    pub longest_pause: Duration,
 }
 
 /// One user's record of the chat.
@@ -86,6 +90,8 @@ struct Log {
     received: Vec<Received>,
     breaks: usize,
     slowest: Duration,
+    last_acknowledged: Option<Instant>,
+    longest_pause: Duration,
     ended: Option<String>,
 }
 
@@ -270,6 +276,7 @@ impl Tally {
         self.redelivered += log.received.len() - first.len();
         self.breaks += log.breaks;
         self.slowest = self.slowest.max(log.slowest);
+        self.longest_pause = self.longest_pause.max(log.longest_pause);
     }
 }
 
