@@ -6,12 +6,14 @@
 //!
 //! A missing server never skips a test: the error names the package to install.
 
+mod galera;
 mod patroni;
 mod pgbackrest;
 mod pgbouncer;
 mod redis;
 mod redis_group;
 mod seaweed;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -182,16 +184,20 @@ impl Server {
     }
 
     fn start_in(kind: Kind, directory: PathBuf) -> Result<Self> {
-        let mut server = Self {
+        let mut server = Self::stopped(kind, directory)?;
+        server.run()?;
+        Ok(server)
+    }
+
+    fn stopped(kind: Kind, directory: PathBuf) -> Result<Self> {
+        Ok(Self {
             kind,
             directory,
             port: crate::free_port()?,
             keeper: None,
             databases: AtomicU32::new(0),
             options: Vec::new(),
-        };
-        server.run()?;
-        Ok(server)
+        })
     }
 
     /// Creates an empty database for one test, and returns its name.
@@ -310,10 +316,19 @@ impl Server {
         let directory = &self.directory;
         let (signal, mut program) = match self.kind {
             // SIGINT is its fast shutdown: it does not wait for clients.
-            Kind::Postgres => ("INT", postgres_program(directory, self.port)?),
+            Kind::Postgres => (
+                "INT",
+                postgres_program(&postgres_binary("postgres")?, directory, self.port),
+            ),
             Kind::MariaDb => ("TERM", mariadb_program(directory, self.port)?),
         };
         program.extend(self.options.iter().cloned());
+        self.launch(signal, program)
+    }
+
+    /// Starts `program`, which `signal` ends, and waits until it accepts connections.
+    fn launch(&mut self, signal: &str, program: Vec<String>) -> Result<()> {
+        let directory = &self.directory;
         self.keeper = Some(Keeper::start(directory, signal, self.pid_file(), program)?);
         await_start(directory, || self.sql("SELECT 1").map(drop))
     }
@@ -454,7 +469,10 @@ fn give_to_postgres(path: &Path) -> Result<()> {
 fn init_postgres(directory: &Path) -> Result<()> {
     let initdb = postgres_binary("initdb")?;
     give_to_postgres(directory)?;
-    let data = text(directory.join("data"));
+    init_postgres_with(&initdb, &directory.join("data"), &[])
+}
+
+fn init_postgres_with(initdb: &Path, data: &Path, further: &[&str]) -> Result<()> {
     let options = [
         "--auth=trust",
         "--username=postgres",
@@ -462,14 +480,14 @@ fn init_postgres(directory: &Path) -> Result<()> {
         "--locale=C.UTF-8",
         "--no-sync",
     ];
-    let mut program = vec![text(initdb), "-D".to_owned(), data];
-    program.extend(options.map(str::to_owned));
+    let mut program = vec![text(initdb), "-D".to_owned(), text(data)];
+    program.extend(options.iter().chain(further).map(|option| (*option).to_owned()));
     run(&as_postgres(program)).context("initdb")
 }
 
-fn postgres_program(directory: &Path, port: u16) -> Result<Vec<String>> {
-    Ok(as_postgres(vec![
-        text(postgres_binary("postgres")?),
+fn postgres_program(postgres: &Path, directory: &Path, port: u16) -> Vec<String> {
+    as_postgres(vec![
+        text(postgres),
         "-D".to_owned(),
         text(directory.join("data")),
         "-c".to_owned(),
@@ -480,7 +498,7 @@ fn postgres_program(directory: &Path, port: u16) -> Result<Vec<String>> {
         format!("unix_socket_directories={}", directory.display()),
         "-c".to_owned(),
         "max_connections=200".to_owned(),
-    ]))
+    ])
 }
 
 /// Whether MySQL stands in for MariaDB.

@@ -125,6 +125,7 @@ mod operation {
     mod database_servers;
     mod databases;
     mod failures;
+    mod full_maintenance;
     mod gauges;
     mod idle_sessions;
     mod inputs;
