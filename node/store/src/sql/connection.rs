@@ -9,6 +9,7 @@ mod compatible;
 mod ddl;
 mod deadline;
 mod driver;
+mod galera;
 mod handshake;
 mod hosts;
 mod lease;

@@ -11,7 +11,7 @@ use sqlx::ConnectOptions as _;
 use super::batch::Prepared;
 use super::hosts::{Lineage, Standing};
 use super::pool::close_later;
-use super::{Driver, Isolation, Limits, compatible, within};
+use super::{Driver, Isolation, Limits, compatible, galera, within};
 use crate::dsn::{Host, Options, Role, Server};
 use crate::error::{DriverError, Fault};
 
@@ -383,6 +383,9 @@ impl Connector {
         if self.server.hosts.len() > 1 {
             compatible::check_single_primary(driver).await?;
         }
+        galera::catch_up(driver)
+            .await
+            .map_err(DriverError::of_handshake)?;
         let (lock, statement) = (LOCK_LIMIT.as_secs(), self.limits.statement);
         let (kind, timeouts) = if version.contains("MariaDB") {
             let (idle, seconds) = (IDLE_TRANSACTION_LIMIT.as_secs(), statement.as_secs_f64());
