@@ -10,10 +10,11 @@ mod workload;
 
 use super::databases::outcome;
 use crate::support::database::{Kind, Server};
+use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::auth;
 use crate::support::repartition::until_phase;
 use crate::support::rewind::{acknowledge, await_scanned};
-use crate::support::{eventually, operator};
+use crate::support::{CLUSTER, TestCluster, eventually, node_binary, operator};
 use small_disk::SmallDisk;
 use tim_proto::control::v1::RepartitionPhase;
 use tim_test_support::Proxy;
@@ -202,6 +203,56 @@ async fn move_by_logical_replication() {
     change_dsns(&workload, &new);
     workload.check_lossless().await;
     assert_journal_continues(&new);
+}
+
+/// Starts a cluster with the ID `staging` on loaded dumps, after the manual's `clone` step.
+async fn run_staging(server: &Server, clone: &str) -> TestCluster {
+    let mut staging = TestCluster::prepare(1, &DATABASES);
+    for name in DATABASES {
+        set_dsn(&staging, name, &server.dsn(name));
+    }
+    let tls = staging.directory.path().join("tls");
+    staging
+        .authority
+        .write_node(&tls, "staging", &staging.nodes[0].name);
+    staging.write_configs();
+    let config = staging.nodes[0].directory.join("node.toml").display().to_string();
+    let rename = format!(r#"sed -i 's/^cluster_id.*/cluster_id = "staging"/' {config}"#);
+    manual::run(&rename, &[]);
+    let clone = clone.replace("tim-node", node_binary().to_str().unwrap());
+    manual::run(
+        &clone,
+        &[("PRODUCTION_ID", CLUSTER), ("STAGING_CONFIG", config.as_str())],
+    );
+    staging.spawn_after(0, &rename);
+    staging.ready(0).await;
+    staging
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn staging_copy() {
+    let (server, copy) = (postgres(), postgres());
+    let mut workload = Workload::start(|name| server.dsn(name)).await;
+    let [dump, clone] = manual::steps::<2>("Make a staging copy");
+    follow(&[dump], &server, &copy);
+    let staging = run_staging(&copy, &clone).await;
+    await_scanned(&staging, 0).await;
+    let mut alice = staging.login(0, "alice").await;
+    alice.send_text(&workload.bob, "staging").await;
+    assert_eq!(
+        texts(alice.newest(DIRECT_HISTORY, &workload.bob, 10).await),
+        ["staging", "before"]
+    );
+
+    // Production gets the copy's DSNs by mistake.
+    change_dsns(&workload, &copy);
+    for index in 0..NODES {
+        workload.cluster.until_text(index, "/status", "TIM-S105").await;
+    }
+    workload.chat.until_all_chat(3).await.unwrap();
+    change_dsns(&workload, &server);
+    workload.check_lossless().await;
 }
 
 /// Returns a login of bob's named device. Another `resource` makes the node update the device's record.
