@@ -28,6 +28,7 @@ mod prepare;
 mod recovery;
 mod rewind;
 mod sweep;
+mod vacuum;
 mod verify;
 
 use std::time::Duration;

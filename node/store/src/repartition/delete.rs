@@ -10,7 +10,7 @@ use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::schema::CHANGE;
-use crate::sql::rows::{SlotRange, condition};
+use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, condition};
 use crate::sql::scan::{Position, Scan};
 use crate::transaction::{Transaction, summary};
 
@@ -75,7 +75,7 @@ impl Transaction {
             }
             return Ok((span.rows, span.next));
         }
-        let keys = self.scan_keys(scan, position).await?;
+        let keys = self.scan_keys(scan, position, MAX_PIECE_ROWS).await?;
         let rows = keys.rows.len() as u64;
         if rows > 0 {
             let (condition, mut values) = condition(self.engine(), table, scan.range, &position.behind());

@@ -10,7 +10,7 @@ use super::Move;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::Table;
-use crate::sql::rows::SlotRange;
+use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange};
 use crate::sql::scan::{MAX_PAGES, Position, Scan};
 use crate::statement::Row;
 use crate::store::Database;
@@ -20,6 +20,8 @@ const STEP_ROWS: u64 = 4_096;
 const STEP_BYTES: u64 = 2 << 20;
 const STEP_BATCHES: u64 = 16;
 const STEP_TIME: Duration = Duration::from_secs(2);
+/// A batch of keys that takes less has not read a page from the disk for each row.
+const FAST_BATCH: Duration = Duration::from_millis(50);
 
 /// The work that one step may do.
 #[derive(Debug)]
@@ -57,6 +59,15 @@ impl Budget {
         self.batches += 1;
     }
 
+    /// Returns the size of the next batch of keys.
+    fn keys(&self) -> usize {
+        if self.started.elapsed() < FAST_BATCH * self.batches as u32 {
+            MAX_PIECE_ROWS * self.streams as usize
+        } else {
+            MAX_PIECE_ROWS
+        }
+    }
+
     /// Streams wait for each other at the end of a step, so more of them get disproportionately longer steps.
     pub(super) fn is_spent(&self) -> bool {
         let scale = self.streams * self.streams;
@@ -70,7 +81,9 @@ impl Budget {
 /// What a sweep reads of each row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Columns {
+    /// In stored order.
     All,
+    /// In key order.
     Key,
 }
 
@@ -102,11 +115,12 @@ impl Reader<'_> {
         while let Some(position) = &self.swept.next
             && (self.budget.batches == 0 || !self.budget.is_spent())
         {
+            let keys = self.budget.keys();
             let read = self
                 .database
                 .transact(Access::Read, async |transaction| match columns {
                     Columns::All => transaction.scan(scan, position).await,
-                    Columns::Key => transaction.scan_keys(scan, position).await,
+                    Columns::Key => transaction.scan_keys(scan, position, keys).await,
                 });
             let batch = read.await?;
             if batch.restarted {

@@ -1,7 +1,8 @@
 //! Compares source and target row by row, and repairs the target where they differ.
 //!
-//! Each table takes two passes. Each pass scans one side in its stored order, and looks the rows up in the other. The copy has kept
-//! the source's order, so those lookups are nearly sequential too.
+//! Each table takes two passes. The first scans the target in its stored order, and compares the rows with the source. The copy has
+//! kept the source's order, so those lookups are nearly sequential too. The second checks that the target has each key of the source.
+//! It follows the primary key, because a scan of pages can miss a row that another program moves.
 //!
 //! Writes may run concurrently, so a row that differs is read again, first in the target. No row is deleted while a range is being
 //! copied. A correct copy is therefore either identical or, if the source has a change record for it, older or missing.
@@ -111,6 +112,10 @@ impl Move<'_> {
         while let Some(table) = cursor.table() {
             let swept = self.continue_pass(table, &cursor, &findings).await?;
             if let Some(position) = swept.next {
+                // The table takes several steps, so its second pass is worth preparing.
+                if cursor.position == Position::Start && cursor.pass.is_multiple_of(2) {
+                    self.start_vacuums(table);
+                }
                 cursor.position = position;
                 break;
             }
@@ -186,16 +191,13 @@ impl Move<'_> {
     async fn check_present(
         &self,
         table: &'static Table,
-        mut keys: Vec<Row>,
+        keys: Vec<Row>,
         findings: &Findings,
     ) -> Result<(), StoreError> {
-        keys.sort_unstable();
         let read = self.target()?.transact(Access::Read, async |transaction| {
             let mut suspects = Vec::new();
             for piece in keys.chunks(MAX_PIECE_ROWS) {
-                if transaction.count_by_key(table, piece).await? < piece.len() as u64 {
-                    suspects.extend_from_slice(piece);
-                }
+                suspects.extend(transaction.missing_keys(table, piece).await?);
             }
             Ok(suspects)
         });

@@ -22,7 +22,7 @@ use crate::dsn::Target;
 use crate::error::DriverError;
 
 pub(crate) use batch::fits as fits_batch;
-pub(crate) use ddl::run_ddl;
+pub(crate) use ddl::{Speed, run_ddl};
 pub use deadline::within;
 pub(crate) use driver::{Driver, Isolation, Response};
 pub(crate) use handshake::Purpose;

@@ -8,7 +8,7 @@ use crate::error::StoreError;
 use crate::model::Model;
 use crate::schema::{Column, Kind, Table};
 use crate::sql::lookup::target_row;
-use crate::statement::{Cell, Row, join, row_source};
+use crate::statement::{Cell, Row, join, read_cell, row_source};
 use crate::transaction::Transaction;
 
 /// Most rows in one piece.
@@ -157,10 +157,43 @@ impl Transaction {
         self.read_matching(table, &columns, keys, "").await
     }
 
-    /// Returns how many of the given primary keys exist.
-    pub(crate) async fn count_by_key(&self, table: &'static Table, keys: &[Row]) -> Result<u64, StoreError> {
+    /// Returns those of the given primary keys that do not exist.
+    pub(crate) async fn missing_keys(
+        &self,
+        table: &'static Table,
+        keys: &[Row],
+    ) -> Result<Vec<Row>, StoreError> {
         let (text, values) = self.select_matching(table, "COUNT(*)", table.key(), keys.to_vec());
-        self.number(table, &text, values).await
+        if self.number(table, &text, values).await? == keys.len() as u64 {
+            return Ok(Vec::new());
+        }
+        let columns = Vec::from_iter(table.key().iter().map(|column| format!("t.{}", column.name)));
+        let (text, values) = self.select_matching(table, &columns.join(", "), table.key(), keys.to_vec());
+        let mut found = self.read_keys(table, &text, values).await?;
+        found.sort_unstable();
+        Ok(keys
+            .iter()
+            .filter(|key| found.binary_search(key).is_err())
+            .cloned()
+            .collect())
+    }
+
+    /// Runs a query that returns primary keys.
+    pub(crate) async fn read_keys(
+        &self,
+        table: &'static Table,
+        text: &str,
+        values: Vec<Value>,
+    ) -> Result<Vec<Row>, StoreError> {
+        let found = self.rows(table.select(), text, values).await?;
+        let keys = found.iter().map(|row| {
+            let columns = table.key().iter().enumerate();
+            columns
+                .map(|(index, column)| read_cell(column.kind, row, index))
+                .collect::<Result<Row, _>>()
+        });
+        keys.collect::<Result<_, _>>()
+            .map_err(|error| self.database.error(error))
     }
 
     async fn read_matching(

@@ -11,8 +11,8 @@ use sea_orm::Value;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::schema::Table;
-use crate::sql::rows::{Behind, MAX_PIECE_BYTES, MAX_PIECE_ROWS, SlotRange, condition, encrypted_length};
-use crate::statement::{Row, read_cell};
+use crate::sql::rows::{Behind, MAX_PIECE_BYTES, SlotRange, condition, encrypted_length};
+use crate::statement::Row;
 use crate::transaction::Transaction;
 
 /// Most pages in one batch: 2 MiB.
@@ -211,47 +211,27 @@ impl Transaction {
         })
     }
 
-    /// [`Self::scan`] for only the primary keys.
+    /// Reads up to `limit` primary keys in key order, on every engine. Unlike [`Self::scan`], it misses no row that is updated
+    /// meanwhile. PostgreSQL reads only the index for the pages that a vacuum has marked as visible to all.
     #[tim_macros::boxed]
-    pub(crate) async fn scan_keys(&self, scan: Scan, position: &Position) -> Result<Scanned, StoreError> {
-        let table = scan.table;
-        let Some(span) = self.page_span(scan, position).await? else {
-            let (condition, values) = condition(self.engine(), table, scan.range, &position.behind());
-            let clauses = format!("{condition} ORDER BY {} LIMIT {MAX_PIECE_ROWS}", table.key_list());
-            let rows = self.keys_where(table, &clauses, values).await?;
-            return Ok(Scanned {
-                next: rows.get(MAX_PIECE_ROWS - 1).cloned().map(Position::Key),
-                rows,
-                restarted: matches!(position, Position::Page(_)),
-            });
-        };
-        let mut rows = Vec::new();
-        if span.rows > 0 {
-            rows = self.keys_where(table, &span.condition, span.values).await?;
-        }
-        Ok(Scanned {
-            rows,
-            next: span.next,
-            restarted: span.restarted,
-        })
-    }
-
-    async fn keys_where(
+    pub(crate) async fn scan_keys(
         &self,
-        table: &'static Table,
-        clauses: &str,
-        values: Vec<Value>,
-    ) -> Result<Vec<Row>, StoreError> {
-        let text = format!("SELECT {} FROM {} WHERE {clauses}", table.key_list(), table.name);
-        let found = self.rows(table.select(), &text, values).await?;
-        let keys = found.iter().map(|row| {
-            let columns = table.key().iter().enumerate();
-            columns
-                .map(|(index, column)| read_cell(column.kind, row, index))
-                .collect::<Result<Row, _>>()
-        });
-        keys.collect::<Result<_, _>>()
-            .map_err(|error| self.database.error(error))
+        scan: Scan,
+        position: &Position,
+        limit: usize,
+    ) -> Result<Scanned, StoreError> {
+        let (table, key) = (scan.table, scan.table.key_list());
+        let (condition, values) = condition(self.engine(), table, scan.range, &position.behind());
+        let text = format!(
+            "SELECT {key} FROM {} WHERE {condition} ORDER BY {key} LIMIT {limit}",
+            table.name
+        );
+        let rows = self.read_keys(table, &text, values).await?;
+        Ok(Scanned {
+            next: rows.get(limit - 1).cloned().map(Position::Key),
+            rows,
+            restarted: matches!(position, Position::Page(_)),
+        })
     }
 
     /// Delimits the batch at a position. Returns `None` if the table is scanned in key order.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use sea_orm::Value;
 
 use super::{Outcome, Runner};
-use crate::connection::run_ddl;
+use crate::connection::{Speed, run_ddl};
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
 use crate::fence::Access;
@@ -98,7 +98,7 @@ impl Runner<'_> {
         };
         let lineage = inner.timeline.lineage(self.database.engine());
         let result = tokio::select! {
-            result = Box::pin(run_ddl(&inner.dsn.target, lineage, inner.limits, lock_wait, statement)) => result,
+            result = Box::pin(run_ddl(&inner.dsn.target, lineage, inner.limits, lock_wait, Speed::Full, statement)) => result,
             () = Box::pin(self.supervise(index)) => Err(DriverError::timeout()),
         };
         result.map_err(|error| self.database.driver_error(error))?;

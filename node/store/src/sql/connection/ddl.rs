@@ -14,6 +14,14 @@ use crate::error::DriverError;
 /// Longest time that one statement may take.
 const DURATION_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The pace of a `VACUUM`. Other statements always run at full speed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Speed {
+    Full,
+    /// With the default pauses of PostgreSQL's autovacuum.
+    Autovacuum,
+}
+
 /// Runs `text` without the pool's statement timeout, waiting at most `lock_wait` for each lock.
 ///
 /// Behind a PostgreSQL pooler nothing can be set for a statement outside a transaction. The role's defaults apply there, and
@@ -23,12 +31,13 @@ pub(crate) async fn run_ddl(
     lineage: Lineage,
     limits: Limits,
     lock_wait: Duration,
+    speed: Speed,
     text: &str,
 ) -> Result<(), DriverError> {
     let run = async {
         match target {
             Target::Sqlite(path) => Ok(on_sqlite(path, lock_wait, text).await?),
-            Target::Server(server) => on_server(server, lineage, limits, lock_wait, text).await,
+            Target::Server(server) => on_server(server, lineage, limits, lock_wait, speed, text).await,
         }
     };
     let outcome = within(DURATION_MAX, Box::pin(run)).await;
@@ -52,6 +61,7 @@ async fn on_server(
     lineage: Lineage,
     limits: Limits,
     lock_wait: Duration,
+    speed: Speed,
     text: &str,
 ) -> Result<(), DriverError> {
     let limits = Limits {
@@ -66,6 +76,9 @@ async fn on_server(
             Driver::MySql(_) => format!("SET SESSION lock_wait_timeout = {}", lock_wait.as_secs().max(1)),
         };
         connection.driver.plain(setting).await?;
+        if speed == Speed::Autovacuum {
+            connection.driver.plain("SET vacuum_cost_delay = 2").await?;
+        }
     }
     let outcome = connection.driver.plain(text).await;
     connection.driver.close().await;

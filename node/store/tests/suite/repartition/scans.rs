@@ -165,18 +165,27 @@ mod pages_of_postgres {
     /// Tools that compact a table move rows with updates that change nothing.
     #[tokio::test]
     #[ignore = "needs a database server"]
-    async fn verification_copies_rows_that_have_moved_without_a_change_record() {
+    async fn verification_copies_rows_that_keep_moving_without_a_change_record() {
         let (split, store) = marked(Engine::Postgres, 24_000).await;
         let rows = upper_rows(&split.source).await;
-        split.step(&store, Step::CopyChunk).await;
-        split
-            .source
-            .sql("UPDATE tim_trimmed SET version = version WHERE up_to > 23000")
+        // It keeps a vacuum from freeing pages, so the rows always move past the end of a scan.
+        let mut snapshot = Raw::open(&split.source).await;
+        snapshot
+            .run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
             .await;
+        let compact = "UPDATE tim_trimmed SET version = version WHERE up_to > 23000";
+        split.step(&store, Step::CopyChunk).await;
+        split.source.sql(compact).await;
         split.copy_all(&store).await;
         assert!(upper_rows(&split.target).await < rows);
-        while !split.is_equal(&store).await {}
+        let mut after = Vec::new();
+        while let Done::Verified { next: Some(next), .. } = split.step(&store, Step::Verify { after }).await {
+            split.source.sql(compact).await;
+            after = next;
+        }
         assert_eq!(upper_rows(&split.target).await, rows);
+        let vacuums = "SELECT vacuum_count FROM pg_stat_user_tables WHERE relname = 'tim_trimmed'";
+        until("the vacuum", || async { split.target.sql(vacuums).await != "0" }).await;
     }
 
     #[tokio::test]
