@@ -7,6 +7,8 @@ mod index;
 mod reader;
 mod record;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -63,11 +65,20 @@ pub struct Head {
     pub recipients: Recipients,
 }
 
+/// A queue of webhook events or push notifications: the code of its table, and its number there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Queue {
+    pub table: i16,
+    pub number: i64,
+}
+
 /// What one or more commits have changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
     pub marks: Vec<Mark>,
     pub heads: Vec<Head>,
+    /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature level 5 on.
+    pub queued: BTreeMap<Queue, i64>,
 }
 
 /// The result of reading a journal to its end.

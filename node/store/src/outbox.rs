@@ -353,11 +353,10 @@ impl Database {
 
     /// Returns up to `limit` of the oldest events that are queued for a recipient.
     pub async fn waiting_events(&self, to: Recipient, limit: u32) -> Result<Vec<Event>, StoreError> {
-        self.waiting_events_after(to, None, limit, &PollPosition::default())
-            .await
+        self.events_of(to.code(), None, limit, None).await
     }
 
-    /// Like [`Self::waiting_events`], but starts after an [`Event::position`], and no earlier than `position`.
+    /// Like [`Self::waiting_events`], but starts after an [`Event::position`]. `position` only saves work.
     pub async fn waiting_events_after(
         &self,
         to: Recipient,
@@ -365,10 +364,33 @@ impl Database {
         limit: u32,
         position: &PollPosition,
     ) -> Result<Vec<Event>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction.events_of(to.code(), after, limit, position).await
-        })
-        .await
+        self.events_of(to.code(), after, limit, Some(position)).await
+    }
+
+    /// Returns the oldest unsent rows of a target, after a position.
+    #[tim_macros::boxed]
+    async fn events_of(
+        &self,
+        target: i64,
+        after: Option<(i64, [u8; 16])>,
+        limit: u32,
+        position: Option<&PollPosition>,
+    ) -> Result<Vec<Event>, StoreError> {
+        let (at_ns, id) = after.unwrap_or((i64::MIN, [0; 16]));
+        let poll = Poll {
+            table: &OUTBOX,
+            queue: target,
+            columns: "slot, event, sealed",
+            condition: "target = ? AND sent = 0 AND (made_ns <> ? OR event > ?)",
+            values: vec![target.into(), at_ns.into(), id.to_vec().into()],
+            order: ["made_ns", "event"],
+            units_per_ms: 1_000_000,
+            since: at_ns,
+            now: tim_environment::clock::unix_time().as_nanos() as i64,
+            limit: limit.min(MAX_EVENTS_READ) as usize,
+        };
+        self.poll(&poll, position, &|row: &QueryResult| self.event(row))
+            .await
     }
 
     /// Counts the events that are queued for a recipient, stopping at `at_most + 1`.
@@ -445,30 +467,6 @@ impl Transaction {
         let (target, at_ns) = (announce.recipient().code(), now_ms.saturating_mul(1_000_000));
         let row = self.database.event_row(slot, id, target, at_ns, event)?;
         self.insert_new(vec![row]).await
-    }
-
-    /// Returns the oldest unsent rows of a target, after a position.
-    async fn events_of(
-        &self,
-        target: i64,
-        after: Option<(i64, [u8; 16])>,
-        limit: u32,
-        position: &PollPosition,
-    ) -> Result<Vec<Event>, StoreError> {
-        let (at_ns, id) = after.unwrap_or((i64::MIN, [0; 16]));
-        let poll = Poll {
-            table: &OUTBOX,
-            columns: "slot, event, sealed",
-            condition: "target = ? AND sent = 0 AND (made_ns <> ? OR event > ?)",
-            values: vec![target.into(), at_ns.into(), id.to_vec().into()],
-            order: ["made_ns", "event"],
-            units_per_ms: 1_000_000,
-            since: at_ns,
-            now: tim_environment::clock::unix_time().as_nanos() as i64,
-            limit: limit.min(MAX_EVENTS_READ) as usize,
-        };
-        let rows = self.poll(poll, position).await?;
-        rows.iter().map(|row| self.database.event(row)).collect()
     }
 
     /// In a range that is being copied, the rows are only marked as sent, because a repartition does not copy

@@ -1,33 +1,48 @@
 //! Polls a queue from a remembered position.
 //!
 //! While any snapshot is open, a server keeps the deleted rows at the start of a queue, and a query from there reads them all. So a poll
-//! begins shortly before the oldest row that it last saw, and only rarely *looks behind* that for rows that were committed late.
+//! begins at the oldest row that it last saw. The journal reports each commit that adds an earlier row, and the position then goes back.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sea_orm::{QueryResult, Value};
+use tim_core::feature::Feature;
+use tim_core::journal::{Queue, Update};
 use tokio::time::Instant;
 
 use crate::error::StoreError;
+use crate::fence::Access;
 use crate::schema::Table;
+use crate::store::Database;
 use crate::transaction::Transaction;
 
-/// Covers the duration of a commit, and the difference between the nodes' clocks.
-const OVERLAP_MS: i64 = 10_000;
-/// Looking behind takes about a hundredth of the time, within these intervals.
+/// A poll begins this much earlier than it must, so that an ordinary commit does not make it query again.
+const OVERLAP_MS: i64 = 2_000;
+/// How often the journal is read while the queues are empty.
+const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The queries from a position that one poll tries, before it reads from the start.
+const ATTEMPTS: usize = 3;
+/// Polls from the start find the rows that the journal misses, such as those of other programs. They take about a hundredth of the
+/// time, within these intervals.
 const INTERVAL_FACTOR: u32 = 100;
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 const INTERVAL_MAX: Duration = Duration::from_mins(5);
 
 /// Where one reader's next poll of a queue begins. A new one begins at the start.
 #[derive(Debug, Default)]
-pub struct PollPosition(Mutex<State>);
+pub struct PollPosition {
+    state: Mutex<State>,
+    /// The earliest time that the journal has reported since the last query began.
+    arrived: Arc<AtomicI64>,
+}
 
 #[derive(Debug, Default)]
 struct State {
-    /// The served ranges and the rewind epoch. A change of either can bring old rows.
-    scope: (Vec<Value>, u64),
+    /// The served ranges, the rewind epoch and [`Poll::since`]. A change of any can bring old rows.
+    scope: (Vec<Value>, u64, i64),
+    /// Any earlier row is one that the journal has yet to report.
     from: Option<i64>,
     /// When the last poll from the start has ended, and how long it took.
     looked_behind: Option<(Instant, Duration)>,
@@ -39,14 +54,13 @@ impl State {
         (took * INTERVAL_FACTOR).clamp(INTERVAL_MIN, INTERVAL_MAX)
     }
 
-    /// Returns `None` to look behind.
-    fn start(&mut self, scope: (Vec<Value>, u64), now: Instant) -> Option<i64> {
-        if self.scope != scope {
-            *self = Self {
-                scope,
-                ..Self::default()
-            };
+    /// Returns `None` for the start of the queue.
+    fn start(&mut self, scope: (Vec<Value>, u64, i64), arrived: i64, now: Instant) -> Option<i64> {
+        if self.scope != scope || arrived == i64::MIN {
+            self.scope = scope;
+            self.from = None;
         }
+        self.from = self.from.map(|from| from.min(arrived));
         let (at, _) = self.looked_behind?;
         self.from.filter(|_| now < at + self.interval())
     }
@@ -60,18 +74,20 @@ impl PollPosition {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A query for the oldest rows of a queue.
-pub(crate) struct Poll<'a> {
+pub(crate) struct Poll {
     pub(crate) table: &'static Table,
-    pub(crate) columns: &'a str,
-    pub(crate) condition: &'a str,
+    /// The queue's number in that table.
+    pub(crate) queue: i64,
+    pub(crate) columns: &'static str,
+    pub(crate) condition: &'static str,
     pub(crate) values: Vec<Value>,
     /// The column of the time, and the one that orders rows of the same time.
-    pub(crate) order: [&'a str; 2],
+    pub(crate) order: [&'static str; 2],
     pub(crate) units_per_ms: i64,
     /// The earliest time of interest, and the present one.
     pub(crate) since: i64,
@@ -79,30 +95,98 @@ pub(crate) struct Poll<'a> {
     pub(crate) limit: usize,
 }
 
-impl Transaction {
-    /// Returns the oldest rows in the served ranges from a position on, and advances it. The time follows their other columns.
-    pub(crate) async fn poll(
+impl Database {
+    /// Returns the oldest rows in the served ranges, and advances the position. `decode` finds the time after the other columns.
+    ///
+    /// The result is that of a query from the start, except that it can be empty for [`JOURNAL_INTERVAL`] after a late commit.
+    pub(crate) async fn poll<T: Send + 'static>(
         &self,
-        poll: Poll<'_>,
+        poll: &Poll,
+        position: Option<&PollPosition>,
+        decode: &(impl Fn(&QueryResult) -> Result<T, StoreError> + Sync),
+    ) -> Result<Vec<T>, StoreError> {
+        // Older nodes do not report their rows in the journal.
+        if let Some(position) = position.filter(|_| self.features().enables(Feature::Jobs)) {
+            self.read_arrivals(poll, position, JOURNAL_INTERVAL).await;
+            for _ in 0..ATTEMPTS {
+                let (from, rows) = self.query_queue(poll, position, decode).await?;
+                if from == i64::MIN || rows.is_empty() {
+                    return Ok(rows);
+                }
+                // The journal now has every commit that the query could have seen.
+                self.read_arrivals(poll, position, Duration::ZERO).await;
+                if position.arrived.load(Ordering::SeqCst) >= from {
+                    return Ok(rows);
+                }
+            }
+        }
+        let start = PollPosition::default();
+        Ok(self.query_queue(poll, &start, decode).await?.1)
+    }
+
+    /// Reads the journal, unless a read has begun less than `age_max` before this call.
+    #[tim_macros::boxed]
+    async fn read_arrivals(&self, poll: &Poll, position: &PollPosition, age_max: Duration) {
+        let called = Instant::now();
+        let queue = Queue {
+            table: poll.table.code,
+            number: poll.queue,
+        };
+        let mut arrivals = self.inner.arrivals.lock().await;
+        arrivals.subscribe(queue, &position.arrived);
+        if arrivals.read_at.is_none_or(|at| at + age_max <= called) {
+            let began = Instant::now();
+            let update = self.read_journal(&mut arrivals.journal).await;
+            // The query reports an outage.
+            arrivals.publish(&update.unwrap_or(Update::Reset));
+            arrivals.read_at = Some(began);
+        }
+    }
+
+    async fn query_queue<T: Send + 'static>(
+        &self,
+        poll: &Poll,
         position: &PollPosition,
-    ) -> Result<Vec<QueryResult>, StoreError> {
+        decode: &(impl Fn(&QueryResult) -> Result<T, StoreError> + Sync),
+    ) -> Result<(i64, Vec<T>), StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            let (from, rows) = transaction.query_queue(poll, position).await?;
+            let rows: Result<Vec<T>, StoreError> = rows.iter().map(decode).collect();
+            Ok((from, rows?))
+        })
+        .await
+    }
+}
+
+impl Transaction {
+    /// Returns the time at which it began to read, and the rows.
+    #[tim_macros::boxed]
+    async fn query_queue(
+        &self,
+        poll: &Poll,
+        position: &PollPosition,
+    ) -> Result<(i64, Vec<QueryResult>), StoreError> {
         let Poll {
             table,
             columns,
             condition,
-            mut values,
             order: [time, tie],
             limit,
             ..
-        } = poll;
+        } = *poll;
+        self.order_by_index().await?;
         // Filtered before the limit, or the old rows of a moving range would hide all others.
         let mut ranges = Vec::new();
         let served = self.and_served(&mut ranges).await?;
         let began = Instant::now();
-        let from = position
-            .state()
-            .start((ranges.clone(), self.rewind_epoch()), began);
-        values.push(poll.since.max(from.unwrap_or(i64::MIN)).into());
+        let scope = (ranges.clone(), self.rewind_epoch(), poll.since);
+        let arrived = position.arrived.swap(i64::MAX, Ordering::SeqCst);
+        let start = position.state().start(scope, arrived, began);
+        let from = start.map_or(i64::MIN, |start| {
+            start.saturating_sub(OVERLAP_MS * poll.units_per_ms)
+        });
+        let mut values = poll.values.clone();
+        values.push(poll.since.max(from).into());
         values.append(&mut ranges);
         let text = format!(
             "SELECT {columns}, {time} FROM {} WHERE {condition} AND {time} >= ?{served} \
@@ -112,7 +196,7 @@ impl Transaction {
         let rows = self.rows(table.select(), &text, values).await;
         let mut state = position.state();
         // Also after a timeout, so that the polls from the position continue.
-        if from.is_none() {
+        if start.is_none() {
             state.looked_behind = Some((Instant::now(), began.elapsed()));
         }
         let rows = rows?;
@@ -120,12 +204,8 @@ impl Transaction {
             .first()
             .map(|row| row.try_get_by_index::<i64>(columns.split(',').count()));
         let oldest = oldest.transpose().map_err(|error| self.database.error(error))?;
-        // An empty queue keeps its position, because its writer may be working through a backlog.
-        if oldest.is_some() || state.from.is_none() {
-            let oldest = poll.now.min(oldest.unwrap_or(i64::MAX));
-            state.from = Some(oldest.saturating_sub(OVERLAP_MS * poll.units_per_ms));
-        }
-        Ok(rows)
+        state.from = Some(poll.now.min(oldest.unwrap_or(i64::MAX)));
+        Ok((from, rows))
     }
 }
 
@@ -143,8 +223,13 @@ mod tests {
                 looked_behind,
                 ..State::default()
             };
-            let mut start =
-                |epoch, seconds| state.start((Vec::new(), epoch), at + Duration::from_secs(seconds));
+            let mut start = |epoch, seconds| {
+                state.start(
+                    (Vec::new(), epoch, 0),
+                    i64::MAX,
+                    at + Duration::from_secs(seconds),
+                )
+            };
             assert_eq!(
                 [start(0, seconds - 1), start(0, seconds), start(1, 0)],
                 [Some(7), None, None]

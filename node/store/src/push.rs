@@ -116,6 +116,7 @@ impl Database {
     }
 
     /// Returns the registrations of a provider whose wakes are due, the earliest first.
+    #[tim_macros::boxed]
     pub async fn due_wakes(
         &self,
         provider: Provider,
@@ -123,26 +124,23 @@ impl Database {
         limit: usize,
         position: &PollPosition,
     ) -> Result<Vec<(DeviceId, Registration)>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            let poll = Poll {
-                table: &PUSH,
-                columns: "account, device, sealed",
-                condition: "queue = ? AND due_ms <= ?",
-                values: vec![queue(provider).into(), now_ms.into()],
-                order: ["due_ms", "device"],
-                units_per_ms: 1,
-                since: i64::MIN,
-                now: now_ms,
-                limit,
-            };
-            transaction.order_by_index().await?;
-            let rows = transaction.poll(poll, position).await?;
-            let due = rows
-                .iter()
-                .filter_map(|row| self.push_contents(self.decode(row).ok()?));
-            Ok(due.collect::<Vec<_>>())
-        })
-        .await
+        let poll = Poll {
+            table: &PUSH,
+            queue: queue(provider).into(),
+            columns: "account, device, sealed",
+            condition: "queue = ? AND due_ms <= ?",
+            values: vec![queue(provider).into(), now_ms.into()],
+            order: ["due_ms", "device"],
+            units_per_ms: 1,
+            since: i64::MIN,
+            now: now_ms,
+            limit,
+        };
+        let decode = |row: &sea_orm::QueryResult| -> Result<Contents, StoreError> {
+            Ok(self.decode(row).ok().and_then(|row| self.push_contents(row)))
+        };
+        let due = self.poll(&poll, Some(position), &decode).await?;
+        Ok(due.into_iter().flatten().collect())
     }
 
     /// A damaged row counts as absent, so that it blocks no other wake. The device's next registration replaces it.

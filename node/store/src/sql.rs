@@ -6,6 +6,7 @@
 pub(crate) mod admit;
 pub(crate) mod announce;
 pub(crate) mod arrays;
+pub(crate) mod arrivals;
 pub(crate) mod column;
 pub(crate) mod conditional;
 pub mod connection;

@@ -238,7 +238,7 @@ fn searches_are_paced_and_only_a_reset_skips_the_pause() {
             kind,
             target: Target::Key(placement::hash(&CHAT.0)),
         }],
-        heads: Vec::new(),
+        ..Record::default()
     };
     let sweep = |rig: &mut Rig| [(); 2].map(|()| rig.wait(1).len());
     rig.0.changed(&mark(Kind::Activity));

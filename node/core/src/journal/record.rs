@@ -1,11 +1,13 @@
 //! Builds and encodes records.
 
-use super::{Head, Kind, Mark, Recipients, Record, Target};
+use std::collections::BTreeMap;
+
+use super::{Head, Kind, Mark, Queue, Recipients, Record, Target};
 use crate::conversation::{ConversationBatch, Operation, RoomMove, Verdict};
 use crate::id::{AccountId, ConversationId, Seq};
 use crate::placement::{self, SLOT_COUNT};
 
-/// The most marks, heads and recipients in one row, which then has less than 32 KiB.
+/// The most marks, heads, recipients and queues in one row, which then has less than 32 KiB.
 const ROW_ITEMS_MAX: usize = 1_024;
 
 impl Head {
@@ -93,20 +95,30 @@ impl Record {
         }
     }
 
+    /// Adds a row of a queue.
+    pub fn add_queued(&mut self, queue: Queue, time: i64) {
+        let earliest = self.queued.entry(queue).or_insert(time);
+        *earliest = time.min(*earliest);
+    }
+
     pub fn append(&mut self, mut other: Self) {
         self.marks.append(&mut other.marks);
         self.heads.append(&mut other.heads);
+        for (queue, time) in other.queued {
+            self.add_queued(queue, time);
+        }
     }
 
     pub(super) fn items(&self) -> usize {
-        self.marks.len() + self.heads.iter().map(Head::items).sum::<usize>()
+        self.marks.len() + self.queued.len() + self.heads.iter().map(Head::items).sum::<usize>()
     }
 
     /// Encodes it as rows of limited size: usually one, and none if it is empty.
     #[must_use]
     pub fn encode(&self) -> Vec<Vec<u8>> {
         let (mut marks, mut heads, mut rows) = (&self.marks[..], &self.heads[..], Vec::new());
-        while !marks.is_empty() || !heads.is_empty() {
+        let mut queued = self.queued.iter();
+        while !marks.is_empty() || !heads.is_empty() || queued.len() > 0 {
             let n_marks = marks.len().min(ROW_ITEMS_MAX);
             let mut items = n_marks;
             let fitting = heads.iter().take_while(|head| {
@@ -116,7 +128,12 @@ impl Record {
             });
             let n_heads = fitting.count();
             // These types always serialise, and an empty row would reset its readers.
-            rows.push(postcard::to_stdvec(&(&marks[..n_marks], &heads[..n_heads])).unwrap_or_default());
+            let mut row = postcard::to_stdvec(&(&marks[..n_marks], &heads[..n_heads])).unwrap_or_default();
+            let queues = BTreeMap::from_iter(queued.by_ref().take(ROW_ITEMS_MAX.saturating_sub(items)));
+            if !queues.is_empty() {
+                row.extend(postcard::to_stdvec(&queues).unwrap_or_default());
+            }
+            rows.push(row);
             (marks, heads) = (&marks[n_marks..], &heads[n_heads..]);
         }
         rows
@@ -125,8 +142,13 @@ impl Record {
     /// Decodes one row. A later feature level may append fields.
     #[must_use]
     pub fn decode(row: &[u8]) -> Option<Self> {
-        let (marks, heads) = postcard::from_bytes(row).ok()?;
-        let record = Self { marks, heads };
+        let ((marks, heads), rest) = postcard::take_from_bytes(row).ok()?;
+        let queued = if rest.is_empty() {
+            BTreeMap::new()
+        } else {
+            postcard::from_bytes(rest).ok()?
+        };
+        let record = Self { marks, heads, queued };
         let is_valid = |mark: &Mark| !matches!(mark.target, Target::Slot(slot) if slot.0 >= SLOT_COUNT);
         (record.items() <= ROW_ITEMS_MAX && record.marks.iter().all(is_valid)).then_some(record)
     }
@@ -158,12 +180,18 @@ mod tests {
                 head(Recipients::Members),
                 head(Recipients::Accounts([5, 6].into())),
             ],
+            ..Record::default()
         };
         record.marks[4].target = Target::Slot(Slot(8));
         let marks = [5, 0, 0, 9, 1, 0, 9, 2, 0, 9, 3, 0, 9, 4, 1, 8];
         let row = [&marks[..], &[2], &[7; 16], &[3, 0], &[7; 16], &[3, 1, 2, 5, 6]].concat();
         assert_eq!(Record::decode(&row).as_ref(), Some(&record));
-        assert_eq!(record.encode(), [row]);
+        assert_eq!(record.encode(), std::slice::from_ref(&row));
+        // Nodes of 0.5.0 ignore what follows the heads.
+        for time in [4, 3, 5] {
+            record.add_queued(Queue { table: 40, number: 1 }, time);
+        }
+        assert_eq!(record.encode(), [[row, vec![1, 80, 2, 6]].concat()]);
         record.marks[4].target = Target::Slot(Slot(SLOT_COUNT));
         assert_eq!(Record::decode(&record.encode()[0]), None);
     }
@@ -174,7 +202,8 @@ mod tests {
         let (mut record, mut decoded) = (Record::default(), Record::default());
         assert!(record.encode().is_empty());
         record.add_head(ConversationId([1; 16]), Seq(1), &accounts);
-        for account in &accounts {
+        for (number, account) in (0..).zip(&accounts) {
+            record.add_queued(Queue { table: 40, number }, i64::MAX);
             record.add_mark(Kind::Account, account.as_bytes());
             record.add_head(ConversationId([2; 16]), Seq(u64::MAX), [account]);
         }

@@ -62,17 +62,8 @@ impl Database {
 
     /// Returns the markers of the accounts that were last reported as online, oldest first, starting after `after`.
     pub async fn reported_online(&self, after: Option<&Event>, limit: u32) -> Result<Vec<Event>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            transaction
-                .events_of(
-                    ONLINE_MARKER,
-                    after.map(Event::position),
-                    limit,
-                    &crate::PollPosition::default(),
-                )
-                .await
-        })
-        .await
+        self.events_of(ONLINE_MARKER, after.map(Event::position), limit, None)
+            .await
     }
 
     fn presence_rows(

@@ -123,6 +123,7 @@ impl NoticeWrites {
 
 impl Database {
     /// Returns the oldest notices that were queued until `until_ms`.
+    #[tim_macros::boxed]
     pub async fn push_notices(
         &self,
         until_ms: i64,
@@ -130,24 +131,21 @@ impl Database {
         limit: usize,
         position: &PollPosition,
     ) -> Result<Vec<QueuedNotice>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
-            let until_ns = until_ms.saturating_mul(1_000_000);
-            let poll = Poll {
-                table: &OUTBOX,
-                columns: "slot, event, sealed, version",
-                condition: "target = ? AND sent = 0 AND made_ns <= ?",
-                values: vec![TARGET.into(), until_ns.into()],
-                order: ["made_ns", "event"],
-                units_per_ms: 1_000_000,
-                since: i64::MIN,
-                now: until_ns,
-                limit,
-            };
-            transaction.order_by_index().await?;
-            let rows = transaction.poll(poll, position).await?;
-            rows.iter().map(|row| self.queued_notice(row, now_ms)).collect()
-        })
-        .await
+        let until_ns = until_ms.saturating_mul(1_000_000);
+        let poll = Poll {
+            table: &OUTBOX,
+            queue: TARGET.into(),
+            columns: "slot, event, sealed, version",
+            condition: "target = ? AND sent = 0 AND made_ns <= ?",
+            values: vec![TARGET.into(), until_ns.into()],
+            order: ["made_ns", "event"],
+            units_per_ms: 1_000_000,
+            since: i64::MIN,
+            now: until_ns,
+            limit,
+        };
+        let decode = |row: &sea_orm::QueryResult| self.queued_notice(row, now_ms);
+        self.poll(&poll, Some(position), &decode).await
     }
 
     /// Removes checked notices. Those that stay count as queued at `queued_ms`. Returns `false` if it has left rows as they are,

@@ -7,10 +7,13 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use tim_core::id::Slot;
-use tim_core::journal::{Kind, Mark, Record, Target};
+use tim_core::journal::{Kind, Mark, Queue, Record, Target};
 use tim_core::placement;
 
+use crate::entity::{OUTBOX, PUSH};
 use crate::fence::Fence;
+use crate::schema::Table;
+use crate::statement::{Cell, Row};
 use crate::transaction::Summary;
 
 const KINDS: [Kind; 5] = [
@@ -110,6 +113,22 @@ impl Written {
         }
     }
 
+    /// Records those of the written rows that wait in a queue, so that its reader finds them however old their times are.
+    pub(crate) fn queue(&mut self, table: &Table, rows: &[Row]) {
+        use Cell::Number;
+        let table = table.code;
+        for row in rows {
+            let (number, time) = match row[..] {
+                [_, _, Number(target), Number(0), Number(made_ns), ..] if table == OUTBOX.code => {
+                    (target, made_ns)
+                }
+                [_, _, _, Number(queue @ 1..), Number(due_ms), ..] if table == PUSH.code => (queue, due_ms),
+                _ => continue,
+            };
+            self.record.add_queued(Queue { table, number }, time);
+        }
+    }
+
     /// Stops deriving marks of some kinds. The caller adds all the transaction's changes of those kinds to the result.
     pub(crate) fn report(&mut self, kinds: &[Kind]) -> &mut Record {
         self.reported |= bits(kinds);
@@ -144,7 +163,7 @@ impl Written {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::{ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ATTACHMENT, GRANT, PUSH};
+    use crate::entity::{ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ATTACHMENT, GRANT};
 
     #[test]
     fn uploads_and_keys_are_user_data_but_housekeeping_is_not() {

@@ -20,6 +20,7 @@ use crate::fence::Fence;
 use crate::keys::{RowKey, StorageKeys};
 use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
+use crate::sql::arrivals::Arrivals;
 use crate::sql::drain::DrainPosition;
 use crate::sql::key_state::KeyState;
 use crate::sql::latency::Latency;
@@ -100,6 +101,7 @@ pub(crate) struct Inner {
     pub(crate) queues: Queues,
     pub(crate) latency: Latency,
     pub(crate) drain: Mutex<DrainPosition>,
+    pub(crate) arrivals: tokio::sync::Mutex<Arrivals>,
     pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
@@ -312,6 +314,7 @@ impl Database {
                 queues: Queues::new(&connections),
                 latency: Latency::default(),
                 drain: Mutex::default(),
+                arrivals: tokio::sync::Mutex::default(),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
                 timeline,
                 connections,

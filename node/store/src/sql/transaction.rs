@@ -290,6 +290,7 @@ impl Transaction {
         on_conflict: OnConflict,
     ) -> Result<u64, StoreError> {
         self.note_changes(table, &rows);
+        self.written.queue(table, &rows);
         self.use_active_key(table, &mut rows);
         self.write_verbatim(table, rows, on_conflict).await
     }

@@ -6,10 +6,13 @@ use tim_core::conversation::{
 };
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DeviceClass, Mid, Seq};
+use tim_core::push::Provider;
 use tim_store::attachment::Carrier;
 use tim_store::job::JobRecord;
 use tim_store::{CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention};
 
+use crate::outbox::announcing;
+use crate::push::{self, NOW_MS};
 use crate::replication::site::Site;
 use crate::room::Room;
 use crate::support::{
@@ -23,6 +26,8 @@ on_every_engine!(
     messages_of_files_are_looked_up_together,
     removed_devices_leave_only_the_furthest_cursor,
     record_is_kept_until_its_job_finishes,
+    late_event_is_never_overtaken,
+    late_notices_and_wakes_are_reported_to_their_queues,
 );
 
 async fn statements(database: &Database, work: impl Future) -> u64 {
@@ -283,13 +288,70 @@ async fn record_is_kept_until_its_job_finishes(engine: Engine) {
     }
 }
 
+const HOUR_NS: i64 = 3_600_000_000_000;
+
+/// Stores the first message of a new conversation, on a node whose clock shows `now_ns`.
+async fn send_at(database: &Database, now_ns: i64) {
+    let pair = Pair::new("alice", &format!("bob{now_ns}"));
+    let request = submission(&pair, &pair.other, &pair.one, Operation::AddFriend, b"");
+    let accept = submission(&pair, &pair.one, &pair.other, Operation::AddFriend, b"");
+    let batch = pair.batch(0, vec![request, accept, pair.message(b"text")]);
+    database.append(&[batch], now_ns).await.unwrap();
+}
+
+async fn late_event_is_never_overtaken(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (writer, reader) = (announcing(&fresh, false).await, fresh.node_at(5).await);
+    let position = PollPosition::default();
+    for hours in [[50, 51], [40, 52], [53, 54], [1, 55], [56, 30]] {
+        for hour in hours {
+            send_at(&writer, hour * HOUR_NS).await;
+        }
+        let all = reader.waiting_events(Recipient::Webhook, 10).await.unwrap();
+        let polled = reader.waiting_events_after(Recipient::Webhook, None, 10, &position);
+        assert_eq!((polled.await.unwrap().len(), all.len()), (2, 2), "{hours:?}");
+        reader.remove_events(&all).await.unwrap();
+    }
+}
+
+async fn late_notices_and_wakes_are_reported_to_their_queues(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let reader = fresh.node_at(5).await;
+    let writer = push::with_push(&fresh, "d0", FeatureLevel(5)).await;
+    let [notices, wakes] = <[PollPosition; 2]>::default();
+    for count in 1..4_u8 {
+        let now_ns = NOW_NS - i64::from(count) * HOUR_NS;
+        send_at(&writer, now_ns).await;
+        let all = reader
+            .push_notices(NOW_MS, NOW_MS, 99, &PollPosition::default())
+            .await
+            .unwrap();
+        assert!(all.len() >= usize::from(count));
+        assert_eq!(
+            reader.push_notices(NOW_MS, NOW_MS, 99, &notices).await.unwrap(),
+            all
+        );
+
+        let device = push::register(&writer, &format!("bob{count}"), DeviceClass(1))
+            .await
+            .unwrap();
+        let change = ((device, push::missed(&Pair::new("alice", "bob"))), EPOCH);
+        writer.change_push(&[change], now_ns / 1_000_000).await.unwrap();
+        let due = reader
+            .due_wakes(Provider::Apns, NOW_MS, 99, &wakes)
+            .await
+            .unwrap();
+        assert_eq!(due.len(), usize::from(count));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
 async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
     const POLLS: u64 = 10;
     for delivered in [1_000, 10_000] {
         let fresh = Fresh::new(Engine::Postgres).await;
-        let (database, mut snapshot) = (fresh.node().await, Raw::open(&fresh).await);
+        let (database, mut snapshot) = (fresh.node_at(5).await, Raw::open(&fresh).await);
         snapshot
             .run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
             .await;

@@ -39,7 +39,7 @@ impl World {
             step: self.skipped + 1,
             record: Some(Record {
                 marks,
-                heads: Vec::new(),
+                ..Record::default()
             }),
         });
     }

@@ -97,6 +97,7 @@ impl Transaction {
         let is_replaced = self.run(table.update(), &text, values).await? == 1;
         if is_replaced {
             self.note_changes(table, &rows);
+            self.written.queue(table, &rows);
         }
         Ok(is_replaced)
     }
@@ -109,6 +110,7 @@ impl Transaction {
     ) -> Result<(), StoreError> {
         let table = M::table();
         let mut rows = cells(rows);
+        self.written.queue(table, &rows);
         let copied = rows.iter().filter(|row| self.is_copied(row));
         let copied: Vec<Row> = copied.map(|row| table.key_of(row).to_vec()).collect();
         self.use_active_key(table, &mut rows);
