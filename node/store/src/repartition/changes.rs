@@ -24,6 +24,8 @@ use crate::transaction::Transaction;
 
 /// Most change records in a batch that writers do not wait for.
 const BATCH_RECORDS: usize = 4 * MAX_PIECE_ROWS;
+/// The change records with which a drain begins while writers wait. It doubles them for as long as that is fast.
+const FIRST_EXCLUSIVE_RECORDS: usize = 128;
 /// Most change records that one statement counts.
 const COUNTED_AT_ONCE: u64 = 50_000;
 /// A larger backlog is reported as this.
@@ -93,13 +95,17 @@ impl Move<'_> {
             }
             self.check_marked(&fence)?;
             let started = Instant::now();
+            let mut records = FIRST_EXCLUSIVE_RECORDS;
             loop {
-                let changes = transaction.changed_rows(self.range(), MAX_PIECE_ROWS).await?;
+                let changes = transaction.changed_rows(self.range(), records).await?;
                 let copied = within(EXCLUSIVE_WRITE_LIMIT, self.copy_changes(&changes)).await;
                 copied.ok_or_else(|| target.driver_error(DriverError::timeout()))??;
                 transaction.remove_changes(&changes).await?;
                 if changes.is_all || started.elapsed() >= duration {
                     return Ok(changes.is_all);
+                }
+                if started.elapsed() < duration / 2 {
+                    records = MAX_PIECE_ROWS.min(2 * records);
                 }
             }
         });

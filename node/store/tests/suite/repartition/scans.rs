@@ -72,6 +72,10 @@ async fn drains_return_for_the_records_behind_their_position(engine: Engine) {
     split.step(&store, Step::DrainChanges).await;
     // These are behind the position of the drains.
     split.source.sql(&record("AND slot < 530000")).await;
+    let before = upper_rows(&split.target).await;
+    split.step(&store, Step::DrainExclusively { millis: 0 }).await;
+    let copied = upper_rows(&split.target).await - before;
+    assert!(copied <= 128, "writers have waited for {copied} rows");
     while split.step(&store, Step::DrainExclusively { millis: 0 }).await != (Done::Drained { left: 0 }) {}
     assert_eq!(upper_rows(&split.target).await, rows);
     assert_eq!(upper_rows(&split.source).await, rows);
