@@ -380,3 +380,54 @@ async fn split_on_mariadb_cuts_over_while_clients_send_without_a_pause() {
         pair.check_stored(&cluster, number).await;
     }
 }
+
+/// Lets one client outrun the drains on any machine. Each message changes 300 rows, and a drain ends only after the next message,
+/// unless writes are blocked.
+const OUTRUN_DRAINS: &str = "
+    CREATE FUNCTION amplify() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        INSERT INTO tim_change SELECT NEW.slot, 22, decode(md5(n::text), 'hex'), NEW.seq FROM generate_series(1, 300) n
+        WHERE EXISTS (SELECT FROM tim_fence WHERE copying <> 0)
+        ON CONFLICT (slot, table_code, row_key) DO UPDATE SET version = excluded.version;
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER amplify AFTER INSERT ON tim_message FOR EACH ROW EXECUTE FUNCTION amplify();
+    CREATE FUNCTION fall_behind() RETURNS trigger LANGUAGE plpgsql AS $$
+    DECLARE seen bigint := (SELECT COUNT(*) FROM tim_message);
+    BEGIN
+        WHILE seen = (SELECT COUNT(*) FROM tim_message) AND EXISTS (SELECT FROM tim_fence WHERE copying <> 0 AND state = 1)
+            AND NOT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted)
+        LOOP PERFORM pg_sleep(0.02); END LOOP;
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER fall_behind BEFORE DELETE ON tim_change EXECUTE FUNCTION fall_behind()";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn split_that_cannot_catch_up_slows_its_writers_and_ends() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let source = server.create_database().unwrap();
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&source));
+    let cluster = run(cluster).await;
+    let pair = Pair::begin(&cluster, 0, Duration::from_millis(200)).await;
+    server.sql_in(&source, OUTRUN_DRAINS).unwrap();
+    let mut control = operator::connect(&cluster, 0).await;
+    let manual = StartRepartitionRequest {
+        manual_cutover: true,
+        ..split_request("split", 1, 2_000)
+    };
+    assert_eq!(start(&mut control, manual).await, None);
+    until(&mut control, "split", |found| found.n_rows_verified > 0).await;
+    pair.more(3).await;
+    assert!(!cluster.log(0).contains("TIM-R131"));
+
+    let approval = UpdateRepartitionRequest {
+        approved: true,
+        ..settings("split")
+    };
+    assert_eq!(update(&mut control, approval).await, None);
+    let done = until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    assert!(cluster.log(0).contains("TIM-R131"), "{done:?}");
+    pair.more(3).await;
+    pair.check_stored(&cluster, 0).await;
+}
