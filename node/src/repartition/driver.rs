@@ -57,7 +57,7 @@ pub(crate) async fn drive(driver: Driver) {
                     tracing::debug!(%reason, "the cleanup after a rewind waits");
                 },
                 _ = rewinds.changed() => {}
-                () = until_deposed(status.clone(), group.term) => {}
+                () = until_leadership_lapses(status.clone(), group.term) => {}
             }
             sleep(REWIND_BACKOFF).await;
             continue;
@@ -86,7 +86,13 @@ pub(crate) async fn drive(driver: Driver) {
     }
 }
 
-async fn until_deposed(mut status: watch::Receiver<Arc<ControlStatus>>, term: Term) {
+/// A leader whose quorum is late keeps its term. If its coordinator stopped each time, an overloaded cluster would repeat the same
+/// steps for ever. Continuing is safe: each new phase needs the quorum, and the fences refuse this term once they have seen a later one.
+fn is_deposed(group: &ControlStatus, term: Term) -> bool {
+    group.term != term || group.failed.is_some() || (group.leader.is_some() && !group.is_leader)
+}
+
+async fn until_leadership_lapses(mut status: watch::Receiver<Arc<ControlStatus>>, term: Term) {
     let _ = status
         .wait_for(|group| !group.is_leader || group.term != term)
         .await;
@@ -138,7 +144,7 @@ impl Driver {
                 () = sleep(wait) => events.push_back(Event::Timer),
                 changed = status.changed() => {
                     let group = status.borrow_and_update();
-                    if changed.is_err() || !group.is_leader || group.term != term {
+                    if changed.is_err() || is_deposed(&group, term) {
                         return;
                     }
                 }

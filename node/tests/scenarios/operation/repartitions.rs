@@ -5,7 +5,7 @@
 use crate::support::database::{Kind, Server};
 use crate::support::load::{Pair, more_of_each};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
-use crate::support::{TestCluster, operator, replace_file};
+use crate::support::{TestCluster, eventually, operator, replace_file, sqlite};
 use std::time::Duration;
 use tim_proto::control::v1::{
     CancelRepartitionRequest, ListRepartitionsRequest, RecoverControlGroupRequest, Repartition,
@@ -430,4 +430,39 @@ async fn split_that_cannot_catch_up_slows_its_writers_and_ends() {
     assert!(cluster.log(0).contains("TIM-R131"), "{done:?}");
     pair.more(3).await;
     pair.check_stored(&cluster, 0).await;
+}
+
+#[tim_macros::scenario]
+async fn coordinator_keeps_working_while_its_quorum_is_late() {
+    let cluster = cluster(3).await;
+    let status = cluster.status(0).await;
+    let leads = |index: &usize| status["control"]["leader"] == cluster.nodes[*index].name;
+    let leader = (0..3).find(leads).unwrap();
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    cluster.friends("alice", "bob").await;
+    cluster.friends("carol", "dave").await;
+    let mut control = operator::connect(&cluster, leader).await;
+    let slow = StartRepartitionRequest {
+        rows_per_second: 1,
+        ..split_request("split", 1, 0)
+    };
+    assert_eq!(start(&mut control, slow).await, None);
+    until(&mut control, "split", |found| found.n_rows_copied > 0).await;
+
+    for index in followers {
+        cluster.pause(index);
+    }
+    cluster
+        .until_status(leader, "no quorum", |status| {
+            status["control"]["leader"].is_null()
+        })
+        .await;
+    let data = cluster.directory.path().join("data");
+    let tables = || sqlite::sum(&data, "SELECT COUNT(*) FROM tim_copy");
+    let before = tables();
+    eventually("the next table", async || tables() > before).await;
+    for index in followers {
+        cluster.resume(index);
+    }
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
 }
