@@ -35,8 +35,7 @@ impl Entry {
         if is_room {
             return self.without_audience(account);
         }
-        let was_told = self.kind.notice_type().is_some() || self.kind == EntryKind::Unannounced;
-        (was_told && self.kind != EntryKind::Tombstone).then(|| self.erased())
+        self.kind.concerns_both_parties().then(|| self.erased())
     }
 
     /// Returns a tombstone that names no account.
@@ -66,6 +65,12 @@ impl Entry {
 }
 
 impl EntryKind {
+    /// Whether the deletion of either account of a direct conversation erases the entry.
+    #[must_use]
+    pub fn concerns_both_parties(self) -> bool {
+        (self.notice_type().is_some() || self == Self::Unannounced) && self != Self::Tombstone
+    }
+
     /// Whether the entry becomes unreadable when its room is cancelled. Notices and revokes are still delivered.
     #[must_use]
     pub fn ends_with_room(self) -> bool {

@@ -76,7 +76,8 @@ impl Transaction {
             return Ok(Next::Erase(behind));
         };
         let behind = self.skip_segments(&log, &deletion.account, behind).await?;
-        if Some(behind.0) < log.indexed {
+        // Indexing a direct conversation now would read it twice.
+        if Some(behind.0) < log.indexed || !log.is_room() {
             return Ok(Next::Erase(behind));
         }
         if log.needs_indexing(&self.database) {
@@ -107,7 +108,7 @@ impl Transaction {
             return Ok(());
         }
         let key = self.database.key_of(conversation);
-        if *is_room && self.is_quiet(key.0) {
+        if (*is_room || state.head.0 >= SEGMENT) && self.is_quiet(key.0) {
             self.unindex(key, &deletion.account).await?;
         }
         // A new version shows conversation lists that their preview may be gone. It makes the home reload the

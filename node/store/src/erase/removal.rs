@@ -6,7 +6,7 @@ use tim_core::placement;
 use crate::entity::{
     self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
     KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
-    ROOM_MEMBER, TRIMMED,
+    ROOM_MEMBER, SEGMENT_ACCOUNT, SEGMENT_PROGRESS, TRIMMED,
 };
 use crate::erase::DeletedId;
 use crate::error::StoreError;
@@ -242,6 +242,8 @@ impl Transaction {
             &MEMBER,
             &MEMBER_STATE,
             &TRIMMED,
+            &SEGMENT_ACCOUNT,
+            &SEGMENT_PROGRESS,
             &KEY_EPOCH,
             &CONVERSATION,
         ]) {

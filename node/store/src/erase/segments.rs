@@ -1,7 +1,9 @@
-//! The index that leads from an account to the parts of a room's log that name it.
+//! The index that leads from an account to the parts of a conversation's log that name it.
 //!
 //! A background job indexes each *segment* of a log once it is complete, so a message's commit does not pay for that. Only a reaction
 //! can add an account to a complete segment, and its commit writes the row. A needless row only costs a read.
+//!
+//! A notice in a direct conversation does not name its recipient. Its segment is listed under the system's account, and every deletion reads it.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +14,7 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::column::{KeyedId, RowSlot};
 use crate::decode::result_columns;
-use crate::entity::{self, CONVERSATION, MESSAGE, ROOM, SEGMENT_ACCOUNT};
+use crate::entity::{self, CONVERSATION, MESSAGE, SEGMENT_ACCOUNT};
 use crate::entry::StoredEntry;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -21,17 +23,16 @@ use crate::keys::RowKey;
 use crate::read::ENTRY_COLUMNS;
 use crate::schema::{LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::rows::{Behind, SlotRange, condition};
-use crate::statement::join;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
 /// The entries in a segment. Stored rows depend on it.
 pub(crate) const SEGMENT: u64 = 256;
-const PAGE_ROOMS: usize = 500;
+const PAGE_CONVERSATIONS: usize = 500;
 
-const LOG_COLUMNS: &str = "c.slot, c.conversation, c.head, c.relations, p.up_to";
+const LOG_COLUMNS: &str = "page.slot, page.conversation, page.head, page.relations, p.up_to";
 const WITH_PROGRESS: &str =
-    "LEFT JOIN tim_segment_progress p ON p.slot = c.slot AND p.conversation = c.conversation";
+    "LEFT JOIN tim_segment_progress p ON p.slot = page.slot AND p.conversation = page.conversation";
 
 result_columns! {
     /// A conversation's log, and the position up to which it is indexed.
@@ -44,9 +45,14 @@ result_columns! {
 }
 
 impl Log {
-    /// A deletion changes most of a direct conversation, and removes one between addresses in another way.
+    pub(super) fn is_room(&self) -> bool {
+        self.relations & ROOM_RELATIONS != 0
+    }
+
+    /// A deletion removes a conversation between addresses in another way. It changes all of a replicated direct one, whose events
+    /// name their recipients.
     pub(super) fn has_index(&self) -> bool {
-        self.relations & (ROOM_RELATIONS | SIGNED) == ROOM_RELATIONS
+        self.relations & SIGNED == 0 && (self.is_room() || self.relations & REPLICATED == 0)
     }
 
     pub(super) fn needs_indexing(&self, database: &Database) -> bool {
@@ -67,8 +73,8 @@ pub(super) fn values_of((slot, conversation): (Slot, RowKey), positions: &[u64])
 }
 
 impl Database {
-    /// Returns the rooms of the next page that have segments to index, and the cursor for the page after it.
-    pub async fn unindexed_rooms(
+    /// Returns the conversations of the next page that have segments to index, and the cursor for the page after it.
+    pub async fn unindexed_logs(
         &self,
         after: Option<KeyCursor>,
     ) -> Result<(Vec<KeyCursor>, Option<KeyCursor>), StoreError> {
@@ -76,25 +82,23 @@ impl Database {
             from: Slot(0),
             until: Slot(SLOT_COUNT),
         };
-        let behind = &Behind::key::<entity::Room>(after.map(|cursor| cursor.0));
+        let behind = &Behind::key::<entity::Conversation>(after.map(|cursor| cursor.0));
         let logs = self.transact(Access::Read, async |transaction| {
-            let (condition, values) = condition(self.engine(), &ROOM, all, behind);
+            let (condition, values) = condition(self.engine(), &CONVERSATION, all, behind);
             let text = format!(
-                "SELECT {LOG_COLUMNS} FROM (SELECT slot, conversation FROM tim_room WHERE {condition} \
-                 ORDER BY slot, conversation LIMIT {PAGE_ROOMS}) page {} tim_conversation c \
-                 ON c.slot = page.slot AND c.conversation = page.conversation {WITH_PROGRESS} \
-                 ORDER BY page.slot, page.conversation",
-                join(self.engine())
+                "SELECT {LOG_COLUMNS} FROM (SELECT slot, conversation, head, relations FROM tim_conversation \
+                 WHERE {condition} ORDER BY slot, conversation LIMIT {PAGE_CONVERSATIONS}) page {WITH_PROGRESS} \
+                 ORDER BY page.slot, page.conversation"
             );
-            transaction.query::<Log>(ROOM.select(), &text, values).await
+            transaction.query::<Log>(CONVERSATION.select(), &text, values).await
         });
         let logs = logs.await?;
-        let rooms = logs.iter().filter(|log| log.needs_indexing(self));
+        let unindexed = logs.iter().filter(|log| log.needs_indexing(self));
         let cursor = |log: &Log| KeyCursor(log.key);
-        Ok((rooms.map(cursor).collect(), logs.last().map(cursor)))
+        Ok((unindexed.map(cursor).collect(), logs.last().map(cursor)))
     }
 
-    /// Indexes a room's next segment without locking the room. Returns `false` if there was none, or if its range accepts no
+    /// Indexes a conversation's next segment without locking it. Returns `false` if there was none, or if its range accepts no
     /// writes here. Safe to repeat.
     pub async fn index_segment(&self, KeyCursor(key): KeyCursor) -> Result<bool, StoreError> {
         self.transact(Access::Write, async |transaction| {
@@ -120,8 +124,10 @@ impl Database {
         state: &ConversationState,
     ) -> Option<entity::SegmentAccount> {
         let last_seq = seq.0.next_multiple_of(SEGMENT);
-        let has_index =
-            state.room.is_some() && !state.replica.as_ref().is_some_and(|replica| replica.is_signed);
+        let has_index = state
+            .replica
+            .as_ref()
+            .is_none_or(|replica| state.room.is_some() && !replica.is_signed);
         (has_index && last_seq <= state.head.0).then(|| self.segment_row(key, account, last_seq))
     }
 
@@ -139,7 +145,7 @@ impl Database {
 impl Transaction {
     pub(super) async fn log(&self, key: (Slot, RowKey)) -> Result<Option<Log>, StoreError> {
         let text = format!(
-            "SELECT {LOG_COLUMNS} FROM tim_conversation c {WITH_PROGRESS} WHERE c.slot = ? AND c.conversation = ?"
+            "SELECT {LOG_COLUMNS} FROM tim_conversation page {WITH_PROGRESS} WHERE page.slot = ? AND page.conversation = ?"
         );
         self.first(CONVERSATION.select(), &text, values_of(key, &[]))
             .await
@@ -174,7 +180,7 @@ impl Transaction {
         self.upsert(vec![progress]).await
     }
 
-    /// Returns the accounts whose deletion may change the entries of a room in `(behind, until]`, their reactions or their events.
+    /// Returns the accounts whose deletion may change the entries in `(behind, until]`, their reactions or their events.
     pub(super) async fn accounts_in(
         &self,
         log: &Log,
@@ -184,6 +190,7 @@ impl Transaction {
         let within = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
         let values = |behind| values_of(log.key, &[behind, until]);
         let mut accounts = BTreeSet::new();
+        let mut concerns_both = false;
         let text = format!(
             "SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE {within} AND lane = {LANE} ORDER BY seq"
         );
@@ -192,6 +199,7 @@ impl Transaction {
             .await?
         {
             let (entry, _) = self.database.hashed_entry(&log.key.1, stored)?;
+            concerns_both |= !log.is_room() && entry.kind.concerns_both_parties();
             accounts.insert(entry.sender);
             accounts.extend(entry.audience);
         }
@@ -204,6 +212,7 @@ impl Transaction {
             }
         }
         accounts.remove(&AccountId::system());
+        accounts.extend(concerns_both.then(AccountId::system));
         loop {
             let piece = self.find_piece(within, "seq", values(behind)).await?;
             for row in piece.rows {
@@ -229,15 +238,20 @@ impl Transaction {
         };
         let text = "SELECT last_seq FROM tim_segment_account WHERE slot = ? AND conversation = ? AND last_seq > ? \
                     AND pseudonym = ? ORDER BY last_seq LIMIT 1";
-        let mut values = values_of(log.key, &[behind.0]);
-        let pseudonym = self.database.keys().pseudonym(&log.key.1, account);
-        values.push(pseudonym.to_vec().into());
-        let last_seq: Option<u64> = self.first(SEGMENT_ACCOUNT.select(), text, values).await?;
-        let start = last_seq.map_or(indexed, |last_seq| last_seq.saturating_sub(SEGMENT));
-        Ok(Seq(start.clamp(behind.0, indexed)))
+        let mut names = vec![account.clone()];
+        names.extend((!log.is_room()).then(AccountId::system));
+        let mut start = indexed;
+        for name in &names {
+            let mut values = values_of(log.key, &[behind.0]);
+            let pseudonym = self.database.keys().pseudonym(&log.key.1, name);
+            values.push(pseudonym.to_vec().into());
+            let last_seq: Option<u64> = self.first(SEGMENT_ACCOUNT.select(), text, values).await?;
+            start = last_seq.map_or(start, |last_seq| start.min(last_seq.saturating_sub(SEGMENT)));
+        }
+        Ok(Seq(start.max(behind.0)))
     }
 
-    /// Deletes an account's rows, once the room no longer names it.
+    /// Deletes an account's rows, once the conversation no longer names it.
     pub(super) async fn unindex(&self, key: (Slot, RowKey), account: &AccountId) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_segment_account WHERE slot = ? AND conversation = ? AND pseudonym = ?";
         let mut values = values_of(key, &[]);

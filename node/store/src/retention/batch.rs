@@ -149,7 +149,7 @@ impl Transaction {
         let (slot, conversation) = (candidate.key.0, &candidate.key.1);
         let ends_segment = first.next_multiple_of(SEGMENT) <= up_to;
         let (first, up_to) = (first.cast_signed(), up_to.cast_signed());
-        if ends_segment && !candidate.is_direct {
+        if ends_segment {
             let text =
                 "DELETE FROM tim_segment_account WHERE conversation = ? AND last_seq <= ? AND version > 0";
             self.run(

@@ -308,8 +308,8 @@ entities! {
         code: 101, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The accounts that each segment of a room's log names, for account deletion. A segment is the 256 entries up to `last_seq`.
-    /// An account has another `pseudonym` in each room.
+    /// The accounts that each segment of a conversation's log names, for account deletion. A segment is the 256 entries up to `last_seq`.
+    /// An account has another `pseudonym` in each conversation.
     SegmentAccount, segment_account, SEGMENT_ACCOUNT = "tim_segment_account" {
         key: { slot: RowSlot, conversation: KeyedId, pseudonym: KeyedId, last_seq: i64 },
         columns: {},
@@ -318,7 +318,7 @@ entities! {
         unique: "tim_segment_account_order"(conversation, last_seq, pseudonym) over Where("version > 0"),
     }
 
-    /// The position up to which `tim_segment_account` is complete for a room. Without a row, it is 0.
+    /// The position up to which `tim_segment_account` is complete for a conversation. Without a row, it is 0.
     SegmentProgress, segment_progress, SEGMENT_PROGRESS = "tim_segment_progress" {
         key: { slot: RowSlot, conversation: KeyedId },
         columns: { up_to: i64 },

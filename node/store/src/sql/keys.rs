@@ -277,7 +277,7 @@ impl StorageKeys {
         self.keyed(b"report digest", &[encoded])
     }
 
-    /// An account's name in one room's rows of `tim_segment_account`.
+    /// An account's name in one conversation's rows of `tim_segment_account`.
     pub(crate) fn pseudonym(&self, conversation: &RowKey, account: &AccountId) -> RowKey {
         self.keyed(b"pseudonym", &[conversation, account.as_bytes()])
     }

@@ -16,11 +16,13 @@ use crate::push::{self, NOW_MS};
 use crate::replication::site::Site;
 use crate::room::Room;
 use crate::support::{
-    EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, account, append_one, on_every_engine, submission, until,
+    EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, account, append_one, on_every_engine, state_of, stored,
+    submission, until,
 };
 
 on_every_engine!(
     erasure_reads_only_the_segments_that_name_the_account,
+    erasure_skips_the_monologue_of_a_direct_peer,
     erasure_finds_an_account_that_only_events_name,
     retention_shares_its_statements_between_conversations,
     messages_of_files_are_looked_up_together,
@@ -46,7 +48,7 @@ fn chatter(room: &Room) -> Vec<Submission> {
 }
 
 pub(crate) async fn index(database: &Database) {
-    for room in database.unindexed_rooms(None).await.unwrap().0 {
+    for room in database.unindexed_logs(None).await.unwrap().0 {
         while database.index_segment(room).await.unwrap() {}
     }
 }
@@ -145,6 +147,43 @@ async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
             [rows("message").await, rows("segment_account").await],
             ["101", "1"]
         );
+    }
+    assert_eq!(costs[0], costs[1]);
+}
+
+async fn erasure_skips_the_monologue_of_a_direct_peer(engine: Engine) {
+    let mut costs = Vec::new();
+    for segments in [1, 10] {
+        let fresh = Fresh::new(engine).await;
+        let (database, pair) = (&fresh.node_at(5).await, Pair::new("alice", "bob"));
+        let append = async |submissions: Vec<Submission>| {
+            let version = state_of(database, &pair).await.version.0;
+            stored(&append_one(database, pair.batch(version, submissions)).await)[0]
+        };
+        let monologue = || Vec::from_iter((0..256).map(|_| pair.message(b"text")));
+        let by_bob = |operation| vec![submission(&pair, &pair.other, &pair.one, operation, b"x")];
+        let by_alice = |operation| vec![submission(&pair, &pair.one, &pair.other, operation, b"")];
+        append(by_bob(Operation::AddFriend)).await;
+        append(by_alice(Operation::AddFriend)).await;
+        for _ in 0..2 + segments {
+            append(monologue()).await;
+        }
+        index(database).await;
+        let reaction = append(by_bob(Operation::React(Mid(300)))).await;
+        append(monologue()).await;
+        // Alice's notice is the last entry of a segment in which Bob has written nothing.
+        append(monologue().split_off(4)).await;
+        let notice = append(by_alice(Operation::RemoveFriend)).await;
+        assert_eq!(notice.0 % 256, 0);
+        index(database).await;
+
+        costs.push(statements(database, erase(database, pair.id, "bob", SentMessages::Erased)).await);
+        let erased = format!("tim_message WHERE kind = {}", EntryKind::Tombstone.to_code());
+        assert_eq!(
+            fresh.sum("seq", &erased).await,
+            (1 + 2 + reaction.0 + notice.0).to_string()
+        );
+        assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_annotation").await, "0");
     }
     assert_eq!(costs[0], costs[1]);
 }

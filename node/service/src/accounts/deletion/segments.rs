@@ -1,4 +1,4 @@
-//! The job that indexes the complete segments of rooms' logs, so that a deletion reads only those that name its account.
+//! The job that indexes the complete segments of conversations' logs, so that a deletion reads only those that name its account.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,13 +41,13 @@ impl Job for Indexing {
 async fn scan(run: &mut Run<'_>) -> Result<(), Stopped> {
     loop {
         let after = KeyCursor::decode(&run.position().await?);
-        let page = run.store()?.unindexed_rooms(after).await;
-        let (mut rooms, next) = page.map_err(|error| error.report())?;
-        while let Some(room) = rooms.pop() {
-            match run.store()?.index_segment(room).await {
-                Ok(true) => rooms.push(room),
+        let page = run.store()?.unindexed_logs(after).await;
+        let (mut logs, next) = page.map_err(|error| error.report())?;
+        while let Some(log) = logs.pop() {
+            match run.store()?.index_segment(log).await {
+                Ok(true) => logs.push(log),
                 Ok(false) => {}
-                Err(error) => run.skip("a room", room.slot(), &error.report()),
+                Err(error) => run.skip("a conversation", log.slot(), &error.report()),
             }
             run.pace().await?;
         }

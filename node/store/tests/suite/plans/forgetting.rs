@@ -54,7 +54,7 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
         .await
         .unwrap();
     crate::jobs::erase(database, room.conversation, "member-1", SentMessages::Erased).await;
-    database.unindexed_rooms(None).await.unwrap();
+    database.unindexed_logs(None).await.unwrap();
     database
         .remove_cursors(&[(pair.id, EPOCH)], account, &[tim_core::id::DeviceClass(1)])
         .await
