@@ -28,8 +28,8 @@ mod marker;
 mod removal;
 mod room;
 mod segments;
+mod stage;
 
-use serde::{Deserialize, Serialize};
 use tim_core::conversation::{ConversationState, Relations, Room, SentMessages, next_key_epoch};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch, Slot};
 use tim_core::placement;
@@ -51,6 +51,8 @@ use crate::transaction::Transaction;
 pub use removal::Removal;
 pub use room::Detached;
 pub(crate) use segments::SEGMENT;
+pub(crate) use stage::IS_BEGUN;
+use stage::Stage;
 
 /// The most deletions that one call lists. The others follow when these are done.
 pub const MAX_LISTED_DELETIONS: u32 = 1_000;
@@ -78,11 +80,24 @@ pub struct Deletion {
     pub is_lost: bool,
 }
 
-/// The encrypted part of the task. `foreign` and `is_lost` follow it if one of them is true.
-#[derive(Serialize, Deserialize)]
+/// The encrypted part of a row.
 struct Task {
     account: AccountId,
     sent: SentMessages,
+    foreign: bool,
+    is_lost: bool,
+}
+
+impl Task {
+    fn begun_at(self, begun_ms: i64) -> Deletion {
+        Deletion {
+            account: self.account,
+            begun_ms,
+            sent: self.sent,
+            foreign: self.foreign,
+            is_lost: self.is_lost,
+        }
+    }
 }
 
 fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -134,7 +149,7 @@ impl Database {
         let task = row
             .await?
             .map(|row| self.deletion((key.1, row.begun_ms, row.sealed)));
-        Ok(task.transpose()?.filter(|task| !task.is_reservation()))
+        Ok(task.transpose()?.flatten())
     }
 
     /// Resets the relations of a direct conversation, including blocks. Safe to repeat.
@@ -152,15 +167,22 @@ impl Database {
         .await
     }
 
-    fn deletion(&self, (key, begun_ms, sealed): (RowKey, i64, Sealed)) -> Result<Deletion, StoreError> {
+    /// Returns `None` for a reservation.
+    fn deletion(&self, (key, stage, sealed): (RowKey, i64, Sealed)) -> Result<Option<Deletion>, StoreError> {
+        match Stage::from_column(stage) {
+            Stage::Reserved { .. } => Ok(None),
+            Stage::Begun { unix_ms } => Ok(Some(self.deletion_task((key, sealed))?.begun_at(unix_ms))),
+        }
+    }
+
+    fn deletion_task(&self, (key, sealed): (RowKey, Sealed)) -> Result<Task, StoreError> {
         let plain = self.open_sealed(place(&[&key]), sealed)?;
         let mut fields = Fields(&plain);
         let undecodable = |_| self.undecodable(&ACCOUNT_DELETION);
-        let task: Task = fields.required().map_err(undecodable)?;
-        Ok(Deletion {
-            account: task.account,
-            begun_ms,
-            sent: task.sent,
+        let (account, sent): (AccountId, SentMessages) = fields.required().map_err(undecodable)?;
+        Ok(Task {
+            account,
+            sent,
             foreign: fields.added().map_err(undecodable)?,
             is_lost: fields.added().map_err(undecodable)?,
         })
@@ -188,7 +210,7 @@ impl Transaction {
         let task = row
             .map(|row| self.database.deletion((key, row.begun_ms, row.sealed)))
             .transpose()?;
-        if let Some(mut begun) = task.filter(|task| !task.is_reservation()) {
+        if let Some(mut begun) = task.flatten() {
             if wanted.sent > begun.sent {
                 begun.sent = wanted.sent;
                 self.write_deletion(slot, &key, &begun, task_version).await?;
@@ -276,17 +298,33 @@ impl Transaction {
         let task = Task {
             account: deletion.account.clone(),
             sent: deletion.sent,
+            foreign: deletion.foreign,
+            is_lost: deletion.is_lost,
         };
-        let sealed = match deletion.foreign || deletion.is_lost {
-            true => self
-                .database
-                .encrypt(place(&[key]), &(task, deletion.foreign, deletion.is_lost))?,
-            false => self.database.encrypt(place(&[key]), &task)?,
+        let stage = Stage::Begun {
+            unix_ms: deletion.begun_ms,
+        };
+        self.write_deletion_task((slot, key), &task, stage, version).await
+    }
+
+    async fn write_deletion_task(
+        &mut self,
+        (slot, key): (i32, &RowKey),
+        task: &Task,
+        stage: Stage,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let required = (&task.account, task.sent);
+        let sealed = if task.foreign || task.is_lost {
+            self.database
+                .encrypt(place(&[key]), &(required, task.foreign, task.is_lost))?
+        } else {
+            self.database.encrypt(place(&[key]), &required)?
         };
         let row = entity::AccountDeletion {
             slot: RowSlot(Slot(slot.cast_unsigned())),
             account: KeyedId(*key),
-            begun_ms: deletion.begun_ms,
+            begun_ms: stage.to_column(),
             sealed,
             version,
         };
@@ -297,11 +335,13 @@ impl Transaction {
         let mut values = Vec::new();
         let served = self.and_served(&mut values).await?;
         let text = format!(
-            "SELECT account, begun_ms, sealed FROM tim_account_deletion WHERE begun_ms >= 0{served} \
+            "SELECT account, begun_ms, sealed FROM tim_account_deletion WHERE {IS_BEGUN}{served} \
              ORDER BY slot, account LIMIT {MAX_LISTED_DELETIONS}"
         );
         let rows = self.query(ACCOUNT_DELETION.select(), &text, values).await?;
-        rows.into_iter().map(|row| self.database.deletion(row)).collect()
+        rows.into_iter()
+            .filter_map(|row| self.database.deletion(row).transpose())
+            .collect()
     }
 
     /// Locks and reads a conversation's row with its replica, but without its room. Also returns whether it is a room.

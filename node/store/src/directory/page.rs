@@ -10,6 +10,7 @@ use crate::account::{AccountPosition, unless_damaged};
 use crate::column::Flag;
 use crate::dsn::Engine;
 use crate::entity::DIRECTORY;
+use crate::erase::IS_BEGUN;
 use crate::error::StoreError;
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -143,7 +144,9 @@ impl Transaction {
             "SELECT COUNT(*) FROM tim_directory d WHERE slot >= ? AND slot < ? AND tenant = ?".to_owned();
         if kind == Kind::Deletions {
             // An older node leaves the row behind when it finishes a deletion.
-            text += " AND (SELECT t.begun_ms FROM tim_account_deletion t WHERE t.slot = d.slot AND t.account = d.subject) >= 0";
+            text = format!(
+                "{text} AND (SELECT {IS_BEGUN} FROM tim_account_deletion t WHERE t.slot = d.slot AND t.account = d.subject)"
+            );
         }
         let mut values = range.values();
         values.push(

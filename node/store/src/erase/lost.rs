@@ -1,6 +1,6 @@
 //! Reserves the IDs of accounts that a rewind has lost, until the rewind is confirmed.
 //!
-//! A *reservation* is a deletion task that has not begun: its `begun_ms` is the negated rewind epoch. It is in the database that
+//! A *reservation* is a deletion task that is at [`Stage::Reserved`]. It is in the database that
 //! went back, so it vanishes if the newer one returns. The account has no tombstone, which other data centres would take as final.
 
 use sea_orm::{QueryResult, Value};
@@ -9,7 +9,8 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
-use super::Deletion;
+use super::Task;
+use super::stage::{IS_RESERVED, Stage, up_to_rewind};
 use crate::decode::Length;
 use crate::entity::{ACCOUNT, ACCOUNT_DELETION};
 use crate::error::StoreError;
@@ -23,19 +24,14 @@ const IS_ABSENT: &str = "COALESCE((SELECT LENGTH(a.credential) FROM tim_account 
                          WHERE a.slot = tim_account_deletion.slot \
                          AND a.account = tim_account_deletion.account), 0) = 0";
 
-impl Deletion {
-    fn lost(account: &AccountId, begun_ms: i64) -> Self {
+impl Task {
+    fn lost(account: &AccountId) -> Self {
         Self {
             account: account.clone(),
-            begun_ms,
             sent: SentMessages::Kept,
             foreign: false,
             is_lost: true,
         }
-    }
-
-    pub(super) fn is_reservation(&self) -> bool {
-        self.begun_ms < 0
     }
 }
 
@@ -49,16 +45,21 @@ impl Database {
             if transaction.is_alive(account).await?.is_some() || transaction.is_reserved(account).await? {
                 return Ok(());
             }
-            let reservation = Deletion::lost(account, -transaction.rewind_epoch().cast_signed().max(1));
+            let stage = Stage::Reserved {
+                rewind_epoch: transaction.rewind_epoch(),
+            };
             if !self.features().enables(Feature::RewindRecords) {
                 // Only a tombstone stops an older node from giving the ID away.
-                transaction.write_tombstone(&reservation, 1, None).await?;
+                let deletion = Task::lost(account).begun_at(0);
+                transaction.write_tombstone(&deletion, 1, None).await?;
             }
             let (slot, key) = (
                 placement::slot(account.as_bytes()).0.cast_signed(),
                 self.keys().account(account),
             );
-            transaction.write_deletion(slot, &key, &reservation, 1).await
+            transaction
+                .write_deletion_task((slot, &key), &Task::lost(account), stage, 1)
+                .await
         })
         .await
     }
@@ -78,7 +79,7 @@ impl Database {
             if !transaction.is_reserved(account).await? {
                 return Ok(false);
             }
-            let deletion = Deletion::lost(account, now_ms);
+            let deletion = Task::lost(account).begun_at(now_ms);
             let is_alive = transaction.is_alive(account).await?;
             transaction.check_absence_trusted()?;
             match is_alive {
@@ -110,15 +111,14 @@ impl Database {
         rewind_epoch: u64,
         limit: usize,
     ) -> Result<Vec<AccountId>, StoreError> {
-        self.reserved(&format!("begun_ms >= -{rewind_epoch}"), limit)
-            .await
+        self.reserved(&up_to_rewind(rewind_epoch), limit).await
     }
 
     async fn reserved(&self, condition: &str, limit: usize) -> Result<Vec<AccountId>, StoreError> {
         let rest = format!("AND {condition} ORDER BY slot, account LIMIT {limit}");
-        let rows = self.reservations("account, begun_ms, sealed", &rest).await?;
+        let rows = self.reservations("account, sealed", &rest).await?;
         rows.iter()
-            .map(|row| Ok(self.deletion(self.decode(row)?)?.account))
+            .map(|row| Ok(self.deletion_task(self.decode(row)?)?.account))
             .collect()
     }
 
@@ -127,7 +127,7 @@ impl Database {
             let mut values = Vec::new();
             let served = transaction.and_served(&mut values).await?;
             let text =
-                format!("SELECT {columns} FROM tim_account_deletion WHERE begun_ms < 0{served} {rest}");
+                format!("SELECT {columns} FROM tim_account_deletion WHERE {IS_RESERVED}{served} {rest}");
             transaction.rows(ACCOUNT_DELETION.select(), &text, values).await
         })
         .await
@@ -136,13 +136,15 @@ impl Database {
 
 impl Transaction {
     pub(crate) async fn is_reserved(&self, account: &AccountId) -> Result<bool, StoreError> {
-        let text = "SELECT 1 FROM tim_account_deletion WHERE slot = ? AND account = ? AND begun_ms < 0";
+        let text =
+            &format!("SELECT 1 FROM tim_account_deletion WHERE slot = ? AND account = ? AND {IS_RESERVED}");
         let rows = self.rows(ACCOUNT_DELETION.select(), text, self.slot_and_key(account));
         Ok(!rows.await?.is_empty())
     }
 
     async fn unreserve(&self, account: &AccountId) -> Result<(), StoreError> {
-        let text = "DELETE FROM tim_account_deletion WHERE slot = ? AND account = ? AND begun_ms < 0";
+        let text =
+            &format!("DELETE FROM tim_account_deletion WHERE slot = ? AND account = ? AND {IS_RESERVED}");
         let deleted = self.run(ACCOUNT_DELETION.delete(), text, self.slot_and_key(account));
         deleted.await.map(drop)
     }
