@@ -1,6 +1,7 @@
 //! Deletes the rows of a range that is not served, from a position that is stored in the same transaction.
 //!
-//! Only a copy can add rows to such a range, and each copy discards the stored positions.
+//! Only a copy can add rows to such a range, and each copy discards the stored positions. A key rotation moves rows to other
+//! pages, so the deletion then starts again, and follows the primary key while the rotation lasts.
 
 use tim_core::id::Epoch;
 
@@ -26,9 +27,13 @@ impl Transaction {
         epoch: Epoch,
         streams: usize,
     ) -> Result<bool, StoreError> {
-        let name = format!("{PREFIX}{}/{}/{}", range.from.0, range.until.0, epoch.0);
+        // A rotation's scan begins only after the transactions that hold a fence have ended.
+        let keys = self.check_key_state().await?;
+        let is_rotating = keys.completed < keys.active;
+        let prefix = format!("{PREFIX}{}/{}/{}/", range.from.0, range.until.0, epoch.0);
+        let name = format!("{prefix}{}", keys.active);
         let stored = self.checkpoints(&name).await?.pop();
-        self.delete_checkpoints(&name).await?;
+        self.discard_positions(&prefix).await?;
         let (first, mut position) = stored.map_or((MOVING[0], Position::Start), |at| (at.table, at.position));
         let tables: Vec<_> = MOVING.into_iter().chain([&CHANGE]).collect();
         let done = tables
@@ -37,7 +42,14 @@ impl Transaction {
             .unwrap_or(0);
         let mut budget = Budget::new(streams);
         for &table in &tables[done..] {
-            while let (rows, Some(next)) = self.delete_batch(budget.scan(table, range), &position).await? {
+            let scan = budget.scan(table, range);
+            loop {
+                let (rows, next) = if is_rotating {
+                    self.delete_in_key_order(scan, &position).await?
+                } else {
+                    self.delete_batch(scan, &position).await?
+                };
+                let Some(next) = next else { break };
                 position = next;
                 budget.charge(rows, 0);
                 if budget.is_spent() {
@@ -56,8 +68,12 @@ impl Transaction {
 
     /// Makes every cleanup of this database start over.
     pub(super) async fn restart_cleanups(&self) -> Result<(), StoreError> {
+        self.discard_positions(PREFIX).await
+    }
+
+    async fn discard_positions(&self, prefix: &str) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_copy WHERE operation > ? AND operation < ?";
-        let values = vec![PREFIX.into(), format!("{PREFIX}z").into()];
+        let values = vec![prefix.into(), format!("{prefix}z").into()];
         self.run_later(summary("DELETE", CHECKPOINTS), text, values).await
     }
 
@@ -75,6 +91,15 @@ impl Transaction {
             }
             return Ok((span.rows, span.next));
         }
+        self.delete_in_key_order(scan, position).await
+    }
+
+    async fn delete_in_key_order(
+        &self,
+        scan: Scan,
+        position: &Position,
+    ) -> Result<(u64, Option<Position>), StoreError> {
+        let (table, name) = (scan.table, scan.table.name);
         let keys = self.scan_keys(scan, position, MAX_PIECE_ROWS).await?;
         let rows = keys.rows.len() as u64;
         if rows > 0 {

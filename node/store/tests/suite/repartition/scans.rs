@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tim_core::id::Term;
 use tim_core::repartition::{Done, Step};
+use tim_store::rotation::RotationStep;
 use tim_store::{Store, Throttle};
 
 use super::fixture::*;
@@ -164,6 +165,38 @@ mod pages_of_postgres {
             split.source.sql("SELECT COUNT(*) FROM tim_trimmed").await,
             (24_000 - rows).to_string()
         );
+    }
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn cleanup_finds_the_rows_that_a_key_rotation_moves() {
+        // The cleanup begins before the rotation, or after the two steps that activate its key.
+        for steps_before in [0, 2] {
+            let split = Split::new(Engine::Postgres, Engine::Postgres).await;
+            let (store, pair) = (split.node().await, moving_pair());
+            let source = store.database(&database_name("d0")).unwrap();
+            pair.befriend(&source).await;
+            for version in 2..14 {
+                let messages = (0..500).map(|_| pair.message(&[b'x'; 300])).collect();
+                source
+                    .append(&[pair.batch(version, messages)], NOW_NS)
+                    .await
+                    .unwrap();
+            }
+            split.copied(&store).await;
+            split.decide(&store).await;
+            store.extend_keys(&crate::rotation::ring()).unwrap();
+            for _ in 0..steps_before {
+                source.rotate(2).await.unwrap();
+            }
+            assert_eq!(
+                split.step(&store, Step::CleanSource).await,
+                Done::Cleaned { finished: false }
+            );
+            while source.rotate(2).await.unwrap() != RotationStep::Done {}
+            split.clean_source(&store).await;
+            assert_eq!(upper_rows(&split.source).await, 0);
+        }
     }
 
     /// Tools that compact a table move rows with updates that change nothing.
