@@ -308,6 +308,10 @@ fn formats(node: &Arc<Layers>) {
 }
 
 fn rewind(node: &Arc<Layers>) {
+    observe_u64_counter(
+        &names::DATABASE_CONTINUITY_PROVEN,
+        one(node, |node| node.databases.proven_changes()),
+    );
     let epoch = |node: &Layers| Rewind::of(&node.runtime).map_or(0, |rewind| rewind.epoch);
     observe_u64(&names::REWIND_EPOCH, one(node, epoch));
     fractional(node, &names::REWIND_REPAIR_PROGRESS, |node| {

@@ -68,6 +68,8 @@ pub enum Feature {
     TenantCodes,
     /// Every node maintains the index of accounts and rooms.
     Directory,
+    /// Every node lists itself in each database and keeps receipts, which prove that another server has its commits.
+    Continuity,
     /// Each bot's webhook and each invitation code has a row of its own.
     ListRows,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
@@ -106,7 +108,7 @@ impl Feature {
             | Self::Reports
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
-            Self::ListRows | Self::Jobs => FeatureLevel(5),
+            Self::Continuity | Self::ListRows | Self::Jobs => FeatureLevel(5),
         }
     }
 }

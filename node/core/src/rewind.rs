@@ -1,10 +1,11 @@
 //! Decides whether a database has gone back in time, as after a restore or the promotion of an asynchronous standby.
 //!
 //! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a [`Mark`] that only rises. A database is
-//! not used while either differs from what the node expects. [`Timeline::settled`] then declares a rewind by raising the *epoch*, which
-//! spreads to the other databases and stays unrepaired until one node has scanned the conversations. The [`Ledger`] records whether
-//! the loss is final.
+//! not used while either differs from what the node expects. Unless its [`continuity`] is proven, [`Timeline::settled`] then declares
+//! a rewind by raising the *epoch*, which spreads to the other databases and stays unrepaired until one node has scanned the
+//! conversations. The [`Ledger`] records whether the loss is final.
 
+pub mod continuity;
 mod ledger;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use crate::id::{DatabaseName, Slot};
 use crate::placement::SLOT_COUNT;
 
+use continuity::Continuity;
 pub use ledger::{Ledger, Record, State};
 
 /// The longest time for which a switchover can be announced.
@@ -23,6 +25,10 @@ const PROMOTION_TICKS: u64 = 1_024;
 
 /// The server ID with which a restore declares itself.
 pub const RESTORED: &str = "restored";
+/// The server ID with which a node reports that the database lacks one of its commits.
+pub const INCOMPLETE: &str = "incomplete";
+/// The server ID of a logical copy, whose own server may happen to have the original's ID.
+pub const COPIED: &str = "logical copy";
 
 const TICK_BITS: u32 = 31;
 /// For this long, a rewind may be undoing the repair of the previous one.
@@ -60,7 +66,7 @@ pub struct Server {
 pub enum Cause {
     /// A backup or a dump was restored.
     Restore = 1,
-    /// The mark has fallen.
+    /// The mark has fallen, or an acknowledged commit is missing.
     LostCommits = 2,
     /// Another server has taken over, and nothing shows that it had the last commits.
     Failover = 3,
@@ -184,6 +190,8 @@ pub struct Known {
     pub has_fences: bool,
     /// Whether the partition map gives it a range.
     pub is_in_map: bool,
+    /// What the nodes' receipts show of a database on another server.
+    pub continuity: Continuity,
     /// The Unix time in milliseconds.
     pub now_ms: i64,
 }
@@ -288,7 +296,7 @@ impl Timeline {
         let undone = self.undone(server, known);
         if let Some(cause) = undone
             .map(|_| Cause::Return)
-            .or_else(|| self.cause(server, mark, known))
+            .or_else(|| self.cause(server, mark, known, &known.continuity))
         {
             let epoch = (known.now_ms / 1_000).unsigned_abs().max(latest + 1);
             let (rewind, since_ms) = self.declared(epoch, cause, known);
@@ -320,7 +328,9 @@ impl Timeline {
                 && record.rewind.cause != Cause::Return
                 && (Mark(1)..=self.mark).contains(&record.abandoned)
                 && self.mark.epoch() < record.rewind.epoch
-                && self.cause(server, record.abandoned, known).is_none()
+                && self
+                    .cause(server, record.abandoned, known, &Continuity::default())
+                    .is_none()
         });
         left.map(|record| record.rewind.epoch)
     }
@@ -357,16 +367,20 @@ impl Timeline {
     }
 
     /// Returns the evidence that the database lacks commits of the branch that has had `mark`.
-    fn cause(&self, server: &Server, mark: Mark, known: &Known) -> Option<Cause> {
+    fn cause(&self, server: &Server, mark: Mark, known: &Known, continuity: &Continuity) -> Option<Cause> {
         let is_same_server = self.server.id == server.id;
         // An empty database on the same server is new, or the DSN is wrong. Either way it has not gone back.
         let is_used = known.has_fences || (!is_same_server && (known.is_in_map || self.mark < mark));
         let copies = self.server.id.split_once(' ').zip(server.id.split_once(' '));
-        if !is_used {
+        // Without a known mark, this could be a copy from an earlier time at which all nodes were stopped.
+        let is_proven = *continuity == Continuity::Proven
+            && (Mark(1)..=self.mark).contains(&mark)
+            && ![RESTORED, INCOMPLETE].contains(&self.server.id.as_str());
+        if !is_used || is_proven {
             None
         } else if self.server.id == RESTORED || copies.is_some_and(|(old, new)| old.0 != new.0) {
             Some(Cause::Restore)
-        } else if self.mark < mark {
+        } else if self.mark < mark || self.server.id == INCOMPLETE || *continuity == Continuity::Broken {
             Some(Cause::LostCommits)
         } else {
             let has_waited = self.server.is_synchronous || known.now_ms < self.switchover_until_ms;

@@ -218,6 +218,7 @@ impl Database {
             transaction.commit().await?;
         } else {
             transaction.rollback().await;
+            self.cover_doubted_commits().await?;
         }
         if let Some(cache) = self.state_cache() {
             cache.extend(rewind_epoch, outcomes.states);

@@ -86,6 +86,7 @@ impl Database {
             if transaction.rewind_epoch() > rewind_epoch {
                 return Err(self.server_changed());
             }
+            transaction.written.needs_no_receipt = true;
             transaction.advance_cursors(advances, Rule::Local).await
         })
         .await

@@ -1,12 +1,12 @@
 //! Reads the [change journal](tim_core::journal). Every transaction writes it when it commits.
 
+mod sequence;
 mod trim;
 
 use std::fmt::Write as _;
 
 use sea_orm::{QueryResult, Value};
 use tim_core::journal::{PAGE_ROWS, Query, Reader, Record, Row, START_ROWS, Update};
-use tim_core::time::Moment;
 
 use crate::Priority;
 use crate::column::Sealed;
@@ -25,7 +25,7 @@ impl Database {
     ///
     /// After an error, or if the future is dropped, the next read with the same reader misses nothing.
     pub async fn read_journal(&self, reader: &mut Reader) -> Result<Update, StoreError> {
-        let now = || Moment(self.inner.shared.created.elapsed().as_millis() as u64);
+        let now = || self.inner.shared.now();
         // The reader starts over after a limited number of pages.
         loop {
             let query = &reader.query(now());
@@ -62,18 +62,10 @@ impl Transaction {
                 _ => rows.push(self.database.journal_row(&row)?),
             }
         }
-        Ok((self.rewind_epoch(), rows))
-    }
-
-    /// Makes new IDs follow the stored ones. PostgreSQL's logical replication copies a table without its sequence.
-    pub(crate) async fn continue_journal(&self) -> Result<(), StoreError> {
-        if self.engine() == Engine::Postgres {
-            let text = "SELECT setval(name, id) FROM pg_get_serial_sequence('tim_journal', 'id') AS name, \
-                (SELECT max(id) AS id FROM tim_journal) AS newest \
-                WHERE CASE WHEN has_sequence_privilege(name, 'UPDATE') THEN id > nextval(name) END";
-            self.run_plain(JOURNAL.select(), text).await?;
+        if let Some(newest) = rows.iter().max_by_key(|row| row.id) {
+            self.note_journal_read(newest.tag);
         }
-        Ok(())
+        Ok((self.rewind_epoch(), rows))
     }
 }
 

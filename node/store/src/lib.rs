@@ -109,7 +109,7 @@ pub use probe::RareRows;
 pub use reference::schema_reference;
 pub use repartition::step_result;
 pub use retention::{Keep, Retention, TrimmedPage};
-pub use rewind::{ChangedConversation, ScanPosition, ScannedPage};
+pub use rewind::{Ancestry, ChangedConversation, ScanPosition, ScannedPage};
 pub use room::StandingQuery;
 pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
 #[cfg(feature = "planted-bugs")]

@@ -1,21 +1,29 @@
 //! Declares a rewind, advances the mark, and records the repair; see [`tim_core::rewind`].
 
+mod clone;
+mod proof;
 mod scan;
+mod writers;
 
 use std::sync::atomic::Ordering;
 
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
-use tim_core::rewind::{Known, Mark, Rewind, Server, Timeline};
+use tim_core::rewind::continuity::{Claims, Continuity};
+use tim_core::rewind::{COPIED, Known, Mark, Rewind, Server, Timeline};
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::sql::timeline::{TABLE, TimelineColumns};
+use crate::sql::timeline::{TABLE, TimelineColumns, current_row};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
+pub use clone::Ancestry;
 pub use scan::{ChangedConversation, ScanPosition, ScannedPage};
+
+/// How often a transaction tries to raise a mark that others raise too.
+const RAISE_ATTEMPTS: u32 = 16;
 
 /// What an administrator asks of an intact timeline.
 #[derive(Clone, Copy)]
@@ -84,12 +92,33 @@ impl Database {
         .await
     }
 
+    /// [`Self::settle_with`] without the nodes' claims, so that nothing is proven.
+    pub async fn settle_timeline(&self, is_in_map: bool) -> Result<Option<Rewind>, StoreError> {
+        self.settle_with(is_in_map, &Claims::new()).await
+    }
+
+    /// Stores that the database is a logical copy. Until now only its sequence shows that, whose repair is visible at once.
+    async fn record_logical_copy(&self) -> Result<(), StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            let (row, _) = transaction.timeline(transaction.row_lock()).await?;
+            if row.server.id == COPIED {
+                transaction.write_timeline(&row).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
     /// Makes the database usable again after [`StoreError::ServerChanged`], and gives it the cluster's rewind epoch. That aborts the
     /// repartitions that the rewind involves. Returns the rewind if this call has declared one. Safe to repeat.
     ///
     /// # Errors
     /// [`StoreError::Empty`] if it should hold a range, and has only its tables.
-    pub async fn settle_timeline(&self, is_in_map: bool) -> Result<Option<Rewind>, StoreError> {
+    #[tim_macros::boxed]
+    pub async fn settle_with(&self, is_in_map: bool, claims: &Claims) -> Result<Option<Rewind>, StoreError> {
+        if self.engine() == Engine::Postgres {
+            self.record_logical_copy().await?;
+        }
         let (before, after) = self
             .transact(Access::Write, async |transaction| {
                 let (before, server) = transaction.timeline(transaction.row_lock()).await?;
@@ -97,6 +126,10 @@ impl Database {
                 // The grace period starts at the epoch, so a slow clock must not date it.
                 let server_ms = transaction.server_clock_ms().await?;
                 known.now_ms = known.now_ms.max(server_ms);
+                if before.server.id != server.id {
+                    known.continuity = transaction.continuity(claims).await?;
+                    transaction.continue_journal().await?;
+                }
                 let after = before.settled(&server, &known);
                 transaction.replace_timeline(&before, &after).await?;
                 Ok((before.rewind, after))
@@ -158,18 +191,15 @@ impl Database {
 
     /// Raises the mark, which every existing copy of the database then lacks.
     pub async fn raise_mark(&self) -> Result<(), StoreError> {
-        let advanced = self.transact(Access::Write, async |transaction| {
-            transaction.check_timeline().await?;
-            let text = "UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE id = 1";
-            transaction
-                .run(summary("UPDATE", TABLE), text, vec![now_ms().into()])
-                .await
-        });
-        if let Err(error) = advanced.await {
-            self.inner.timeline.has_writes.store(true, Ordering::Relaxed);
-            return Err(error);
-        }
-        // Only a committed mark may become known.
+        let seen = &self.inner.timeline;
+        let began = seen.receipts().position();
+        let raised = self.transact(Access::Write, async |transaction| transaction.raise_mark().await);
+        let mark = raised
+            .await
+            .inspect_err(|_| seen.has_writes.store(true, Ordering::Relaxed))?;
+        // Only a committed mark may become known, and only a known one may replace receipts.
+        self.adopt_mark(mark);
+        seen.receipts().cover(began, mark);
         self.load_timeline().await
     }
 
@@ -192,6 +222,33 @@ impl Database {
 }
 
 impl Transaction {
+    /// Returns the new mark.
+    #[tim_macros::boxed]
+    async fn raise_mark(&mut self) -> Result<Mark, StoreError> {
+        self.written.needs_no_receipt = true;
+        self.check_timeline().await?;
+        let read = format!("SELECT mark {}", current_row(self.engine()));
+        let row = match self.engine() {
+            Engine::Postgres => format!("mark = ({read})"),
+            Engine::Sqlite | Engine::MySql => "id = 1".to_owned(),
+        };
+        let text = format!("UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE {row}");
+        for _ in 0..RAISE_ATTEMPTS {
+            if self
+                .run(summary("UPDATE", TABLE), &text, vec![now_ms().into()])
+                .await?
+                > 0
+            {
+                let mark: Option<u64> = self.first(summary("SELECT", TABLE), &read, Vec::new()).await?;
+                return mark.map(Mark).ok_or_else(|| self.database.damaged(TABLE));
+            }
+        }
+        Err(StoreError::Contention {
+            database: self.database.name().clone(),
+            attempts: RAISE_ATTEMPTS,
+        })
+    }
+
     /// Returns the database server's Unix time in milliseconds, or 0 if it has no clock of its own.
     async fn server_clock_ms(&self) -> Result<i64, StoreError> {
         let text = match self.engine() {
@@ -212,6 +269,7 @@ impl Transaction {
             repair: seen.repair,
             has_fences: true,
             is_in_map: true,
+            continuity: Continuity::default(),
             now_ms: now_ms(),
         }
     }
@@ -251,7 +309,9 @@ impl Transaction {
                         .is_some_and(|moving| is_involved(&moving.other))
             });
             self.abort_repartitions(fences).await?;
-            self.continue_journal().await?;
+        } else if before.server.id != after.server.id {
+            // A cache may hold the result of a commit that was never acknowledged.
+            self.written.resets_readers = true;
         }
         self.write_timeline(after).await
     }

@@ -37,6 +37,7 @@ pub(crate) mod projection;
 pub(crate) mod queries;
 pub(crate) mod queue;
 pub(crate) mod read;
+pub(crate) mod receipts;
 pub(crate) mod rows;
 pub(crate) mod scan;
 pub(crate) mod schema;

@@ -30,8 +30,28 @@ impl Snapshot {
     }
 
     /// Puts all rows back on what seems to be another server, as a failover to a lagging standby does.
-    pub async fn promote(&self) {
+    pub fn fail_over(&self) {
         self.restore("UPDATE main.tim_timeline SET server = 'standby';");
+    }
+
+    /// [`Self::fail_over`] without the list of writers. Nothing can be proven, so it is a rewind even if nothing is lost.
+    pub async fn promote(&self) {
+        // The databases of released nodes lack the table.
+        if !sqlite::query(
+            &self.copy(),
+            "SELECT 1 FROM sqlite_master WHERE name = 'tim_writer'",
+        )
+        .is_empty()
+        {
+            sqlite::query(&self.copy(), "DELETE FROM tim_writer");
+        }
+        self.fail_over();
+    }
+
+    /// Whether the database has stored or deleted a message since the snapshot.
+    pub fn has_other_messages(&self) -> bool {
+        let count = |file: &Path| sqlite::query(file, "SELECT 1 FROM tim_message").len();
+        count(&self.copy()) != count(&self.file)
     }
 
     /// Puts all rows back on the same server. Nodes notice that only if they have seen a higher mark than the snapshot's.
@@ -85,6 +105,19 @@ impl TestCluster {
         let dsn = format!("sqlite:{}", file.display());
         super::replace_file(&self.directory.path().join("dsn").join(database), &dsn);
     }
+}
+
+/// Waits until a database lists this many processes that have not stopped.
+pub async fn await_writers(file: &Path, count: usize) {
+    let is_listed = async || sqlite::query(file, "SELECT 1 FROM tim_writer WHERE state < 2").len() == count;
+    eventually("the writers are listed", is_listed).await;
+}
+
+/// Waits until a node has judged a database's new server, and every node has probed it since.
+pub async fn await_settled(file: &Path) {
+    let is_settled = async || sqlite::query(file, "SELECT server FROM tim_timeline")[0][0].text() == "sqlite";
+    eventually("the new server is judged", is_settled).await;
+    sleep(Duration::from_millis(2_100)).await;
 }
 
 fn running(cluster: &TestCluster) -> Vec<usize> {

@@ -139,6 +139,12 @@ impl Record {
         rows
     }
 
+    /// Returns a row that reports no change.
+    #[must_use]
+    pub fn empty_row() -> Vec<u8> {
+        postcard::to_stdvec(&(Vec::<Mark>::new(), Vec::<Head>::new())).unwrap_or_default()
+    }
+
     /// Decodes one row. A later feature level may append fields.
     #[must_use]
     pub fn decode(row: &[u8]) -> Option<Self> {

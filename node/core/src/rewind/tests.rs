@@ -22,12 +22,42 @@ fn known(mark: u64) -> Known {
         repair: Repair::default(),
         has_fences: true,
         is_in_map: true,
+        continuity: Continuity::default(),
         now_ms: NOW_MS,
     }
 }
 
 #[test]
-fn only_a_synchronous_failover_with_its_mark_is_lossless() {
+fn receipts_overrule_the_kind_of_server_but_not_the_mark_or_a_declaration() {
+    let cases = [
+        ("7 1", Continuity::Proven, 5, None),
+        ("8 1", Continuity::Proven, 5, None),
+        (COPIED, Continuity::Proven, 5, None),
+        (COPIED, Continuity::default(), 5, Some(Cause::Restore)),
+        ("7 1", Continuity::Broken, 5, Some(Cause::LostCommits)),
+        ("7 1", Continuity::Proven, 6, Some(Cause::LostCommits)),
+        ("8 1", Continuity::Proven, 0, Some(Cause::Restore)),
+        (RESTORED, Continuity::Proven, 5, Some(Cause::Restore)),
+        (INCOMPLETE, Continuity::Proven, 5, Some(Cause::LostCommits)),
+    ];
+    for (stored, continuity, mark, cause) in cases {
+        let known = Known {
+            continuity,
+            ..known(mark)
+        };
+        for is_synchronous in [false, true] {
+            let row = Timeline {
+                server: server(stored, is_synchronous),
+                ..row_at(5)
+            };
+            let rewind = row.settled(&server("7 2", false), &known).rewind;
+            assert_eq!(rewind.map(|rewind| rewind.cause), cause, "{row:?} {known:?}");
+        }
+    }
+}
+
+#[test]
+fn without_a_proof_only_a_synchronous_failover_with_its_mark_is_lossless() {
     let cases = [
         (server("7 1", false), "7 1", 5, None),
         (server("7 1", false), "7 1", 6, Some(Cause::LostCommits)),

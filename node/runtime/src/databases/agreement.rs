@@ -4,18 +4,21 @@
 //! *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A peer that does not respond has no say.
 
 use super::Databases;
+use super::writers::MarkFiles;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::storage::CONNECTION_LIMIT;
 use tim_cluster::links::Links;
 use tim_cluster::membership::Members;
 use tim_core::id::{DatabaseName, NodeName};
+use tim_core::rewind::continuity::{Claim, Claims};
 use tim_core::rewind::{Ledger, Mark};
-use tim_proto::peer::v1::{DatabaseUseReply, DatabaseUseRequest};
+use tim_proto::peer::v1::{CommitClaim, DatabaseUseReply, DatabaseUseRequest};
 use tim_store::connection::within;
 use tim_store::{Database, StoreError};
 use tokio::sync::watch;
@@ -31,6 +34,8 @@ const JOIN_TIME: Duration = Duration::from_secs(2);
 pub(super) struct Agreement {
     peers: OnceLock<Peers>,
     pub(super) dsn_files: Mutex<BTreeMap<DatabaseName, PathBuf>>,
+    pub(super) mark_files: OnceLock<MarkFiles>,
+    pub(super) proven_changes: AtomicU64,
     leaving: Mutex<BTreeSet<DatabaseName>>,
 }
 
@@ -69,27 +74,33 @@ impl User {
 }
 
 impl Peers {
-    async fn ask_all(&self, request: DatabaseUseRequest) -> Vec<(NodeName, DatabaseUseReply)> {
+    async fn ask_all(&self, request: DatabaseUseRequest) -> Vec<(NodeName, Option<DatabaseUseReply>)> {
         let mut members = self.members.clone();
         let joined = members.wait_for(|members| members.nodes().keys().any(|name| *name != self.own));
         let _ = timeout_at(self.started + JOIN_TIME, joined).await;
         let mut names: Vec<NodeName> = self.members.borrow().nodes().keys().cloned().collect();
         names.retain(|name| *name != self.own);
         let asked = names
+            .clone()
             .into_iter()
             .map(|name| within(PEER_TIMEOUT, Box::pin(self.ask(name, request.clone()))));
-        join_all(asked).await.into_iter().flatten().flatten().collect()
+        let replies = join_all(asked).await;
+        names
+            .into_iter()
+            .zip(replies.into_iter().map(Option::flatten))
+            .collect()
     }
 
-    async fn ask(&self, peer: NodeName, request: DatabaseUseRequest) -> Option<(NodeName, DatabaseUseReply)> {
+    async fn ask(&self, peer: NodeName, request: DatabaseUseRequest) -> Option<DatabaseUseReply> {
         let mut client = self.links.link(&peer).await.ok()?.overview();
-        Some((peer, client.database_use(request).await.ok()?.into_inner()))
+        Some(client.database_use(request).await.ok()?.into_inner())
     }
 }
 
 impl Databases {
     /// Names the peers to consult. Call it before the databases are declared.
     pub fn consult(&self, own: NodeName, links: Links, members: watch::Receiver<Arc<Members>>) {
+        self.store.write_as(&own);
         let started = Instant::now();
         let _ = self.agreement.peers.set(Peers {
             own,
@@ -97,6 +108,19 @@ impl Databases {
             members,
             started,
         });
+    }
+
+    /// Returns whether a node is this one or a live peer.
+    pub(super) fn is_live_node(&self, node: &str) -> bool {
+        self.agreement.peers.get().is_none_or(|peers| {
+            peers.own.as_str() == node
+                || peers
+                    .members
+                    .borrow()
+                    .nodes()
+                    .keys()
+                    .any(|name| name.as_str() == node)
+        })
     }
 
     pub(super) fn set_leaving(&self, name: &DatabaseName, is_leaving: bool) {
@@ -108,15 +132,31 @@ impl Databases {
     }
 
     /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers' marks and records.
-    #[crate::boxed]
     pub(super) async fn other_user(&self, name: &DatabaseName) -> Option<User> {
+        self.survey_users(name).await.0
+    }
+
+    /// Returns [`Self::other_user`], and the claims of all live nodes.
+    #[crate::boxed]
+    pub(super) async fn survey_users(&self, name: &DatabaseName) -> (Option<User>, Claims) {
+        let mut claims = Claims::new();
+        let Some(peers) = self.agreement.peers.get() else {
+            return (None, claims);
+        };
         let request = DatabaseUseRequest {
             database: name.to_string(),
             mark: self.store.mark_of(name).0,
             needs_connections: false,
         };
         let mut users = Vec::new();
-        for (node, reply) in self.agreement.peers.get()?.ask_all(request).await {
+        for (node, reply) in peers.ask_all(request).await {
+            let reply = reply.unwrap_or_default();
+            let claim = reply.claim.map(|claim| Claim {
+                process: claim.process,
+                tags: claim.tags,
+                old_tags: claim.old_tags,
+            });
+            claims.push((node.to_string(), claim));
             self.store.adopt_ledger(&Ledger::parse(&reply.ledger));
             self.store.expect_mark(name, Mark(reply.mark));
             if !reply.host.is_empty() {
@@ -128,7 +168,8 @@ impl Databases {
                 });
             }
         }
-        users.into_iter().min_by_key(|user| user.is_leaving)
+        claims.push((peers.own.to_string(), self.store.claim(name)));
+        (users.into_iter().min_by_key(|user| user.is_leaving), claims)
     }
 
     /// Makes all nodes give up connections to the server of a database that has none left for this one.
@@ -173,6 +214,7 @@ impl Databases {
             .into_iter()
             .find(|name| name.as_str() == request.database)
         else {
+            reply.claim = Some(CommitClaim::default());
             return reply;
         };
         if request.needs_connections {
@@ -196,6 +238,11 @@ impl Databases {
             }
         }
         reply.leaving = self.agreement.leaving.lock().contains(&name);
+        reply.claim = self.store.claim(&name).map(|claim| CommitClaim {
+            process: claim.process,
+            tags: claim.tags,
+            old_tags: claim.old_tags,
+        });
         reply.mark = self.store.mark_of(&name).0;
         reply.ledger = self.store.rewind_summary().ledger.to_string();
         reply

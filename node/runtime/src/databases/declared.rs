@@ -36,6 +36,7 @@ impl Databases {
             if tasks.iter().any(|(known, _)| *known == name) {
                 continue;
             }
+            self.recall_writer(&name);
             let manager = Manager {
                 dsn_file: storage.dsn_directory.file(name.as_str()),
                 name: name.clone(),

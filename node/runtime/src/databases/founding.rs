@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::map::founding_map;
+use super::writers::MarkFiles;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_config::{NodeConfig, Partitioning};
@@ -30,6 +31,7 @@ impl Databases {
             partitioning: config.partitioning.clone(),
             hold_feature_level: config.upgrade.hold_feature_level,
         };
+        self.agreement.mark_files.get_or_init(|| MarkFiles::new(config));
         self.declare(&config.storage);
     }
 

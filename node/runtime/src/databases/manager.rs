@@ -46,7 +46,10 @@ enum Replacement {
 /// Returns whether no statement may reach the database, because it is not the cluster's.
 fn is_refusal(error: &StoreError) -> bool {
     error.retry() == Retry::AfterRemedy
-        || matches!(error, StoreError::Empty { .. } | StoreError::ServersDiffer { .. })
+        || matches!(
+            error,
+            StoreError::Empty { .. } | StoreError::ServersDiffer { .. } | StoreError::SequenceBehind { .. }
+        )
 }
 
 /// Closing waits for running statements.
@@ -125,7 +128,8 @@ impl Manager {
                         _ => {}
                     }
                 }
-                Box::pin(database.prepare()).await.map(|()| true)
+                Box::pin(database.prepare()).await?;
+                database.check_hidden_sequence().await.map(|()| true)
             }
         }
     }
@@ -172,6 +176,46 @@ impl Manager {
         stored.map(|(epoch, _)| epoch)
     }
 
+    /// Refuses a copy that has run as another cluster, as long as `current` works. Nothing of it may have been adopted yet.
+    #[crate::boxed]
+    async fn refuse_clone(&self, current: &Database, candidate: &Database) -> Result<(), StoreError> {
+        let Some(theirs) = candidate.ancestry().await? else {
+            return Ok(());
+        };
+        let Some(Ok(Some(own))) = within(SILENCE_MAX, Box::pin(current.ancestry())).await else {
+            return Ok(());
+        };
+        let Some(part) = theirs.foreign_part(&own, self.databases.rewind_epoch()) else {
+            return Ok(());
+        };
+        // If a peer has adopted the candidate, its mark outdates the current database.
+        self.databases.other_user(&self.name).await;
+        if !matches!(current.is_intact(true).await, Ok(true)) {
+            return Ok(());
+        }
+        Err(StoreError::ServersDiffer {
+            database: self.name.clone(),
+            reason: format!(
+                "its new DSN leads to a copy at {} with {part} that this cluster has never had, such as a staging copy; \
+                 correct the DSN, or stop the current database to use the copy",
+                candidate.place()
+            ),
+        })
+    }
+
+    /// [`Self::refuse_clone`] for a node that starts with a changed DSN.
+    async fn refuse_clone_at_start(&self, candidate: &Database) -> Result<(), StoreError> {
+        let dsn = self
+            .fallback_dsn()
+            .filter(|_| !self.databases.is_open(&self.name));
+        let Some(previous) = dsn.and_then(|dsn| self.handle(dsn, None).ok()) else {
+            return Ok(());
+        };
+        let checked = self.refuse_clone(&previous.database, candidate).await;
+        close_later(previous.database);
+        checked
+    }
+
     /// [`Self::prepare`] for a database that replaces an open one.
     async fn prepare_again(&self, database: &Database) -> Result<(), StoreError> {
         match self.prepare(database).await? {
@@ -191,7 +235,11 @@ impl Manager {
         if !*is_hidden {
             self.databases.store().insert(opened.database.clone());
         }
-        let checked = match self.prepare(&opened.database).await {
+        let prepared = match self.refuse_clone_at_start(&opened.database).await {
+            Ok(()) => self.prepare(&opened.database).await,
+            Err(error) => Err(error),
+        };
+        let checked = match prepared {
             Ok(true) => self.databases.settle(&opened.database).await,
             Ok(false) => return Ok(None),
             Err(error) => Err(error),
@@ -355,6 +403,7 @@ impl Manager {
     }
 
     async fn check(&self, current: &Database, candidate: &Database) -> Result<Replacement, StoreError> {
+        self.refuse_clone(current, candidate).await?;
         self.prepare_again(candidate).await?;
         // It needs the privileges to store a message.
         match candidate.probe().await {
@@ -366,7 +415,7 @@ impl Manager {
             // Only the same database sees the new mark. This fails if the old DSN no longer works.
             let _ = within(SILENCE_MAX, Box::pin(current.raise_mark())).await;
         }
-        if candidate.is_intact(has_data).await? {
+        if candidate.is_intact(has_data).await? && (!has_data || candidate.check_all_receipts().await?) {
             return Ok(Replacement::Same);
         }
         self.databases.set_leaving(&self.name, true);
@@ -457,6 +506,7 @@ pub(super) async fn keep(manager: Manager) {
         () = Box::pin(stats) => {}
         () = Box::pin(stats::analyze_outgrown(&manager.databases, &manager.name)) => {}
         () = Box::pin(monitoring) => {}
+        () = Box::pin(manager.databases.keep_writers(&manager.name)) => {}
         () = Box::pin(manager.databases.advance_marks(&manager.name)) => {}
     }
 }

@@ -65,6 +65,7 @@ pub mod token_record;
 mod tokens;
 mod undelivered;
 mod waiting;
+mod writers;
 
 pub use bot_webhooks::{BotWebhook, BotWebhooks};
 pub use inbox::{Previews, Urgency};

@@ -3,22 +3,28 @@
 use super::Databases;
 use super::agreement::User;
 use super::forward::forward;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, DatabaseName, Slot};
+use tim_core::rewind::continuity::{Claims, Continuity};
 use tim_core::rewind::{Cause, Mark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
-use tim_store::{Database, ScanPosition, ScannedPage, StoreError};
+use tim_store::{Database, Engine, ScanPosition, ScannedPage, StoreError};
+use tokio::time::Instant;
 
 /// How often a database's mark rises while it is written.
 const MARK_INTERVAL: Duration = Duration::from_secs(2);
-/// The same while a switchover is announced, when only the mark shows a loss.
+/// The same while a switchover is announced, when only the mark may show the loss of a failed node's commits.
 const SWITCHOVER_MARK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often, and how many times, a node asks whether the leaving peers have released a database.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
 const RELEASE_POLLS_MAX: usize = 30;
+/// How long a verdict waits for the claim of a live node, and for a replica that is applying the last commits.
+const CLAIM_WAIT: Duration = Duration::from_secs(3);
+const APPLY_WAIT: Duration = Duration::from_secs(1);
 
 forward! {
     pub fn record_repair(name: &DatabaseName, epoch: u64, scanned: Option<Slot>) -> () => write_database;
@@ -28,10 +34,25 @@ fn addressee(entry: &Entry) -> Option<AccountId> {
     AccountId::new(Envelope::open(&entry.body).ok()?.addressee()?).ok()
 }
 
+/// Returns for how long a verdict may still turn into a proof.
+fn longest_wait(database: &Database, continuity: &Continuity, claims: &Claims) -> Duration {
+    match continuity {
+        _ if !database.keeps_receipts() => Duration::ZERO,
+        Continuity::Unknown(_) if claims.iter().any(|(_, claim)| claim.is_none()) => CLAIM_WAIT,
+        Continuity::Broken if database.engine() != Engine::Sqlite => APPLY_WAIT,
+        _ => Duration::ZERO,
+    }
+}
+
 impl Databases {
     /// Returns the cluster's rewind epoch.
     pub fn rewind_epoch(&self) -> u64 {
         self.store.rewind_epoch()
+    }
+
+    /// Returns how often this node has proven that a new server has every acknowledged commit.
+    pub fn proven_changes(&self) -> u64 {
+        self.agreement.proven_changes.load(Ordering::Relaxed)
     }
 
     /// See [`tim_store::Store::trusts_absence`].
@@ -109,26 +130,44 @@ impl Databases {
     pub(super) async fn settle(&self, database: &Database) -> Result<(), StoreError> {
         let name = database.name();
         let (mut user, mut polls) = (None::<User>, 0);
+        let mut claims = Claims::new();
+        let mut first_verdict: Option<Instant> = None;
         // It is read after each query of the peers, because one of them may have settled this very server.
         while !database.is_intact(self.is_in_map(name)).await? {
             match &user {
-                None if polls > 0 => return self.change_branch(database).await,
+                None if polls > 0 => {
+                    let continuity = database.continuity(&claims).await?;
+                    let waited = first_verdict.get_or_insert_with(Instant::now).elapsed();
+                    if waited >= longest_wait(database, &continuity, &claims) {
+                        return self.change_branch(database, &claims, continuity).await;
+                    }
+                    tokio::time::sleep(RELEASE_INTERVAL).await;
+                }
                 None => {}
                 Some(user) if user.is_leaving && polls < RELEASE_POLLS_MAX => {
                     tokio::time::sleep(RELEASE_INTERVAL).await
                 }
                 Some(user) => return Err(user.conflict(database)),
             }
-            user = self.other_user(name).await;
+            (user, claims) = self.survey_users(name).await;
             polls += 1;
         }
         self.settled.notify_one();
         Ok(())
     }
 
-    async fn change_branch(&self, database: &Database) -> Result<(), StoreError> {
+    async fn change_branch(
+        &self,
+        database: &Database,
+        claims: &Claims,
+        continuity: Continuity,
+    ) -> Result<(), StoreError> {
         let (name, code) = (database.name(), REWOUND.code);
-        match database.settle_timeline(self.is_in_map(name)).await? {
+        match database.settle_with(self.is_in_map(name), claims).await? {
+            None if continuity == Continuity::Proven => {
+                self.agreement.proven_changes.fetch_add(1, Ordering::Relaxed);
+                tracing::info!(database = %name, host = database.host(), "the database's new server has every acknowledged commit");
+            }
             None => {
                 tracing::info!(database = %name, host = database.host(), "the database's server has been checked")
             }
@@ -137,6 +176,12 @@ impl Databases {
                 tracing::warn!(code, database = %name, is_diverged, "the newer database has returned");
             }
             Some(rewind) => {
+                if let Continuity::Unknown(nodes) = continuity
+                    && !nodes.is_empty()
+                {
+                    let nodes = Vec::from_iter(nodes).join(", ");
+                    tracing::warn!(code, database = %name, %nodes, "cannot tell whether the database has the last commits of these nodes");
+                }
                 let cause = rewind.cause.name();
                 tracing::error!(code, database = %name, cause, intact_until_unix_ms = rewind.intact_ms, "{}", REWOUND.what);
             }
@@ -158,6 +203,12 @@ impl Databases {
                 && let Err(error) = database.advance_mark().await
             {
                 tracing::debug!(database = %name, %error, "the mark cannot be advanced yet");
+            }
+            if database.has_old_receipts()
+                && self.error_at(name).is_none()
+                && let Err(error) = database.raise_mark().await
+            {
+                tracing::debug!(database = %name, %error, "the mark cannot replace the receipts yet");
             }
             previous = database.mark();
             interval = match database.timeline() {

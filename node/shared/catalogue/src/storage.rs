@@ -407,7 +407,7 @@ causes! {
         name: "database_rewound",
         reason: "DatabaseRewound",
         what: "A database has gone back in time, or may have.",
-        why: "It was restored, or an asynchronous standby was promoted.",
+        why: "It was restored or has failed over. It lacks an acknowledged commit, or the last commits of a failed node cannot be checked.",
         meaning: "Its latest commits may be lost. Chat continues. Until the nodes have repaired the cluster, no account can be created, and no backup or repartition can start.",
         remedy: "correct the DSN if it leads to an old copy; otherwise wait for the repair, run tim acknowledge, and repeat the lost deletions, blocks and password changes",
         severity: Retried,
@@ -447,7 +447,7 @@ causes! {
         name: "database_servers_differ",
         reason: "DatabaseServersDiffer",
         what: "A DSN leads to another server or copy than the one that the cluster uses.",
-        why: "A former primary accepts writes again, or a changed DSN has not reached every node.",
+        why: "A former primary accepts writes again, a changed DSN has not reached every node, or it leads to a copy that has run as another cluster.",
         meaning: "This node does not use that server.",
         remedy: "stop the former primary, and give all nodes the same DSN; to use an outdated host, list only that host",
         severity: Retried,
@@ -470,6 +470,16 @@ causes! {
         why: "The nodes' pools and other clients together have reached the limit of the server or the user.",
         meaning: "The node keeps retrying, and the other nodes give up some of their connections. No acknowledged message is lost.",
         remedy: "raise the server's connection limit, or lower storage.connections_max",
+        severity: Retried,
+    }
+
+    SEQUENCE_BEHIND = "TIM-S179" {
+        name: "journal_sequence_behind",
+        reason: "JournalSequenceBehind",
+        what: "The sequence of a database's journal is behind its rows, and the nodes may not advance it.",
+        why: "Logical replication has copied the tables without the sequence, and the nodes' role lacks privileges on it.",
+        meaning: "The database is not used, because nodes would overlook its changes.",
+        remedy: "as the owner, run GRANT USAGE, UPDATE ON SEQUENCE tim_journal_id_seq TO the nodes' role",
         severity: Retried,
     }
 

@@ -4910,6 +4910,20 @@ pub struct DatabaseUseReply {
     /// The records of the cluster's rewinds, as they are stored.
     #[prost(string, tag = "4")]
     pub ledger: ::prost::alloc::string::String,
+    /// Absent while the node has a commit in flight.
+    #[prost(message, optional, tag = "5")]
+    pub claim: ::core::option::Option<CommitClaim>,
+}
+/// The journal rows that a database has if it has all commits of one process.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CommitClaim {
+    #[prost(uint64, tag = "1")]
+    pub process: u64,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub tags: ::prost::alloc::vec::Vec<u64>,
+    /// The tags of rows that may have been trimmed.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub old_tags: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Dependency {

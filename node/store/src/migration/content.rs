@@ -41,17 +41,23 @@ impl Database {
         }
     }
 
+    /// Returns whether it is a SQLite file that the first query would create.
+    pub(crate) fn is_missing_file(&self) -> bool {
+        let Target::Sqlite(path) = &self.inner.dsn.target else {
+            return false;
+        };
+        let is_missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
+        std::fs::metadata(path).map_or_else(is_missing, |file| file.len() == 0)
+    }
+
     /// Returns what the database holds. It does not create a missing SQLite file.
     ///
     /// # Errors
     /// Those of [`Self::prepare`] for a database of another cluster, name or key.
     #[tim_macros::boxed]
     pub async fn content(&self) -> Result<Content, StoreError> {
-        if let Target::Sqlite(path) = &self.inner.dsn.target {
-            let is_missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
-            if std::fs::metadata(path).map_or_else(is_missing, |file| file.len() == 0) {
-                return Ok(Content::Empty);
-            }
+        if self.is_missing_file() {
+            return Ok(Content::Empty);
         }
         self.transact(Access::Read, async |transaction| transaction.content().await)
             .await
@@ -88,11 +94,14 @@ impl Transaction {
     }
 
     /// A PostgreSQL dump creates all tables first, and each one's indexes after its rows. The others load one table at a time.
+    /// A subscription copies each table separately before it follows the commits.
     async fn loaded_tables(&self) -> Result<BTreeSet<String>, StoreError> {
         let text = match self.engine() {
             Engine::Sqlite => "SELECT name FROM sqlite_master WHERE type = 'table'",
             Engine::Postgres => {
-                "SELECT tablename::text FROM pg_catalog.pg_tables WHERE schemaname = current_schema() AND hasindexes"
+                "SELECT c.relname::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+                 WHERE n.nspname = current_schema() AND c.relhasindex \
+                 AND c.oid NOT IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubstate NOT IN ('s', 'r'))"
             }
             Engine::MySql => {
                 "SELECT CAST(table_name AS CHAR) FROM information_schema.tables WHERE table_schema = DATABASE()"

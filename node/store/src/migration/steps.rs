@@ -39,6 +39,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0012_rewinds"),
     step!("m0013_reports"),
     step!("m0014_lists_and_jobs"),
+    step!("m0015_writers"),
 ];
 
 impl Step {

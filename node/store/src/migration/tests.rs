@@ -15,7 +15,7 @@ use crate::transaction::summary;
 use tim_test_support::database::{Kind, Server};
 
 /// Tables that are defined only by the steps.
-const OWN: [&str; 12] = [
+const OWN: [&str; 13] = [
     "tim_account_rule",
     "tim_binding",
     "tim_bootstrap",
@@ -28,6 +28,7 @@ const OWN: [&str; 12] = [
     "tim_rewind",
     "tim_storage_key",
     "tim_timeline",
+    "tim_writer",
 ];
 
 /// A column or an index: its table, name and definition.

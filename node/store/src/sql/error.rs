@@ -147,6 +147,11 @@ pub enum StoreError {
         /// What it lacks, as the predicate of a sentence.
         found: String,
     },
+    /// New journal rows would get IDs below the stored ones. Nothing changed; retry once the role may advance the sequence.
+    #[error(
+        "database {database}: the sequence tim_journal_id_seq is behind its table, and this role may not advance it"
+    )]
+    SequenceBehind { database: DatabaseName },
     /// The DSN leads to another server than the cluster uses. Nothing changed; retry.
     #[error("database {database}: {reason}")]
     ServersDiffer {
@@ -342,6 +347,7 @@ impl StoreError {
             | Self::RewindUnconfirmed
             | Self::Empty { .. }
             | Self::ServersDiffer { .. }
+            | Self::SequenceBehind { .. }
             | Self::Engine { .. } => Retry::Soon,
             Self::UnknownDatabase { .. }
             | Self::FenceRefused { .. }
@@ -397,6 +403,7 @@ impl StoreError {
             Self::RepairPending => &storage::REWOUND,
             Self::RewindUnconfirmed => &storage::REWIND_UNCONFIRMED,
             Self::Empty { .. } => &storage::DATABASE_EMPTY,
+            Self::SequenceBehind { .. } => &storage::SEQUENCE_BEHIND,
             Self::ServersDiffer { .. } => &storage::SERVERS_DIFFER,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,
             Self::WrongStorageKey { .. } => &storage::WRONG_STORAGE_KEY,

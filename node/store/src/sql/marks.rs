@@ -4,7 +4,7 @@
 //! belongs to an [entity](crate::entity). By default, its marks are all those slots, with the kinds of change that the written
 //! entities declare. Frequent operations are more exact.
 
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use tim_core::id::Slot;
 use tim_core::journal::{Kind, Mark, Queue, Record, Target};
@@ -61,6 +61,12 @@ pub(crate) struct Written {
     record: Record,
     /// Set if the database stops serving a range. A node with the old map would otherwise keep trusting its caches.
     pub(crate) resets_readers: bool,
+    /// Whether any statement may have changed a row.
+    pub(crate) has_changes: AtomicBool,
+    /// The timeline's mark, or 0 until the transaction has checked it.
+    pub(crate) checked_mark: AtomicU64,
+    /// Set if the mark shows the commit, or if its loss only repeats deliveries.
+    pub(crate) needs_no_receipt: bool,
 }
 
 impl Written {
@@ -91,6 +97,9 @@ impl Written {
 
     /// Records a statement that may have changed rows.
     pub(crate) fn statement(&self, summary: Summary) {
+        if summary.operation != "SELECT" {
+            self.has_changes.store(true, Ordering::Relaxed);
+        }
         let Some((table, write)) = summary.write else {
             #[cfg(feature = "explain")]
             assert!(

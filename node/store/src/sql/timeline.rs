@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 
 use sea_orm::Value;
 use tim_core::id::{DatabaseName, Slot};
-use tim_core::rewind::{Cause, Ledger, Mark, Repair, Rewind, Server, Summary, Timeline};
+use tim_core::rewind::continuity::Receipts;
+use tim_core::rewind::{
+    COPIED, Cause, INCOMPLETE, Ledger, Mark, RESTORED, Repair, Rewind, Server, Summary, Timeline,
+};
 use tokio::sync::watch;
 
 use crate::connection::Lineage;
@@ -20,6 +23,23 @@ use crate::transaction::{Transaction, summary};
 pub(crate) const TABLE: &str = "tim_timeline";
 const COLUMNS: &str = "server, synchronous, mark, marked_ms, rewind_epoch, rewind_cause, intact_ms, \
                        repaired_epoch, repair_since_ms, repair_slot";
+
+/// True on PostgreSQL if the journal's rows were copied without their sequence, and the role can see that.
+pub(crate) const IS_SEQUENCE_BEHIND: &str = "CASE WHEN has_sequence_privilege('tim_journal_id_seq'::regclass, 'SELECT, USAGE') \
+    THEN coalesce(pg_sequence_last_value('tim_journal_id_seq'), 0) < (SELECT id FROM tim_journal WHERE id > 0 ORDER BY id DESC LIMIT 1) END";
+
+/// Returns the SQL expression for the ID of the server that wrote the row.
+fn recorded_server(engine: Engine) -> &'static str {
+    static POSTGRES: LazyLock<String> = LazyLock::new(|| {
+        format!(
+            "CASE WHEN {IS_SEQUENCE_BEHIND} AND server <> '{RESTORED}' AND server <> '{INCOMPLETE}' THEN '{COPIED}' ELSE server END"
+        )
+    });
+    match engine {
+        Engine::Postgres => POSTGRES.as_str(),
+        Engine::Sqlite | Engine::MySql => "server",
+    }
+}
 
 /// Returns the SQL expression for [`Server::id`].
 fn server_id(engine: Engine) -> &'static str {
@@ -37,7 +57,8 @@ fn server_id(engine: Engine) -> &'static str {
 /// Returns the clause that selects the only row.
 ///
 /// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The mark only rises, so the
-/// current version comes first in a descending scan of `tim_timeline_mark`.
+/// current version comes first in a descending scan of the primary key. That is the mark, because an update would check all
+/// versions against a unique ID.
 pub(crate) fn current_row(engine: Engine) -> &'static str {
     match engine {
         Engine::Postgres => "FROM tim_timeline ORDER BY mark DESC LIMIT 1",
@@ -48,7 +69,8 @@ pub(crate) fn current_row(engine: Engine) -> &'static str {
 /// Returns a column for the fence query: the mark, or null on another server.
 pub(crate) fn mark_column(engine: Engine) -> String {
     format!(
-        "(SELECT CASE WHEN server = {} THEN mark END {})",
+        "(SELECT CASE WHEN {} = {} THEN mark END {})",
+        recorded_server(engine),
         server_id(engine),
         current_row(engine)
     )
@@ -62,6 +84,8 @@ pub(crate) struct Timelines {
     changes: watch::Sender<u64>,
     ledger: watch::Sender<Ledger>,
     seen: Mutex<BTreeMap<DatabaseName, Arc<Seen>>>,
+    /// The name of the node and the number of its process, unless a command has opened the store.
+    pub(crate) writer: OnceLock<(String, u64)>,
 }
 
 /// What a store has seen of one timeline.
@@ -76,6 +100,11 @@ pub(crate) struct Seen {
     written_epoch: AtomicU64,
     /// Whether the last probe found an intact row that needs an update.
     pub(crate) is_outdated: AtomicBool,
+    pub(super) receipts: Mutex<Receipts>,
+    /// The mark with which this node last wrote its row of `tim_writer`.
+    pub(crate) writer_mark: AtomicU64,
+    /// Set when this process stops writing for good.
+    pub(crate) is_closed: AtomicBool,
 }
 
 impl Timelines {
@@ -222,6 +251,11 @@ impl Database {
         self.inner.shared.timelines.raise(seen, mark);
     }
 
+    /// Records a committed mark.
+    pub(crate) fn adopt_mark(&self, mark: Mark) {
+        self.inner.shared.timelines.raise(&self.inner.timeline, mark);
+    }
+
     pub(crate) fn server_changed(&self) -> StoreError {
         let database = self.name().clone();
         StoreError::ServerChanged { database }
@@ -280,6 +314,7 @@ impl Transaction {
             .map(|mark| Mark(mark.unsigned_abs()))
             .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed));
         let mark = mark.ok_or_else(|| database.server_changed())?;
+        self.written.checked_mark.store(mark.0, Ordering::Relaxed);
         if mark > self.mark {
             database
                 .inner
@@ -346,9 +381,10 @@ impl Transaction {
             Engine::Sqlite | Engine::Postgres => "records",
         };
         format!(
-            "{}, {COLUMNS}, (SELECT {records} FROM tim_rewind WHERE id = 1), \
+            "{}, {}, (SELECT {records} FROM tim_rewind WHERE id = 1), \
              (SELECT switchover_until_ms FROM tim_rewind WHERE id = 1)",
-            self.server_columns()
+            self.server_columns(),
+            COLUMNS.replacen("server", recorded_server(self.engine()), 1)
         )
     }
 
@@ -390,6 +426,17 @@ impl Transaction {
     }
 
     async fn insert_timeline(&self) -> Result<(), StoreError> {
+        if self.engine() == Engine::Postgres {
+            // Its primary key would admit a second row with another mark.
+            self.run_plain(
+                summary("LOCK", TABLE),
+                "LOCK TABLE tim_timeline IN SHARE ROW EXCLUSIVE MODE",
+            )
+            .await?;
+            if self.find_timeline().await?.is_some() {
+                return Ok(());
+            }
+        }
         let text = format!("SELECT {}", self.server_columns());
         let server = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
         let server: Server = server.unwrap_or_default();

@@ -356,11 +356,15 @@ impl Transaction {
             let record = |(key, version)| [key, vec![Cell::Number(version)]].concat();
             let changes = changes.into_iter().map(record).collect();
             self.upsert_unrecorded(&CHANGE, changes).await?;
+            // A copy must not hold a version that its source has lost.
+            self.written.needs_no_receipt = false;
         }
         if self.written.has_slots() {
             self.note_writes();
         }
-        let journal = self.write_journal().await?;
+        let receipt = self.begin_receipt()?;
+        let tag = receipt.as_ref().map(|receipt| receipt.tag);
+        let journal = self.write_journal(tag).await?;
         if self.is_pipelined()
             && let Inner::Server(lease) = &mut self.inner
             && (self.pipeline.needs_check() || !lease.get_mut().admit_writing_commit())
@@ -386,7 +390,11 @@ impl Transaction {
             }
             Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
         };
-        committed.map_err(|error| database.commit_error(pipeline.classify(error)))
+        let committed = committed.map_err(|error| database.commit_error(pipeline.classify(error)));
+        if let Some(receipt) = receipt {
+            receipt.finish(&committed);
+        }
+        committed
     }
 
     /// Rolls back. Nothing is changed, even if that fails.

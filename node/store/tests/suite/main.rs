@@ -23,6 +23,7 @@ mod budget;
 mod cached;
 mod concurrency;
 mod connections;
+mod continuity;
 mod crash;
 mod directory;
 mod encryption;

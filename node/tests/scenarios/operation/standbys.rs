@@ -94,12 +94,8 @@ async fn await_repair(cluster: &TestCluster, database: &str) {
         cluster.ready(index).await;
         let status = cluster.status(index).await;
         let databases = status["rewind"]["databases"].as_array().unwrap();
-        // The loss is certain only if the mark has risen during the lag.
         let cause = &databases[0]["cause"];
-        assert!(
-            databases.len() == 1 && (cause == "lostCommits" || cause == "failover"),
-            "{status}"
-        );
+        assert!(databases.len() == 1 && cause == "lostCommits", "{status}");
     }
     assert!((0..cluster.nodes.len()).any(|index| cluster.log(index).contains("TIM-S170")));
     let epoch = cluster.status(0).await["rewind"]["epoch"].as_u64().unwrap();

@@ -17,11 +17,11 @@ use tim_proto::control::v1::{
 
 pub(super) const ALL_IN_D0: &str = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
 
-fn file(cluster: &TestCluster, name: &str) -> PathBuf {
+pub(super) fn file(cluster: &TestCluster, name: &str) -> PathBuf {
     cluster.directory.path().join(format!("data/{name}.db"))
 }
 
-fn copy_of(cluster: &TestCluster, name: &str) -> PathBuf {
+pub(super) fn copy_of(cluster: &TestCluster, name: &str) -> PathBuf {
     let copy = cluster.directory.path().join("copy.db");
     virtual_time::settle();
     sqlite::query(&file(cluster, name), &format!("VACUUM INTO '{}'", copy.display()));
@@ -260,7 +260,7 @@ async fn rollback_window_survives_a_switchover_and_a_rewind_of_another_database(
     virtual_time::settle();
     sqlite::query(
         &file(&cluster, "d1"),
-        "UPDATE tim_timeline SET server = 'standby'",
+        "BEGIN; DELETE FROM tim_writer; UPDATE tim_timeline SET server = 'standby'; COMMIT",
     );
     cluster.advance(Duration::from_secs(5)).await;
     send(&cluster, 0, &bob, "switched").await;

@@ -384,6 +384,11 @@ metrics! {
         attributes: [READ_CAUSE],
     }
 
+    DATABASE_CONTINUITY_PROVEN: Counter = "tim.database.continuity.proven" {
+        unit: "{change}",
+        description: "changes of a database's server for which this node proved that no acknowledged commit was lost",
+    }
+
     JOURNAL_READS: Counter = "tim.journal.reads" {
         unit: "{read}",
         description: "reads of the databases' change journals",

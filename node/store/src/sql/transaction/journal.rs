@@ -4,11 +4,14 @@
 
 use std::fmt::Write as _;
 
+use tim_core::journal::Record;
+
 use super::Transaction;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::schema::JOURNAL;
 use crate::seal::Place;
+use crate::sql::receipts::new_tag;
 use crate::statement::push_hex;
 
 const INSERT: &str = "INSERT INTO tim_journal (tag, step, sealed) VALUES";
@@ -25,9 +28,9 @@ pub(crate) fn with_journal_place<T>(tag: u64, work: impl FnOnce(Place<'_>) -> T)
 impl Transaction {
     /// Returns the statements that MySQL must get in front of `COMMIT`. Their values are literals, because the driver sends
     /// a prepared statement only by itself. On the other engines, they are deferred instead.
-    pub(super) async fn write_journal(&mut self) -> Result<String, StoreError> {
+    pub(super) async fn write_journal(&mut self, receipt: Option<u64>) -> Result<String, StoreError> {
         let mut text = String::new();
-        for (tag, sealed) in self.journal_rows()? {
+        for (tag, sealed) in self.journal_rows(receipt)? {
             if self.engine() != Engine::MySql {
                 let values = vec![tag.cast_signed().into(), sealed.into()];
                 self.run_later(JOURNAL.insert(), &format!("{INSERT} (?, 1, ?)"), values)
@@ -42,16 +45,19 @@ impl Transaction {
         Ok(text)
     }
 
-    /// Returns the tag and the encrypted value of each row.
-    fn journal_rows(&mut self) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
+    /// Returns the tag and the encrypted value of each row. The first row has the tag of the `receipt`.
+    fn journal_rows(&mut self, mut receipt: Option<u64>) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
         let written = std::mem::take(&mut self.written);
-        let new_tag = || rand::random::<u64>() >> 1;
         if written.resets_readers {
-            return Ok(vec![(new_tag(), Vec::new())]);
+            return Ok(vec![(receipt.unwrap_or_else(new_tag), Vec::new())]);
         }
         let mut rows = Vec::new();
-        for plain in written.into_record(&self.fences).encode() {
-            let tag = new_tag();
+        let mut encoded = written.into_record(&self.fences).encode();
+        if encoded.is_empty() && receipt.is_some() {
+            encoded.push(Record::empty_row());
+        }
+        for plain in encoded {
+            let tag = receipt.take().unwrap_or_else(new_tag);
             rows.push((
                 tag,
                 with_journal_place(tag, |place| self.database.seal(place, &plain))?,

@@ -267,7 +267,7 @@ impl<'a> Subject<'a> {
     async fn rewind(&mut self, server: &Server, database: &str) {
         self.relay.settle().await;
         server
-            .sql_in(database, "UPDATE tim_timeline SET server = 'standby'")
+            .sql_in(database, "UPDATE tim_timeline SET server = 'restored'")
             .unwrap();
         let epoch = rewind::await_scanned(&self.cluster, 0).await;
         self.app.values.insert("epoch", epoch.to_string());

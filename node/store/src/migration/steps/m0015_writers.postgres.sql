@@ -1,0 +1,12 @@
+CREATE TABLE IF NOT EXISTS tim_writer (
+    node VARCHAR(255) NOT NULL PRIMARY KEY,
+    process BIGINT NOT NULL,
+    state BIGINT NOT NULL,
+    mark BIGINT NOT NULL
+);
+
+ALTER TABLE tim_timeline DROP CONSTRAINT tim_timeline_pkey, ADD PRIMARY KEY (mark);
+
+DROP INDEX IF EXISTS tim_timeline_mark;
+
+CREATE INDEX IF NOT EXISTS tim_timeline_id ON tim_timeline (id);

@@ -1,0 +1,6 @@
+CREATE TABLE IF NOT EXISTS tim_writer (
+    node VARCHAR(255) NOT NULL PRIMARY KEY,
+    process BIGINT NOT NULL,
+    state BIGINT NOT NULL,
+    mark BIGINT NOT NULL
+);

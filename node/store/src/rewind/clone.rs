@@ -1,0 +1,117 @@
+//! Recognises a copy that has run as another cluster, and gives a copy a cluster ID of its own.
+
+use tim_core::rewind::{Mark, RESTORED};
+
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::sql::timeline::TABLE;
+use crate::store::Database;
+use crate::transaction::summary;
+
+/// What a database records of the cluster that has used it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ancestry {
+    epoch: u64,
+    /// Whether the restore of a backup began the epoch.
+    is_restored: bool,
+    /// The control group's generation and ID.
+    group: Option<(u64, i64)>,
+}
+
+impl Ancestry {
+    /// Names what it has that a cluster has never had, whose database has the ancestry `own`, and whose nodes know `epoch`.
+    #[must_use]
+    pub fn foreign_part(&self, own: &Self, epoch: u64) -> Option<&'static str> {
+        let is_later = self.epoch > own.epoch.max(epoch);
+        match (self.group, own.group) {
+            (Some(group), Some(own)) if group.1 != own.1 && (group.0 >= own.0 || is_later) => {
+                Some("a control group")
+            }
+            _ if is_later && !self.is_restored => Some("a rewind"),
+            _ => None,
+        }
+    }
+}
+
+impl Database {
+    /// Returns `None` unless the database is bound to this cluster ID and name. It adopts nothing, not even the feature level.
+    #[tim_macros::boxed]
+    pub async fn ancestry(&self) -> Result<Option<Ancestry>, StoreError> {
+        if self.is_missing_file() {
+            return Ok(None);
+        }
+        self.transact(Access::Read, async |transaction| {
+            if !transaction.has_table(TABLE).await? || !transaction.has_table("tim_binding").await? {
+                return Ok(None);
+            }
+            let text = "SELECT t.mark, t.rewind_epoch, t.repair_since_ms, (SELECT raft_id FROM tim_bootstrap WHERE id = 2), \
+                (SELECT raft_id FROM tim_bootstrap WHERE id = 1) FROM tim_timeline t CROSS JOIN tim_binding b \
+                WHERE t.id = 1 AND b.id = 1 AND b.cluster = ? AND b.name = ?";
+            let values = vec![self.inner.shared.cluster.as_str().into(), self.name().as_str().into()];
+            let rows = transaction.rows(summary("SELECT", TABLE), text, values).await?;
+            let Some(row) = rows.first() else {
+                return Ok(None);
+            };
+            let (mark, rewind_epoch, since_ms, group): (u64, u64, i64, Option<(u64, i64)>) = self.decode(row)?;
+            let epoch = Mark(mark).epoch();
+            Ok(Some(Ancestry { epoch, is_restored: rewind_epoch == epoch && since_ms == i64::MAX, group }))
+        })
+        .await
+    }
+
+    /// Returns whether the database is on another server than the one that wrote it, or its restore has been declared.
+    pub async fn is_copy(&self) -> Result<bool, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            let (row, server) = transaction.timeline("").await?;
+            Ok(row.server.id != server.id)
+        })
+        .await
+    }
+
+    /// Binds the database to another cluster, which will found its own control group and treat the data as restored.
+    pub async fn bind_clone(&self, cluster: &str) -> Result<(), StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction.check_binding().await?;
+            let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
+            transaction
+                .run(summary("UPDATE", "tim_binding"), text, vec![cluster.into()])
+                .await?;
+            let text = "UPDATE tim_timeline SET server = ? WHERE id = 1";
+            transaction
+                .run(summary("UPDATE", TABLE), text, vec![RESTORED.into()])
+                .await?;
+            let text = "DELETE FROM tim_bootstrap";
+            transaction
+                .run(summary("DELETE", "tim_bootstrap"), text, Vec::new())
+                .await
+                .map(drop)
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_dumps_and_unused_restores_are_not_foreign() {
+        let ancestry = |epoch, is_restored, group| Ancestry {
+            epoch,
+            is_restored,
+            group,
+        };
+        let own = ancestry(5, false, Some((2, 20)));
+        for (other, expected) in [
+            (own, None),
+            (ancestry(0, false, Some((1, 10))), None),
+            (ancestry(6, false, own.group), None),
+            (ancestry(9, true, None), None),
+            (ancestry(9, false, own.group), Some("a rewind")),
+            (ancestry(9, true, Some((1, 30))), Some("a control group")),
+            (ancestry(3, false, Some((2, 30))), Some("a control group")),
+        ] {
+            assert_eq!(other.foreign_part(&own, 6), expected, "{other:?}");
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The table `tim_writer`, which lists the processes whose receipts a proof needs; see [`tim_core::rewind::continuity`].
+
+use std::sync::atomic::Ordering;
+
+use sea_orm::Value;
+use tim_core::id::{DatabaseName, NodeName};
+use tim_core::rewind::Mark;
+use tim_core::rewind::continuity::{Writer, WriterState};
+
+use crate::decode::from_columns;
+use crate::dsn::Engine;
+use crate::error::StoreError;
+use crate::fence::Access;
+use crate::sql::receipts::new_tag;
+use crate::store::{Database, Store};
+use crate::transaction::{Transaction, summary};
+
+const TABLE: &str = "tim_writer";
+/// A closed row is deleted once the mark has risen by this much, which takes about a month of writes.
+const CLOSED_TICKS: i64 = 1 << 20;
+
+from_columns! {
+    WriterState: |code| as i64 => match code {
+        1 => WriterState::Suspected,
+        2 => WriterState::Closed,
+        _ => WriterState::Active,
+    };
+    Writer: |(node, process, state, mark)| as (String, u64, WriterState, u64) => Writer { node, process, state, mark: Mark(mark) };
+}
+
+impl Store {
+    /// Makes this store a node's, which keeps receipts. Only the first call has an effect.
+    pub fn write_as(&self, node: &NodeName) {
+        let _ = self.shared.timelines.writer.set((node.to_string(), new_tag()));
+    }
+
+    /// Records the mark with which an earlier process of this node last wrote its row.
+    pub fn expect_writer(&self, name: &DatabaseName, mark: Mark) {
+        self.expect_mark(name, mark);
+        self.shared
+            .timelines
+            .of(name)
+            .writer_mark
+            .fetch_max(mark.0, Ordering::SeqCst);
+    }
+}
+
+impl Database {
+    /// Returns the latest process of each node.
+    pub async fn writers(&self) -> Result<Vec<Writer>, StoreError> {
+        self.read_once(async |transaction| transaction.writers().await)
+            .await
+    }
+
+    /// Lists this process as active, unless `writers` show that it is. Returns the mark for [`Store::expect_writer`].
+    ///
+    /// # Errors
+    /// [`StoreError::ServerChanged`] also if the database lacks this node's last change of its row.
+    pub async fn register_writer(&self, writers: &[Writer]) -> Result<Option<Mark>, StoreError> {
+        let own = self
+            .inner
+            .shared
+            .timelines
+            .writer
+            .get()
+            .map(|(_, process)| *process);
+        let is_listed = writers
+            .iter()
+            .any(|writer| Some(writer.process) == own && writer.state == WriterState::Active);
+        if is_listed || self.inner.timeline.is_closed.load(Ordering::SeqCst) {
+            return Ok(None);
+        }
+        self.write_own_row(WriterState::Active).await
+    }
+
+    /// Refuses this process's further commits, and records that it has stopped. Returns the mark for [`Store::expect_writer`].
+    ///
+    /// # Errors
+    /// [`StoreError::Contention`] while a commit is in flight.
+    pub async fn close_writer(&self) -> Result<Option<Mark>, StoreError> {
+        self.inner.timeline.is_closed.store(true, Ordering::SeqCst);
+        if self.inner.timeline.receipts().is_committing() {
+            return Err(StoreError::Contention {
+                database: self.name().clone(),
+                attempts: 1,
+            });
+        }
+        // A change of server must be known before the receipts are checked.
+        self.load_timeline().await?;
+        self.check_earlier_receipts().await?;
+        self.write_own_row(WriterState::Closed).await
+    }
+
+    /// Changes the state of another process, unless its row has changed since it was read.
+    pub async fn set_writer_state(&self, writer: &Writer, state: WriterState) -> Result<(), StoreError> {
+        self.transact(Access::Write, async |transaction| {
+            transaction.branch_floor().await?;
+            let text = "UPDATE tim_writer SET state = ? WHERE node = ? AND mark = ? AND state = ?";
+            let values: Vec<Value> = vec![
+                (state as i64).into(),
+                writer.node.as_str().into(),
+                writer.mark.0.cast_signed().into(),
+                (writer.state as i64).into(),
+            ];
+            transaction
+                .run(summary("UPDATE", TABLE), text, values)
+                .await
+                .map(drop)
+        })
+        .await
+    }
+
+    #[tim_macros::boxed]
+    async fn write_own_row(&self, state: WriterState) -> Result<Option<Mark>, StoreError> {
+        let Some((node, process)) = self
+            .inner
+            .shared
+            .timelines
+            .writer
+            .get()
+            .filter(|_| self.keeps_receipts())
+        else {
+            return Ok(None);
+        };
+        let previous = Mark(self.inner.timeline.writer_mark.load(Ordering::SeqCst));
+        let written = self.transact(Access::Write, async |transaction| {
+            let mark = transaction.raise_mark().await?;
+            let floor = transaction.branch_floor().await?;
+            let writers = transaction.writers().await?;
+            if previous >= floor
+                && writers
+                    .iter()
+                    .any(|writer| writer.node == *node && writer.mark < previous)
+            {
+                transaction.declare_incomplete().await?;
+                return Ok(None);
+            }
+            let writer = Writer {
+                node: node.clone(),
+                process: *process,
+                state,
+                mark,
+            };
+            transaction.write_writer(&writer).await?;
+            Ok(Some(mark))
+        });
+        let written: Option<Mark> = written.await?;
+        self.inner
+            .timeline
+            .writer_mark
+            .store(written.unwrap_or_default().0, Ordering::SeqCst);
+        self.adopt_mark(written.ok_or_else(|| self.server_changed())?);
+        Ok(written)
+    }
+}
+
+impl Transaction {
+    pub(super) async fn writers(&self) -> Result<Vec<Writer>, StoreError> {
+        let text = "SELECT node, process, state, mark FROM tim_writer";
+        self.query(summary("SELECT", TABLE), text, Vec::new()).await
+    }
+
+    async fn write_writer(&self, writer: &Writer) -> Result<(), StoreError> {
+        let mark = writer.mark.0.cast_signed();
+        let text = "DELETE FROM tim_writer WHERE state = ? AND mark < ?";
+        let values = vec![(WriterState::Closed as i64).into(), (mark - CLOSED_TICKS).into()];
+        self.run(summary("DELETE", TABLE), text, values).await?;
+        let conflict = match self.engine() {
+            Engine::MySql => "ON DUPLICATE KEY UPDATE",
+            Engine::Sqlite | Engine::Postgres => "ON CONFLICT (node) DO UPDATE SET",
+        };
+        let text = format!(
+            "INSERT INTO tim_writer (node, process, state, mark) VALUES (?, ?, ?, ?) {conflict} process = ?, state = ?, mark = ?"
+        );
+        let numbers = [writer.process.cast_signed(), writer.state as i64, mark];
+        let mut values = vec![Value::from(writer.node.as_str())];
+        values.extend(numbers.repeat(2).into_iter().map(Value::from));
+        self.run(summary("INSERT", TABLE), &text, values).await.map(drop)
+    }
+}

@@ -1,0 +1,175 @@
+//! The proof that another server has every acknowledged commit, and the journal's sequence after a logical copy.
+
+use futures::future::join_all;
+use tim_core::feature::FeatureLevel;
+use tim_core::id::NodeName;
+use tim_core::rewind::Cause;
+use tim_core::rewind::continuity::{Claims, Continuity};
+use tim_store::{Database, Store};
+
+use crate::rewind::assert_server_changed;
+use crate::support::{EPOCH, Engine, Fresh, Pair, database_name, on_every_engine};
+
+on_every_engine!(
+    last_commit_decides_even_if_no_cache_depends_on_it,
+    node_that_was_not_asked_finds_its_loss_later,
+    returning_node_finds_that_its_last_run_is_missing,
+);
+
+const FAIL_OVER: &str = "UPDATE tim_timeline SET server = 'other'";
+
+async fn open(fresh: &Fresh, name: &str) -> (Store, Database) {
+    fresh.node().await;
+    let (store, database) = fresh.raw_node();
+    store.features().raise(FeatureLevel::SUPPORTED);
+    store.write_as(&NodeName::new(name).unwrap());
+    database.prepare().await.unwrap();
+    (store, database)
+}
+
+async fn writer(fresh: &Fresh, name: &str) -> (Store, Database) {
+    let (store, database) = open(fresh, name).await;
+    database.register_writer(&[]).await.unwrap().unwrap();
+    (store, database)
+}
+
+fn claims(store: &Store) -> Claims {
+    vec![("n0".to_owned(), store.claim(&database_name("d0")))]
+}
+
+async fn settle(store: &Store, database: &Database) -> Option<Cause> {
+    let rewind = database.settle_with(true, &claims(store)).await.unwrap();
+    rewind.map(|rewind| rewind.cause)
+}
+
+async fn write(database: &Database, token: u8) {
+    database.put_token(EPOCH, &[token], b"owner", 1).await.unwrap();
+}
+
+/// Makes a commit, and fails over to a server that lacks its journal row.
+async fn lose_a_commit(fresh: &Fresh, database: &Database) {
+    let newest = fresh.sql("SELECT COALESCE(MAX(id), 0) FROM tim_journal").await;
+    write(database, 99).await;
+    fresh
+        .sql(&format!("DELETE FROM tim_journal WHERE id > {newest}"))
+        .await;
+    fresh.sql(FAIL_OVER).await;
+}
+
+async fn last_commit_decides_even_if_no_cache_depends_on_it(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, database) = writer(&fresh, "n0").await;
+    Pair::new("alice", "bob").befriend(&database).await;
+    let before = database.mark();
+    for raised in join_all((0..4).map(|_| database.raise_mark())).await {
+        raised.unwrap();
+    }
+    assert_eq!(database.mark().0, before.0 + 4);
+    assert!(store.claim(database.name()).unwrap().tags.is_empty());
+
+    join_all((0..4).map(|token| write(&database, token))).await;
+    fresh.sql(FAIL_OVER).await;
+    assert_eq!(
+        database.continuity(&claims(&store)).await.unwrap(),
+        Continuity::Proven
+    );
+    assert_eq!(settle(&store, &database).await, None);
+    database.check_earlier_receipts().await.unwrap();
+
+    lose_a_commit(&fresh, &database).await;
+    assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
+    database.check_earlier_receipts().await.unwrap();
+
+    write(&database, 5).await;
+    database.close_writer().await.unwrap().unwrap();
+    assert_server_changed(database.put_token(EPOCH, b"late", b"owner", 1).await);
+}
+
+async fn node_that_was_not_asked_finds_its_loss_later(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, database) = writer(&fresh, "n0").await;
+    let (_, unlisted) = open(&fresh, "n1").await;
+    lose_a_commit(&fresh, &unlisted).await;
+    assert_eq!(settle(&store, &database).await, None);
+    write(&unlisted, 1).await;
+    assert_server_changed(unlisted.check_earlier_receipts().await);
+    assert_server_changed(database.probe().await);
+    assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
+}
+
+async fn returning_node_finds_that_its_last_run_is_missing(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (_, stopped) = writer(&fresh, "n0").await;
+    let mark = stopped.close_writer().await.unwrap().unwrap();
+    fresh.sql("UPDATE tim_writer SET mark = mark - 1").await;
+    let (store, database) = open(&fresh, "n0").await;
+    store.expect_writer(database.name(), mark);
+    assert_server_changed(database.register_writer(&[]).await);
+    assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
+    database.register_writer(&[]).await.unwrap().unwrap();
+}
+
+mod sequence {
+    mod postgres {
+        use tim_core::journal::{Reader, Update};
+
+        use super::super::*;
+
+        const COPY_LOGICALLY: &str = "ALTER TABLE tim_journal ALTER id RESTART";
+
+        #[tokio::test]
+        #[ignore = "needs a database server"]
+        async fn copy_with_the_same_server_id_is_repaired_before_the_next_commit() {
+            for first_id in [1, 90_001] {
+                let fresh = Fresh::new(Engine::Postgres).await;
+                let (store, database) = writer(&fresh, "n0").await;
+                fresh.sql(&format!("{COPY_LOGICALLY} WITH {first_id}")).await;
+                let pair = Pair::new("alice", "bob");
+                pair.befriend(&database).await;
+                let reader = &mut Reader::default();
+                database.read_journal(reader).await.unwrap();
+
+                fresh.sql(COPY_LOGICALLY).await;
+                assert_server_changed(pair.send(&database, 2).await);
+                assert_server_changed(database.read_journal(reader).await);
+                assert_server_changed(database.probe().await);
+                assert_eq!(settle(&store, &database).await, None);
+                assert_eq!(database.read_journal(reader).await.unwrap(), Update::Reset);
+                pair.send(&database, 2).await.unwrap();
+                let update = database.read_journal(reader).await.unwrap();
+                assert!(matches!(update, Update::Changed(record) if record.heads.len() == 1));
+            }
+        }
+
+        #[tokio::test]
+        #[ignore = "needs a database server"]
+        async fn role_that_may_not_repair_it_is_told_the_remedy() {
+            let mut fresh = Fresh::new(Engine::Postgres).await;
+            Pair::new("alice", "bob").befriend(&fresh.node().await).await;
+            let role = format!("writer_{}", fresh.name());
+            fresh.sql(&format!("CREATE ROLE {role} LOGIN")).await;
+            fresh
+                .sql(&format!("GRANT ALL ON ALL TABLES IN SCHEMA public TO {role}"))
+                .await;
+            let owner = fresh.dsn.clone();
+            fresh.dsn = owner.replace("postgres@", &format!("{role}@"));
+            let (store, database) = writer(&fresh, "n0").await;
+            fresh.dsn = owner;
+            database.check_hidden_sequence().await.unwrap();
+
+            fresh.sql(COPY_LOGICALLY).await;
+            let error = database.check_hidden_sequence().await.unwrap_err();
+            assert_eq!(error.cause().code, "TIM-S179");
+            fresh
+                .sql(&format!("GRANT USAGE ON SEQUENCE tim_journal_id_seq TO {role}"))
+                .await;
+            let error = database.settle_with(true, &claims(&store)).await.unwrap_err();
+            assert_eq!(error.cause().code, "TIM-S179");
+            fresh
+                .sql(&format!("GRANT UPDATE ON SEQUENCE tim_journal_id_seq TO {role}"))
+                .await;
+            assert_eq!(settle(&store, &database).await, None);
+            write(&database, 1).await;
+        }
+    }
+}
