@@ -2,6 +2,7 @@
 //! those of the reference model, with its checks. Other histories point a DSN at a wrong database and back. Each runs on new nodes.
 
 mod checker;
+mod continuity;
 mod coverage;
 mod event;
 mod generator;

@@ -11,8 +11,10 @@ use crate::model::checker::{BATCH_PAUSE, Checked, Checker, Violation, check, dev
 use crate::model::driver::Driver;
 use crate::model::subject::{Subject, Topology};
 use crate::support::raw::{self, Raw};
-use crate::support::rewind::{Snapshot, acknowledge, await_repaired, await_scanned};
-use crate::support::{TestCluster, Wait, eventually, loud_lines};
+use crate::support::rewind::{
+    Snapshot, acknowledge, await_repaired, await_scanned, await_settled, await_writers,
+};
+use crate::support::{TestCluster, Wait, eventually, loud_lines, sqlite, virtual_time};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use std::collections::BTreeSet;
@@ -173,6 +175,7 @@ impl Runner<'_> {
                 let (repartition, holder) = (self.world.repartition.unwrap(), self.world.holder);
                 Box::pin(self.mover.enter(repartition, holder)).await?;
             }
+            Event::Switchover => Box::pin(self.switch_over()).await?,
             Event::Snapshot => self.snapshots = snapshots(self.cluster).await,
             Event::Mistake(first, mistake) => Box::pin(self.mistake(&before, first, mistake)).await?,
             Event::Audit => Box::pin(self.audit(&before)).await?,
@@ -242,8 +245,31 @@ impl Runner<'_> {
         self.checker.check_visibility(&self.world.model)
     }
 
+    async fn switch_over(&mut self) -> Checked {
+        let cluster = self.cluster;
+        let switch = async |database| {
+            let file = file(cluster, database);
+            await_writers(&file, cluster.nodes.len()).await;
+            virtual_time::settle();
+            sqlite::query(&file, "UPDATE tim_timeline SET server = 'standby'");
+            await_settled(&file).await;
+        };
+        let both = futures::future::join(switch(0), switch(1));
+        while_receiving(&mut self.checker.driver, Box::pin(both)).await;
+        let rewind = Box::pin(cluster.status(0)).await["rewind"].take();
+        check!(
+            rewind["epoch"].as_u64().unwrap_or(0) == self.epoch,
+            "a server with all commits is no rewind",
+            "{rewind}"
+        );
+        self.check_epochs()
+    }
+
     async fn restore(&mut self, before: &World, loss: Loss) {
         match loss {
+            Loss::Failover(database) if self.snapshots[database].has_other_messages() => {
+                self.snapshots[database].fail_over()
+            }
             Loss::Failover(database) => self.snapshots[database].promote().await,
             Loss::Silent(database) => {
                 let snapshot = &self.snapshots[database];

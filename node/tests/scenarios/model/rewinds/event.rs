@@ -16,6 +16,8 @@ pub(super) enum Event {
     Start(Route),
     /// Takes the repartition to its next stage.
     Advance,
+    /// Both databases change to servers that have all commits. Nothing else changes, and a repartition goes on.
+    Switchover,
     /// Copies both databases.
     Snapshot,
     /// Returns to the snapshot, which is then used up. The loss is acknowledged, and strangers register the lost names.

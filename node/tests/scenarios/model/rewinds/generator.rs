@@ -1,4 +1,4 @@
-//! Generates a history from a seed. It has several episodes, each with one snapshot and one rewind.
+//! Generates a history from a seed. It has several episodes, each with one switchover, one snapshot and one rewind.
 
 use super::event::Route::{OneWay, Rollback, Window};
 use super::event::Stage::{Cleaning, Copying, CuttingOver, Done, Idle, Ready, RollingBack, Switched};
@@ -151,7 +151,12 @@ pub(super) fn history(seed: u64) -> (Placement, Vec<Event>) {
     }
     generator.push(Event::Relocate);
     generator.write(Moving);
-    (generator.world.placement, generator.events)
+    let mut events = Vec::new();
+    for event in generator.events {
+        events.extend((event == Event::Snapshot).then_some(Event::Switchover));
+        events.push(event);
+    }
+    (generator.world.placement, events)
 }
 
 /// Returns a history whose episodes end with a corrected mistake instead of a rewind.

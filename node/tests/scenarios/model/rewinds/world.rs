@@ -140,7 +140,7 @@ impl World {
                 self.model.deleted.take(&user)?;
                 self.log_in_anew(user);
             }
-            Event::TrustCaches => {}
+            Event::TrustCaches | Event::Switchover => {}
             Event::Audit => {
                 for user in &BTreeSet::from_iter(0..USERS) - &self.model.deleted {
                     self.log_in_anew(user);
