@@ -198,7 +198,7 @@ async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::
     Ok(restored)
 }
 
-fn store_config(config: &NodeConfig) -> Result<StoreConfig, Report> {
+pub(crate) fn store_config(config: &NodeConfig) -> Result<StoreConfig, Report> {
     Ok(StoreConfig {
         cluster: config.node.cluster_id.clone(),
         keys: storage_key::load(&config.trust.storage_key_file, config.trust.retired_storage_keys)?,
@@ -212,7 +212,7 @@ fn cluster(config: &NodeConfig) -> Result<Cluster, Report> {
     Ok(backup::cluster(config, id))
 }
 
-fn limits(config: &NodeConfig) -> Limits {
+pub(crate) fn limits(config: &NodeConfig) -> Limits {
     Limits {
         // A restore's streams, and its lease.
         connections: 5,
@@ -221,7 +221,7 @@ fn limits(config: &NodeConfig) -> Limits {
     }
 }
 
-fn dsns(config: &NodeConfig) -> anyhow::Result<Vec<(DatabaseName, String)>> {
+pub(crate) fn dsns(config: &NodeConfig) -> anyhow::Result<Vec<(DatabaseName, String)>> {
     let mut dsns = Vec::new();
     for name in &config.storage.databases {
         let file = config.storage.dsn_directory.join(name);

@@ -1,4 +1,4 @@
-//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | admin-token | admin-password | --dump-config |
+//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | clone | admin-token | admin-password | --dump-config |
 //! --version`.
 
 use crate::backup_commands::BackupCommand;
@@ -61,6 +61,12 @@ enum Command {
     },
     #[command(flatten)]
     Backups(BackupCommand),
+    /// Bind copies of another cluster's databases to this configuration's cluster ID, as for a staging cluster.
+    Clone {
+        /// The ID of the cluster whose databases were copied.
+        #[arg(long, value_name = "ID")]
+        from_cluster: String,
+    },
     /// Create an admin API token. Prints the token once, followed by its entry for admin.tokens_file.
     AdminToken {
         /// Token name, recorded in the audit log.
@@ -148,6 +154,7 @@ pub fn main() -> ExitCode {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => say(&reported(error), EXIT_FAILED),
         },
+        Some(Command::Clone { from_cluster }) => bind_clone(&config, &from_cluster),
         Some(Command::Drain { wait, timeout }) => drain(&config, wait, Duration::from_secs(timeout)),
         Some(Command::AdminToken { .. } | Command::AdminPassword { .. } | Command::Backups(_)) | None => say(
             &Report::new(&causes::USAGE, "no subcommand given").with_remedy("tim-node run --config FILE"),
@@ -231,6 +238,20 @@ fn backups(command: &BackupCommand, source: &Source, environment: &BTreeMap<Stri
             output
                 .loss
                 .map_or(ExitCode::SUCCESS, |report| say(&report, EXIT_LACKS_DATA))
+        }
+        Err(error) => say(&reported(error), EXIT_FAILED),
+    }
+}
+
+#[allow(clippy::print_stdout, reason = "the result of the command")]
+fn bind_clone(config: &NodeConfig, original: &str) -> ExitCode {
+    match crate::clone_command::run(config, original) {
+        Ok(count) => {
+            println!(
+                "All databases belong to cluster {} ({count} changed).",
+                config.node.cluster_id
+            );
+            ExitCode::SUCCESS
         }
         Err(error) => say(&reported(error), EXIT_FAILED),
     }

@@ -11,6 +11,7 @@ mod admin_port;
 mod backup;
 mod backup_commands;
 mod capacity;
+mod clone_command;
 mod command_line;
 mod data_centers;
 mod drain;

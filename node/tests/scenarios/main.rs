@@ -120,6 +120,7 @@ mod operation {
 
     mod backups;
     mod certificates;
+    mod clones;
     mod cutoffs;
     mod database_removal;
     mod database_servers;
