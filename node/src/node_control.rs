@@ -296,11 +296,13 @@ impl NodeControl for Control {
         &self,
         request: Request<api::BackupRequest>,
     ) -> Result<Response<api::BackupReply>, Status> {
-        let name = request.into_inner().name;
-        Ok(Response::new(backups::reply(
-            &name,
-            self.0.backups.delete(&name).await,
-        )))
+        let api::BackupRequest { name, keep_progress } = request.into_inner();
+        let result = if keep_progress {
+            self.0.backups.abort(&name).await
+        } else {
+            self.0.backups.delete(&name).await
+        };
+        Ok(Response::new(backups::reply(&name, result)))
     }
 
     async fn start_repartition(

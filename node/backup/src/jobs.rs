@@ -191,6 +191,27 @@ impl Jobs {
         Ok((place, Status::Running(progress)))
     }
 
+    /// Stops a backup. An incremental one keeps its checkpoint for the next backup. Any other is [deleted](Self::delete), because
+    /// a backup with another name cannot use its files.
+    ///
+    /// # Errors
+    /// As for a deletion.
+    #[crate::boxed]
+    pub async fn abort(&self, name: &str) -> Result<(Place, Status), Report> {
+        if !self.place(name, Retries::Brief)?.is_incremental {
+            return self.delete(name).await;
+        }
+        let mut table = self.table.lock().await;
+        if matches!(table.get(name), Some(Job::Running(..)))
+            && let Some(Job::Running(task, _)) = table.remove(name)
+        {
+            task.abort();
+            let _ = task.await;
+        }
+        drop(table);
+        self.status(name).await
+    }
+
     /// Stops a backup, deletes its manifest, and starts to delete the segments that no other backup needs.
     ///
     /// # Errors

@@ -736,13 +736,19 @@ async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
     let config = Backup::default()
         .at(site.directory.path().to_str().unwrap())
         .unwrap();
-    let jobs = Jobs::new(site.cluster.clone(), Store::new(site.config()), config);
+    let jobs = Jobs::new(site.cluster.clone(), Store::new(site.config()), config.clone());
     for _ in 0..2 {
         assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
     }
     assert_eq!(code(jobs.start("b").await), "TIM-S153");
     assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Absent));
+    jobs.configure(&Backup {
+        incremental: true,
+        ..config
+    });
     assert!(matches!(jobs.start("b").await.unwrap().1, Status::Running(_)));
+    assert!(matches!(jobs.abort("b").await.unwrap().1, Status::Absent));
+    assert!(matches!(jobs.start("c").await.unwrap().1, Status::Running(_)));
 }
 
 /// Every later version must restore this backup.

@@ -72,6 +72,8 @@ pub enum Call {
     Status,
     /// `DeleteBackup`.
     Delete,
+    /// `DeleteBackup` with `keep_progress`.
+    Abort,
 }
 
 /// A call to one node.
@@ -100,7 +102,7 @@ pub struct Plan {
 /// A step that follows the status write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Stops a failed backup and removes its partial files. If this is lost, `spec.deleteData` removes them.
+    /// Stops a failed backup and removes the files that the next backup cannot continue from. `spec.deleteData` removes all.
     Abort(Request),
     /// Deletes the TimBackup, whose data is gone.
     DeleteObject,
@@ -191,7 +193,7 @@ pub fn plan(observed: &Observed, exchange: Option<(Request, Response)>) -> Plan 
         status.phase = BackupPhase::Failed;
         status.completion_time = Some(time(observed.now));
         explain(observed, "Failed", &report, status);
-        let call = Call::Delete;
+        let call = Call::Abort;
         let request = request.filter(|_| !is_inherited);
         plan.then = request.map(|request| Action::Abort(Request { call, ..request }));
     }

@@ -152,11 +152,14 @@ async fn call(context: &Context, nodes: &Nodes, request: &Request) -> Response {
     }
     let links = &context.links;
     let reply = links.call_within(CALL_TIMEOUT, trust, address, "call", |mut control| async move {
-        let request = BackupRequest { name };
+        let request = BackupRequest {
+            name,
+            keep_progress: method == Call::Abort,
+        };
         let reply = match method {
             Call::Start => control.start_backup(request).await,
             Call::Status => control.backup_status(request).await,
-            Call::Delete => control.delete_backup(request).await,
+            Call::Delete | Call::Abort => control.delete_backup(request).await,
         };
         reply.map_err(|status| match status.code() {
             tonic::Code::Unimplemented => tonic::Status::unimplemented("its version cannot take backups"),

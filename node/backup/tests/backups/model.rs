@@ -523,6 +523,31 @@ fn killed_backup_repeats_nothing_before_its_checkpoint() {
 }
 
 #[test]
+fn aborted_backup_keeps_its_files_if_the_next_one_can_continue_from_them() {
+    for is_incremental in [true, false] {
+        let world = Shared::new(8, 1, None);
+        let tuning = Tuning {
+            checkpoint_interval: Duration::ZERO,
+            ..chunks_of(1 << 40)
+        };
+        world.get().is_incremental = is_incremental;
+        world.get().change(10, 0, 0);
+        world.back_up("late", tuning, |progress| progress.checkpoints.load(Relaxed) > 0);
+        let config = world.get().config();
+        run(async {
+            let store = Store::new(world.get().site.config());
+            let jobs = Jobs::new(world.get().site.cluster.clone(), store, config.clone());
+            jobs.abort("late").await.unwrap();
+            assert!(matches!(ended(&jobs, "late").await, Status::Absent));
+        });
+        assert_eq!(files(&config.directory).is_empty(), !is_incremental);
+        let copied = world.complete("next", tuning).1.rows.into_inner();
+        assert_eq!(copied, if is_incremental { 0 } else { 10 });
+        world.get().check("next", None);
+    }
+}
+
+#[test]
 fn only_base_may_expire_while_a_backup_builds_on_it() {
     let world = Shared::new(7, 1, None);
     world.get().change(10, 0, 0);

@@ -38,8 +38,8 @@ causes! {
         reason: "BackupDeadlineExceeded",
         what: "A TimBackup did not finish in time.",
         why: "The databases or the bucket are too slow for the amount of data, or it was queued behind another backup.",
-        meaning: "The backup was stopped. Earlier backups are unaffected.",
-        remedy: "raise spec.backup.timeoutSeconds in the TimCluster, and create another TimBackup",
+        meaning: "The backup was stopped. Earlier backups are unaffected. With backup.incremental, the next backup continues its work.",
+        remedy: "raise spec.backup.timeoutSeconds in the TimCluster or set backup.incremental in its spec.config, and create another TimBackup",
         severity: Stays,
     }
 

@@ -736,6 +736,10 @@ pub struct BackupRequest {
     /// that the section `\[backup\]` configures.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// With `backup.incremental`, DeleteBackup then only stops the backup, and the next one continues from its checkpoint.
+    /// Nodes up to 0.5.0 ignore it.
+    #[prost(bool, tag = "2")]
+    pub keep_progress: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backup {
@@ -1569,7 +1573,7 @@ pub mod node_control_client {
             self.inner.unary(req, path, codec).await
         }
         /// Starts a backup on this node and returns at once. Does nothing if the backup is complete or is running on this node.
-        /// A failed backup starts again from the beginning.
+        /// A failed backup continues from its last checkpoint.
         pub async fn start_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
@@ -1767,7 +1771,7 @@ pub mod node_control_server {
             tonic::Status,
         >;
         /// Starts a backup on this node and returns at once. Does nothing if the backup is complete or is running on this node.
-        /// A failed backup starts again from the beginning.
+        /// A failed backup continues from its last checkpoint.
         async fn start_backup(
             &self,
             request: tonic::Request<super::BackupRequest>,

@@ -17,6 +17,7 @@ async fn back_up(cluster: &TestCluster) -> Backup {
     let mut control = operator::connect(cluster, 0).await;
     let request = BackupRequest {
         name: "first".to_owned(),
+        ..BackupRequest::default()
     };
     let poll = async {
         let mut reply = control.start_backup(request.clone()).await.unwrap().into_inner();

@@ -234,6 +234,7 @@ impl<'a> Mover<'a> {
         self.backups += 1;
         let request = BackupRequest {
             name: format!("backup-{}", self.backups),
+            ..BackupRequest::default()
         };
         let mut wait = Wait::start();
         let mut reply = Box::pin(self.control.start_backup(request.clone()))

@@ -304,7 +304,10 @@ impl World {
             }
         }
         match plan.then.filter(|_| kill != Kill::AfterStatus) {
-            Some(Action::Abort(request)) => drop(self.call(&request)),
+            Some(Action::Abort(request)) => {
+                assert_eq!(request.call, Call::Abort, "a failed backup keeps its progress");
+                self.call(&request);
+            }
             Some(Action::DeleteObject) => {
                 let deleted = self.objects.remove(index).stored;
                 assert!(
@@ -337,10 +340,10 @@ impl World {
                 return refusal("TIM-S153");
             }
             Call::Start => drop(jobs.insert(name.clone(), (NodePhase::Running, self.now))),
-            Call::Delete if self.bucket.remove(name).is_some() || job.is_some() => {
+            Call::Delete | Call::Abort if self.bucket.remove(name).is_some() || job.is_some() => {
                 jobs.insert(name.clone(), (NodePhase::Deleting, self.now));
             }
-            Call::Delete | Call::Status => {}
+            Call::Delete | Call::Abort | Call::Status => {}
         }
         let point = self.bucket.get(name);
         let phase = jobs.get(name).map_or(NodePhase::Absent, |(phase, _)| *phase);
