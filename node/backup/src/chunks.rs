@@ -2,9 +2,10 @@
 
 use crate::pool::{ObjectReader, Pool};
 use crate::segments::{compute, to_batch, to_record};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use tim_backup_format::{Chunk, Error, Record, Stamps};
 use tim_catalogue::Report;
+use tim_store::Store;
 use tim_store::backup::Batch;
 
 const LENGTH_BYTES: usize = 4;
@@ -17,6 +18,17 @@ pub(crate) fn frame(batch: Batch) -> Result<Vec<u8>, Error> {
     let length = u32::try_from(bytes.len() - LENGTH_BYTES).map_err(|_| MALFORMED)?;
     bytes[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     Ok(bytes)
+}
+
+/// Removes the rows of the `omitted` attachments.
+pub(crate) fn omit(store: &Store, omitted: &BTreeSet<[u8; 16]>, batch: &mut Batch) {
+    if batch.is_of_attachments() && !omitted.is_empty() {
+        batch.rows.retain(|row| {
+            store
+                .stored_attachment(row)
+                .is_none_or(|file| !omitted.contains(&file.id.0))
+        });
+    }
 }
 
 fn first_frame(bytes: &[u8]) -> Option<&[u8]> {

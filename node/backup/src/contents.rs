@@ -1,5 +1,6 @@
 //! Reads all rows and files of a backup of format 2, to check or to restore them.
 
+use crate::chunks::omit;
 use crate::objects::Objects;
 use crate::place::Place;
 use crate::pool::Pool;
@@ -151,14 +152,7 @@ impl Reading<'_> {
         let mut count = 0;
         while let Some(mut batch) = rows.read().await? {
             check_schema(self.place, &batch)?;
-            if batch.is_of_attachments() && !omitted.is_empty() {
-                let store = &self.pool.store;
-                batch.rows.retain(|row| {
-                    store
-                        .stored_attachment(row)
-                        .is_none_or(|file| !omitted.contains(&file.id.0))
-                });
-            }
+            omit(&self.pool.store, omitted, &mut batch);
             count += batch.rows.len() as u64;
             if let Some(databases) = self.databases {
                 databases.write(batch, &mut checksums).await?;

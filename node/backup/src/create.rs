@@ -4,6 +4,7 @@
 //! incremental backup. `docs/design/backups.md` has the reasons.
 
 mod files;
+mod format_1;
 mod rows;
 mod run;
 
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_backup_format::{Manifest, RunId};
 use tim_catalogue::{Report, storage};
+use tim_core::feature::FeatureLevel;
 use tim_store::Store;
 use tim_telemetry::{Kind, Span, attribute, counter, names};
 use tokio::time::timeout;
@@ -33,6 +35,8 @@ pub struct Tuning {
     pub copy_time_max: Duration,
     /// A backup holds no row that was deleted or changed this long before its point in time.
     pub removed_age_max: Duration,
+    /// Below this level, a cluster can return to a release that reads only format 1.
+    pub format_2_level: FeatureLevel,
 }
 
 impl Default for Tuning {
@@ -42,6 +46,7 @@ impl Default for Tuning {
             checkpoint_interval: Duration::from_secs(30),
             copy_time_max: Duration::from_secs(120),
             removed_age_max: Duration::from_secs(7 * 24 * 60 * 60),
+            format_2_level: FeatureLevel(5),
         }
     }
 }

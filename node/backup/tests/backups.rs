@@ -16,14 +16,15 @@ use tim_backup::{
     Cluster, Jobs, Loss, Manifest, Place, Progress, Status, Target, check_whole, create, list, restore,
     verify,
 };
-use tim_backup_format::{self as format, Cipher, Record};
+use tim_backup_format::Cipher;
 use tim_blobs::Blobs;
 use tim_catalogue::Report;
 use tim_config::{Attachments, Backup, S3, S3Checksum};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_store::attachment::{Attachment, AttachmentState, Quota, object_name};
-use tim_store::backup::{Cell, Restore};
+use tim_store::backup::Restore;
 use tim_store::{Account, Announce, Database, Limits, StorageKeys, Store, StoreConfig};
 use tim_test_support::STALL_LIMIT;
 use tim_test_support::database::Seaweed;
@@ -74,6 +75,7 @@ impl Site {
                 data_center: Arc::new(|_: &[String]| Ok(None)),
                 tuning: tim_backup::Tuning {
                     checkpoint_interval: Duration::MAX,
+                    format_2_level: FeatureLevel::BASE,
                     ..Default::default()
                 },
             },
@@ -363,7 +365,7 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
 
 #[tokio::test]
 async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() {
-    let source = Site::new("old", 1);
+    let mut source = Site::new("old", 1);
     let store = source.fill(&[300_000, 100, 100, 300_000]).await;
     let file = |index: u8| {
         source
@@ -400,67 +402,20 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() 
         Ok(Some(manifest.clone()))
     );
 
-    let released = write_as_0_3_0(&source, &store, &directory, manifest).await;
-    assert_eq!(verify(&place, None).await, Ok(released));
-    assert_eq!(verify(&place, Some(&store)).await.unwrap().loss, Some(loss));
-}
-
-/// Replaces the backup of a small cluster with one of format 1 that records no loss.
-async fn write_as_0_3_0(site: &Site, store: &Store, directory: &Path, manifest: Manifest) -> Manifest {
-    let mut plain = Vec::new();
-    let mut view = store.backup_snapshot().await.unwrap().0.views.remove(0);
-    for chunk in view.chunks(1 << 40).await.unwrap() {
-        let mut listing = view.list(&chunk, 1 << 40).await.unwrap();
-        for index in 0..listing.stamps.len() {
-            let row = view.take(&mut listing, &[index]).await.unwrap().rows.remove(0);
-            if let Some(file) = store.stored_attachment(&row)
-                && let Ok(content) =
-                    std::fs::read(site.cluster.attachments.directory.join(object_name(file.id)))
-            {
-                let start = Record::File {
-                    id: file.id.0,
-                    size: content.len() as u64,
-                };
-                start.encode(&mut plain).unwrap();
-                Record::Content(content.into()).encode(&mut plain).unwrap();
-            }
-            let cells = row.into_iter().map(|cell| match cell {
-                Cell::Nothing => format::Cell::Null,
-                Cell::Number(number) => format::Cell::Number(number),
-                Cell::Bytes(bytes) => format::Cell::Bytes(bytes.into()),
-            });
-            let record = Record::Rows {
-                table: chunk.0,
-                rows: vec![cells.collect()],
-            };
-            record.encode(&mut plain).unwrap();
-        }
-    }
-    let cipher = Cipher::new(&store.backup_key(1, &manifest.id).unwrap()).unwrap();
-    let segment = cipher.encrypt("", 0, plain).unwrap();
-    let mut sequence = format::segment::Sequence::default();
-    sequence.push(&segment);
-    std::fs::write(
-        directory.join(format!("segments-{}/00000000", manifest.id)),
-        segment,
-    )
-    .unwrap();
+    source.cluster.tuning.format_2_level = FeatureLevel::SUPPORTED;
+    std::fs::remove_dir_all(&directory).unwrap();
     let released = Manifest {
-        format: 1,
         loss: None,
-        segments: 1,
-        bytes: sequence.bytes,
-        digest: sequence.digest(),
-        written_bytes: None,
-        index: None,
-        ..manifest
+        ..source.back_up(&store, &place).await.unwrap()
     };
+    let cipher = Cipher::new(&store.backup_key(1, &released.id).unwrap()).unwrap();
     std::fs::write(
         directory.join("manifest.jsonl"),
         released.encode(&cipher).unwrap(),
     )
     .unwrap();
-    released
+    assert_eq!(verify(&place, None).await, Ok(released));
+    assert_eq!(verify(&place, Some(&store)).await.unwrap().loss, Some(loss));
 }
 
 #[tokio::test]

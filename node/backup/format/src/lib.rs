@@ -16,7 +16,7 @@ pub use object::{Inventory, Object, RunId};
 pub use record::{Cell, Record, Tally};
 pub use segment::Cipher;
 
-/// The format that this version writes, and the newest that it reads.
+/// The newest format that this version writes and reads.
 pub const FORMAT: u32 = 2;
 
 /// Why a file cannot be used.

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 pub(super) struct Run<'a> {
     id: RunId,
     pub(super) cluster: &'a Cluster,
-    place: &'a Place,
+    pub(super) place: &'a Place,
     pub(super) progress: &'a Progress,
     pub(super) pool: Pool,
     /// Refers only to objects that have been written.
@@ -111,7 +111,7 @@ impl<'a> Run<'a> {
         Ok(object)
     }
 
-    fn count(&self, bytes: u64) {
+    pub(super) fn count(&self, bytes: u64) {
         self.progress.bytes.fetch_add(bytes, Ordering::Relaxed);
         counter(&names::BACKUP_WRITTEN).add(bytes, &[]);
     }
@@ -203,6 +203,7 @@ impl<'a> Run<'a> {
             loss: Some(loss),
             ..self.save_catalogue().await?
         };
+        let manifest = self.convert_for_rollback(manifest).await?;
         let cipher = cipher(&self.pool.store, self.pool.generation, &manifest.id)?;
         self.place.publish(&manifest, &cipher).await?;
         Ok(manifest)
