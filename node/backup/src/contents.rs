@@ -1,6 +1,6 @@
 //! Reads all rows and files of a backup of format 2, to check or to restore them.
 
-use crate::chunks::omit;
+use crate::chunks::{Rows, omit};
 use crate::objects::Objects;
 use crate::place::Place;
 use crate::pool::Pool;
@@ -8,7 +8,7 @@ use crate::restore::create_file;
 use crate::segments::compute;
 use crate::verify::check_schema;
 use futures::TryStreamExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::FuturesUnordered;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +16,8 @@ use tim_backup_format::segment::{self, OVERHEAD_BYTES, PLAIN_BYTES};
 use tim_backup_format::{Catalogue, Chunk, Error, Files, Index, Manifest, Object};
 use tim_catalogue::Report;
 use tim_core::id::MessageKey;
-use tim_store::backup::{Checksums, Writer};
+use tim_store::backup::{Batch, Checked, Stream, Writer};
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 const STREAMS: usize = 4;
@@ -103,72 +102,152 @@ async fn check_object(pool: &Place, object: Object) -> Result<u64, Report> {
     Ok(total)
 }
 
-/// One reading of a backup. Without a destination, it only checks.
-pub(crate) struct Reading<'a> {
+/// The rows and files of a backup.
+pub(crate) struct Contents<'a> {
     pub(crate) place: &'a Place,
+    pub(crate) manifest: &'a Manifest,
     pub(crate) pool: Pool,
     pub(crate) catalogue: Catalogue,
-    pub(crate) databases: Option<&'a Writer<'a>>,
-    pub(crate) files: Option<&'a Objects>,
 }
 
-impl Reading<'_> {
-    /// Returns the checksums of the written rows.
+impl Contents<'_> {
+    /// Decrypts and decodes what has not been `checked`, for about `limit`. Returns whether it has reached the end.
     #[crate::boxed]
-    pub(crate) async fn run(&self, manifest: &Manifest) -> Result<Checksums, Report> {
-        let mut files = Tasks::new(STREAMS, "attachments");
-        for shard in self.catalogue.shards.values() {
-            for (id, file) in self.pool.load::<Files>(shard.list).await? {
-                files.add(self.file(MessageKey(id), file.content)).await?;
+    pub(crate) async fn check(&self, checked: &mut Checked, limit: Duration) -> Result<bool, Report> {
+        let started = Instant::now();
+        let mut tasks = Tasks::new(STREAMS, "rows");
+        tasks.sum = checked.rows;
+        let mut seen = 0;
+        let is_complete = 'items: {
+            for shard in self.catalogue.shards.values() {
+                for file in self.pool.load::<Files>(shard.list).await?.into_values() {
+                    seen += 1;
+                    if seen > checked.items {
+                        tasks.add(self.check_file(file.content)).await?;
+                        if started.elapsed() >= limit {
+                            break 'items false;
+                        }
+                    }
+                }
             }
-        }
-        let files = files.finish().await?;
-        if let Some(databases) = self.databases {
-            let mut tables: BTreeMap<i16, u64> = BTreeMap::new();
-            for ((table, _), chunk) in &self.catalogue.chunks {
-                *tables.entry(*table).or_default() += chunk.rows;
+            for chunk in self.catalogue.chunks.values() {
+                seen += 1;
+                if seen > checked.items {
+                    tasks.add(self.check_chunk(chunk)).await?;
+                    if started.elapsed() >= limit {
+                        break 'items false;
+                    }
+                }
             }
-            for (table, rows) in tables {
-                databases.reserve(table, rows).await?;
-            }
-        }
-        let written = Mutex::default();
-        let mut rows = Tasks::new(self.databases.map_or(STREAMS, Writer::streams), "rows");
-        for chunk in self.catalogue.chunks.values() {
-            rows.add(self.chunk(chunk, &written)).await?;
-        }
-        if (rows.finish().await?, files) != (manifest.rows, manifest.attachments) {
+            true
+        };
+        checked.rows = tasks.finish().await?;
+        checked.items = seen;
+        let all = Checked {
+            items: self.manifest.attachments + self.catalogue.chunks.len() as u64,
+            rows: self.manifest.rows,
+        };
+        if is_complete && *checked != all {
             return Err(self.place.invalid_manifest(OTHER_TOTALS));
         }
-        Ok(written.into_inner())
+        Ok(is_complete)
+    }
+
+    /// Returns 0, because a file has no rows.
+    #[crate::boxed]
+    async fn check_file(&self, content: Object) -> Result<u64, Report> {
+        let mut reader = self.pool.reader(content);
+        while reader.read().await?.is_some() {}
+        Ok(0)
     }
 
     /// Returns the number of its rows.
     #[crate::boxed]
-    async fn chunk(&self, chunk: &Chunk, written: &Mutex<Checksums>) -> Result<u64, Report> {
-        let omitted = &self.catalogue.omitted;
+    async fn check_chunk(&self, chunk: &Chunk) -> Result<u64, Report> {
         let mut rows = self.pool.rows(chunk).await?;
-        let mut checksums = Checksums::default();
         let mut count = 0;
-        while let Some(mut batch) = rows.read().await? {
-            check_schema(self.place, &batch)?;
-            omit(&self.pool.store, omitted, &mut batch);
+        while let Some(batch) = self.read(&mut rows).await? {
             count += batch.rows.len() as u64;
-            if let Some(databases) = self.databases {
-                databases.write(batch, &mut checksums).await?;
-            }
         }
-        written.lock().await.merge(checksums);
         Ok(count)
     }
 
-    #[crate::boxed]
-    async fn file(&self, id: MessageKey, content: Object) -> Result<u64, Report> {
-        let mut reader = self.pool.reader(content);
-        let Some(files) = self.files else {
-            while reader.read().await?.is_some() {}
-            return Ok(1);
+    async fn read(&self, rows: &mut Rows) -> Result<Option<Batch>, Report> {
+        let Some(mut batch) = rows.read().await? else {
+            return Ok(None);
         };
+        check_schema(self.place, &batch)?;
+        omit(&self.pool.store, &self.catalogue.omitted, &mut batch);
+        Ok(Some(batch))
+    }
+
+    /// Writes the rows that the databases lack.
+    #[crate::boxed]
+    pub(crate) async fn restore_rows(&self, writer: &Writer<'_>) -> Result<(), Report> {
+        let mut sizes: BTreeMap<i16, u64> = BTreeMap::new();
+        for ((table, _), chunk) in &self.catalogue.chunks {
+            *sizes.entry(*table).or_default() += chunk.rows;
+        }
+        let streams = writer.begin(&self.manifest.id, &sizes).await?;
+        let count = streams.len();
+        let mut running = Vec::new();
+        for (index, stream) in streams.into_iter().enumerate() {
+            let chunks = self
+                .catalogue
+                .chunks
+                .values()
+                .skip(index)
+                .step_by(count)
+                .collect();
+            running.push(self.restore_stream(writer, stream, chunks, index == 0));
+        }
+        try_join_all(running).await.map(drop)
+    }
+
+    #[crate::boxed]
+    async fn restore_stream(
+        &self,
+        writer: &Writer<'_>,
+        mut stream: Stream,
+        chunks: Vec<&Chunk>,
+        is_logged: bool,
+    ) -> Result<(), Report> {
+        let mut logged = Instant::now();
+        for index in stream.first_chunk()..chunks.len() as u32 {
+            let mut rows = self.pool.rows(chunks[index as usize]).await?;
+            let mut number = 0;
+            while let Some(batch) = self.read(&mut rows).await? {
+                writer.write(&mut stream, index, number, batch).await?;
+                number += 1;
+            }
+            if is_logged && logged.elapsed() >= LOG_INTERVAL {
+                logged = Instant::now();
+                tracing::info!("restored {} % of the rows", 100 * index as usize / chunks.len());
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the files that the store lacks. No position is recorded, because the next attempt may have another store.
+    #[crate::boxed]
+    pub(crate) async fn restore_files(&self, files: Option<&Objects>) -> Result<(), Report> {
+        let Some(files) = files else {
+            return Ok(());
+        };
+        let mut tasks = Tasks::new(STREAMS, "attachments");
+        for shard in self.catalogue.shards.values() {
+            for (id, file) in self.pool.load::<Files>(shard.list).await? {
+                tasks
+                    .add(self.restore_file(files, MessageKey(id), file.content))
+                    .await?;
+            }
+        }
+        tasks.finish().await.map(drop)
+    }
+
+    #[crate::boxed]
+    async fn restore_file(&self, files: &Objects, id: MessageKey, content: Object) -> Result<u64, Report> {
+        let mut reader = self.pool.reader(content);
         let Some(mut file) = create_file(files, id, content.size).await? else {
             return Ok(1);
         };

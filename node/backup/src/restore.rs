@@ -1,12 +1,15 @@
 //! Restores a backup into empty databases. Several processes may try at once: one takes the lease, and the others wait.
 
 use crate::cluster::Cluster;
+use crate::contents::Contents;
 use crate::objects::{Objects, if_found};
 use crate::place::Place;
 use crate::segments::{Reader, to_batch};
 use crate::verify::{Opened, incompatible};
+use futures::future::try_join;
 use object_store::ObjectStoreExt as _;
 use object_store::buffered::BufWriter;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_backup_format::{Manifest, Record, hex};
@@ -15,7 +18,7 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
 use tim_core::map::PartitionMap;
 use tim_store::attachment::object_name;
-use tim_store::backup::{Checksums, Lease, Restore, Settings, Writer};
+use tim_store::backup::{Checked, Lease, Restore, Settings, Writer};
 use tim_telemetry::{Kind, Span, names};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, sleep};
@@ -40,8 +43,8 @@ pub struct Target {
 /// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored from this place.
 ///
 /// # Errors
-/// The backup is unusable or does not fit, or a database is not empty: nothing was changed. After any other error the
-/// databases are not served, and the restore can be repeated.
+/// The backup is unusable or does not fit, or a database is not empty: no row or file was written. After any other error
+/// the databases are not served, and the next attempt continues the restore.
 #[crate::boxed]
 pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>, Report> {
     let mut span = Span::root_always(&names::BACKUP_RESTORE, Kind::Internal);
@@ -61,7 +64,18 @@ impl Target {
         let settings = self.settings(place, &backup.manifest)?;
         let files = self.cluster.attachment_store()?;
         tracing::info!(%place, bytes = backup.manifest.bytes, "checking the backup");
-        Box::pin(backup.verify()).await?;
+        let contents = backup.contents().await?;
+        let mut checked = Checked::default();
+        match &contents {
+            // A check that takes longer continues under the lease, where it can record its progress.
+            Some(contents) if lease.is_new() => {
+                contents
+                    .check(&mut checked, self.cluster.tuning.checkpoint_interval)
+                    .await?;
+            }
+            Some(_) => {}
+            None => Box::pin(backup.verify()).await?,
+        }
         let writer = loop {
             if let Some(writer) = self.databases.claim(lease, &self.map, &settings).await? {
                 break writer;
@@ -72,14 +86,57 @@ impl Target {
                 None => return Ok(None),
             }
         };
+        let copy = async {
+            if let Some(contents) = &contents {
+                self.copy(contents, checked, &writer, files.as_ref()).await?;
+            } else {
+                copy_format_1(&backup, &writer, files.as_ref()).await?;
+                self.verify_rows(&writer, &backup.manifest).await?;
+            }
+            writer.commit().await.map_err(unfinished)
+        };
         let copied = tokio::select! {
-            copied = Box::pin(copy(&backup, &writer, files.as_ref())) => copied,
+            copied = Box::pin(copy) => copied,
             never = Box::pin(writer.keep_alive()) => match never {},
         };
         if copied.is_err() {
             writer.release().await;
         }
-        copied.map(|()| Some(backup.manifest))
+        copied.map(|()| Some(backup.manifest.clone()))
+    }
+
+    #[crate::boxed]
+    async fn copy(
+        &self,
+        contents: &Contents<'_>,
+        checked: Checked,
+        writer: &Writer<'_>,
+        files: Option<&Objects>,
+    ) -> Result<(), Report> {
+        let manifest = contents.manifest;
+        let mut checked = writer.checked(&manifest.id).await?.unwrap_or(checked);
+        let mut is_intact = false;
+        loop {
+            writer.save_checked(&manifest.id, checked).await?;
+            if is_intact {
+                break;
+            }
+            is_intact = contents
+                .check(&mut checked, self.cluster.tuning.checkpoint_interval)
+                .await?;
+        }
+        log_start(manifest);
+        let rows = async {
+            contents.restore_rows(writer).await?;
+            self.verify_rows(writer, manifest).await
+        };
+        try_join(rows, contents.restore_files(files)).await.map(drop)
+    }
+
+    async fn verify_rows(&self, writer: &Writer<'_>, manifest: &Manifest) -> Result<(), Report> {
+        tracing::info!("indexing and verifying the restored rows");
+        let interval = self.cluster.tuning.checkpoint_interval;
+        writer.verify(manifest.rows, interval).await.map_err(unfinished)
     }
 
     /// Returns the lease once it is free or has expired, or `None` once the databases are restored.
@@ -161,31 +218,36 @@ impl Target {
     }
 }
 
-async fn copy(backup: &Opened<'_>, writer: &Writer<'_>, files: Option<&Objects>) -> Result<(), Report> {
+fn log_start(manifest: &Manifest) {
     tracing::info!(
-        rows = backup.manifest.rows,
-        attachments = backup.manifest.attachments,
+        rows = manifest.rows,
+        attachments = manifest.attachments,
         "restoring"
     );
-    Box::pin(writer.clear()).await?;
-    let written = match backup.read_contents(Some(writer), files).await? {
-        Some(written) => written,
-        None => copy_format_1(backup, writer, files).await?,
-    };
-    tracing::info!("indexing and verifying the restored rows");
-    Box::pin(writer.finish(&written)).await.map_err(unfinished)
 }
 
+/// Reads the backup from its start, and writes what is missing.
 #[crate::boxed]
 async fn copy_format_1(
     backup: &Opened<'_>,
     writer: &Writer<'_>,
     files: Option<&Objects>,
-) -> Result<Checksums, Report> {
-    let (mut reader, mut written) = (backup.reader(), Checksums::default());
+) -> Result<(), Report> {
+    log_start(&backup.manifest);
+    let mut stream = writer
+        .begin(&backup.manifest.id, &BTreeMap::new())
+        .await?
+        .remove(0);
+    let mut reader = backup.reader();
+    let mut number = 0;
     while let Some(record) = reader.read().await? {
         match (record, files) {
-            (Record::Rows { table, rows }, _) => writer.write(to_batch(table, rows), &mut written).await?,
+            (Record::Rows { table, rows }, _) => {
+                writer
+                    .write(&mut stream, 0, number, to_batch(table, rows))
+                    .await?;
+                number += 1;
+            }
             (Record::File { id, size }, Some(files)) => {
                 Box::pin(copy_file(&mut reader, files, MessageKey(id), size)).await?
             }
@@ -193,8 +255,7 @@ async fn copy_format_1(
             _ => {}
         }
     }
-    backup.check_totals(&reader)?;
-    Ok(written)
+    backup.check_totals(&reader)
 }
 
 /// Gives every failure of the last step one code. The databases may be committed then, so the caller must keep the files.

@@ -1,17 +1,17 @@
 //! Opens a backup, and checks all of it.
 
-use crate::contents::{Reading, check_checksums};
+use crate::contents::{Contents, check_checksums};
 use crate::loss::{Audit, Findings};
-use crate::objects::Objects;
 use crate::place::Place;
 use crate::pool::Pool;
 use crate::segments::{self, Reader, to_batch};
 use std::sync::Arc;
+use std::time::Duration;
 use tim_backup_format::{Catalogue, Cipher, Error, Manifest, ManifestFile, Record, hex};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_store::Store;
-use tim_store::backup::{Batch, Checksums, Writer};
+use tim_store::backup::{Batch, Checked};
 use tim_store::migration::SCHEMA_VERSION;
 
 /// A backup whose manifest has been checked.
@@ -140,24 +140,17 @@ impl<'a> Opened<'a> {
         Ok(Some((pool, catalogue)))
     }
 
-    /// Reads the contents into the destinations that are given. Returns `None` if there is no [catalogue](Self::catalogue).
-    #[crate::boxed]
-    pub(crate) async fn read_contents(
-        &self,
-        databases: Option<&Writer<'_>>,
-        files: Option<&Objects>,
-    ) -> Result<Option<Checksums>, Report> {
-        let Some((pool, catalogue)) = self.catalogue().await? else {
-            return Ok(None);
-        };
-        let reading = Reading {
+    /// Returns `None` if there is no [catalogue](Self::catalogue).
+    pub(crate) async fn contents(&self) -> Result<Option<Contents<'_>>, Report> {
+        if let Some(index) = self.manifest.index {
+            self.place.inventory(&self.manifest, index).await?;
+        }
+        Ok(self.catalogue().await?.map(|(pool, catalogue)| Contents {
             place: self.place,
+            manifest: &self.manifest,
             pool,
             catalogue,
-            databases,
-            files,
-        };
-        reading.run(&self.manifest).await.map(Some)
+        }))
     }
 
     /// Reads format 1.
@@ -189,8 +182,11 @@ impl<'a> Opened<'a> {
 
     async fn read_all(&self, mut audit: Option<&mut Audit<'a>>) -> Result<(), Report> {
         if let Some(index) = self.manifest.index {
-            return match self.read_contents(None, None).await? {
-                Some(_) => self.place.inventory(&self.manifest, index).await.map(drop),
+            return match self.contents().await? {
+                Some(contents) => contents
+                    .check(&mut Checked::default(), Duration::MAX)
+                    .await
+                    .map(drop),
                 None => check_checksums(self.place, &self.manifest, index).await,
             };
         }

@@ -4,7 +4,10 @@
 
 mod indexes;
 mod lease;
+mod load;
 mod pages;
+mod progress;
+mod read_back;
 mod restore;
 mod snapshot;
 mod view;
@@ -26,7 +29,9 @@ use crate::store::Store;
 
 pub use crate::statement::Cell;
 pub use lease::{Lease, Restore};
-pub use restore::{Checksums, Writer};
+pub use load::Stream;
+pub use progress::Checked;
+pub use restore::Writer;
 pub use snapshot::Snapshot;
 pub use view::{ChunkId, Listing, View};
 pub use witness::Witness;

@@ -225,10 +225,17 @@ impl World {
     fn check(&self, name: &str, server: Option<&Server>) {
         let target = site("new", 1, server);
         run(target.restore(&self.place(name))).unwrap().unwrap();
-        let rows = sql(&target.dsns()[0].1, "SELECT version, up_to FROM tim_trimmed");
+        self.compare(name, &target);
+    }
+
+    fn compare(&self, name: &str, target: &Site) {
+        let dsns = target.dsns();
+        let rows = dsns
+            .iter()
+            .flat_map(|(_, dsn)| sql(dsn, "SELECT version, up_to FROM tim_trimmed"));
         let restored = State {
-            rows: rows.into_iter().collect(),
-            files: stored_files(&target),
+            rows: rows.collect(),
+            files: stored_files(target),
         };
         assert!(
             Some(restored) == self.backups[name],
@@ -522,6 +529,74 @@ fn killed_backup_repeats_nothing_before_its_checkpoint() {
         );
         world.get().check("only", None);
     }
+}
+
+/// Lets each attempt record only a few steps in each database, so a restore that repeats its steps never ends.
+fn restore_ends_although_every_attempt_fails(rows: usize, server: Option<&Server>) {
+    let world = Shared::new(10, 1, None);
+    world.get().change(rows, 0, 0);
+    world.get().change_files(2, 0);
+    world.complete("only", chunks_of(rows as u64 * 24));
+    let world = world.get();
+    let place = world.place("only");
+    let mut target = site("new", 2, server);
+    target.cluster.tuning.checkpoint_interval = Duration::ZERO;
+    run(async {
+        let (snapshot, settings) = world.site.open().await.backup_snapshot().await.unwrap();
+        snapshot.close().await;
+        let first = target.target(&place, Duration::ZERO);
+        let lease = first.databases.inspect().await.unwrap().unwrap();
+        let writer = first.databases.claim(lease, &first.map, &settings).await;
+        writer.unwrap().unwrap().release().await;
+    });
+    let everywhere = |text: &str| Vec::from_iter(target.dsns().iter().flat_map(|(_, dsn)| sql(dsn, text)));
+    everywhere("CREATE TABLE budget (steps INT CHECK (steps >= 0)); INSERT INTO budget VALUES (0)");
+    let trigger = "CREATE TRIGGER spend BEFORE INSERT ON tim_copy FOR EACH ROW";
+    let is_step = "NEW.operation LIKE '/restore/%'";
+    let spend = "UPDATE budget SET steps = steps - 1";
+    everywhere(&match target.dsns()[0].1.split_once(':').unwrap().0 {
+        "postgres" => format!(
+            "CREATE FUNCTION spend() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN {spend}; RETURN NEW; END'; \
+             {trigger} WHEN ({is_step}) EXECUTE FUNCTION spend()"
+        ),
+        _ => format!("{trigger} BEGIN {spend} WHERE {is_step}; END"),
+    });
+    for attempt in 0.. {
+        // Two steps confirm a finished check, and two record one batch that has been read back.
+        everywhere("UPDATE budget SET steps = 5");
+        let Err(report) = run(tim_backup::restore(
+            &target.target(&place, Duration::ZERO),
+            &place,
+        )) else {
+            assert!(attempt > 4, "{attempt}");
+            break;
+        };
+        println!("{attempt}: {}", report.observed());
+        assert!(attempt < 40, "{report}");
+    }
+    world.compare("only", &target);
+    assert_eq!(
+        everywhere("SELECT count(*), count(*) FROM tim_copy"),
+        [(1, 1); 2],
+        "only the leases remain"
+    );
+}
+
+#[test]
+fn interrupted_restore_continues_in_every_phase() {
+    restore_ends_although_every_attempt_fails(4_400, None);
+}
+
+#[test]
+#[ignore = "needs a database server"]
+fn interrupted_restore_continues_on_postgres() {
+    restore_ends_although_every_attempt_fails(10_000, Some(&Server::start(Kind::Postgres).unwrap()));
+}
+
+#[test]
+#[ignore = "slow"]
+fn full_interrupted_restore_continues_on_mariadb() {
+    restore_ends_although_every_attempt_fails(4_400, Some(&Server::start(Kind::MariaDb).unwrap()));
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Lets a restore into PostgreSQL build a table's indexes after its rows, which replaces random writes with a sort.
 //!
 //! An index is dropped in the transaction that saves its definition in `tim_copy`, and built in the one that deletes it there.
-//! So it survives any interruption.
+//! So it survives any interruption. A constraint is added to its finished index, so that the table can be read during the build.
 
 use super::pages::IS_HEAP;
+use crate::dsn::Engine;
 use crate::error::StoreError;
+use crate::fence::Access;
 use crate::schema::Table;
+use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_copy";
@@ -15,10 +18,11 @@ impl Transaction {
         let text = format!(
             "SELECT '/index/' || i.indexrelid, \
              COALESCE('ALTER TABLE {0} DROP CONSTRAINT ' || quote_ident(c.conname), 'DROP INDEX ' || i.indexrelid::regclass), \
-             COALESCE('ALTER TABLE {0} ADD CONSTRAINT ' || quote_ident(c.conname) || ' ' || pg_get_constraintdef(c.oid), \
-             pg_get_indexdef(i.indexrelid)) \
+             pg_get_indexdef(i.indexrelid) || COALESCE('; ALTER TABLE {0} ADD ' || \
+             CASE c.contype WHEN 'p' THEN 'PRIMARY KEY' WHEN 'u' THEN 'UNIQUE' END || ' USING INDEX ' || quote_ident(c.conname), '') \
              FROM pg_catalog.pg_class t, pg_catalog.pg_index i LEFT JOIN pg_catalog.pg_constraint c ON c.conindid = i.indexrelid \
-             WHERE t.oid = '{0}'::regclass AND {IS_HEAP} AND pg_has_role(t.relowner, 'USAGE') AND i.indrelid = t.oid AND i.indisvalid",
+             WHERE t.oid = '{0}'::regclass AND {IS_HEAP} AND pg_has_role(t.relowner, 'USAGE') AND i.indrelid = t.oid AND i.indisvalid \
+             AND i.indimmediate AND NOT i.indisexclusion",
             table.name
         );
         let indexes: Vec<(String, String, String)> =
@@ -32,14 +36,55 @@ impl Transaction {
         Ok(())
     }
 
-    /// Builds one deferred index. Returns `false` if none is left.
-    pub(super) async fn build_deferred_index(&self) -> Result<bool, StoreError> {
-        let text = "DELETE FROM tim_copy WHERE operation = (SELECT min(operation) FROM tim_copy WHERE operation LIKE '/index/%') \
-                    RETURNING convert_from(row_key, 'UTF8')";
-        let definition: Option<String> = self.first(summary("DELETE", TABLE), text, Vec::new()).await?;
-        if let Some(definition) = &definition {
-            self.run_plain(summary("CREATE", ""), definition).await?;
+    /// Lets the transaction wait for the locks of a build, for as long as the statement timeout allows.
+    pub(super) async fn await_index_builds(&self) -> Result<(), StoreError> {
+        if self.engine() != Engine::Postgres {
+            return Ok(());
         }
-        Ok(definition.is_some())
+        self.run_later(
+            summary("SELECT", ""),
+            "SELECT set_config('lock_timeout', '0', true)",
+            Vec::new(),
+        )
+        .await
+    }
+
+    /// The commit is sent with the definition, so the server completes the index even if this process dies.
+    async fn build_deferred_index(&self, name: &str) -> Result<(), StoreError> {
+        self.await_index_builds().await?;
+        let text = "DELETE FROM tim_copy WHERE operation = ? RETURNING convert_from(row_key, 'UTF8')";
+        let definition: Option<String> = self
+            .first(summary("DELETE", TABLE), text, vec![name.into()])
+            .await?;
+        let Some(definition) = definition else {
+            return Ok(());
+        };
+        self.run_plain(summary("CREATE", ""), &format!("{definition}; COMMIT AND CHAIN"))
+            .await
+    }
+}
+
+impl Database {
+    /// Stops after the current index if the lease has been lost.
+    #[tim_macros::boxed]
+    pub(super) async fn build_deferred_indexes(&self, token: i64) -> Result<(), StoreError> {
+        if self.engine() != Engine::Postgres {
+            return Ok(());
+        }
+        let names = self.transact(Access::Write, async |transaction| {
+            transaction.hold_lease(token).await?;
+            let text = "SELECT operation FROM tim_copy WHERE operation LIKE '/index/%' ORDER BY operation";
+            transaction
+                .query::<String>(summary("SELECT", TABLE), text, Vec::new())
+                .await
+        });
+        for name in names.await? {
+            let built = self.transact(Access::Write, async |transaction| {
+                transaction.build_deferred_index(&name).await?;
+                transaction.hold_lease(token).await
+            });
+            built.await?;
+        }
+        Ok(())
     }
 }

@@ -11,6 +11,7 @@ use sea_orm::{DbErr, QueryResult, Value};
 use tim_catalogue::{Report, storage};
 use tim_core::id::DatabaseName;
 
+use super::progress::Subject;
 use crate::connection::Limits;
 use crate::dsn::Engine;
 use crate::entity::MOVING;
@@ -46,6 +47,12 @@ impl Lease {
         heartbeat: RELEASED,
         highest_token: 0,
     };
+
+    /// Whether no restore has taken it yet.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.highest_token == 0
+    }
 
     /// Whether a process holds it, or held it when it died.
     #[must_use]
@@ -272,6 +279,8 @@ impl Restore {
                     .await?
                     == 1
                 {
+                    transaction.delete_restore_progress(Subject::Check).await?;
+                    transaction.delete_restore_progress(Subject::Plan).await?;
                     let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
                     let values = vec![self.cluster.as_str().into()];
                     transaction

@@ -1,18 +1,17 @@
-//! Writes a backup's rows into any layout, verifies them, and hands the databases to the cluster.
+//! The holder of a restore's lease: it empties the databases, and in the end hands them to the cluster.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::try_join_all;
 use sea_orm::Value;
 use tim_catalogue::{Report, storage};
 use tim_core::feature::upgrade::StoredLevel;
-use tim_core::id::{DatabaseName, Slot};
+use tim_core::id::Slot;
 use tim_core::map::PartitionMap;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::rewind::Timeline;
 
-use super::{Batch, Lease, Restore, Settings, row_hash};
+use super::progress::{Record, Subject};
+use super::{Lease, Restore, Settings};
 use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
@@ -20,59 +19,38 @@ use crate::fence::{Access, Fence};
 use crate::level;
 use crate::schema::Table;
 use crate::sql::rows::{Behind, Piece, SlotRange};
-use crate::sql::scan::{Position, Scan};
 use crate::statement::Row;
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// The longest time that building one index may take.
-const INDEX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-/// A table with this many rows gets its indexes afterwards.
-const LARGE_TABLE_ROWS: u64 = 10_000;
-const POSTGRES_STREAMS: usize = 4;
-
-/// The number of the rows written to each table, and the sum of their hashes, which does not depend on their order.
-#[derive(Debug, Default)]
-pub struct Checksums(BTreeMap<i16, (u64, u64)>);
-
-impl Checksums {
-    fn add(&mut self, table: &Table, rows: &[Row]) {
-        let sum = rows.iter().map(|row| row_hash(row)).fold(0, u64::wrapping_add);
-        self.merge(Self([(table.code, (rows.len() as u64, sum))].into()));
-    }
-
-    /// Adds those of another stream.
-    pub fn merge(&mut self, other: Self) {
-        for (table, (count, sum)) in other.0 {
-            let total = self.0.entry(table).or_default();
-            *total = (total.0 + count, total.1.wrapping_add(sum));
-        }
-    }
-
-    fn of(&self, table: &Table) -> (u64, u64) {
-        self.0.get(&table.code).copied().unwrap_or_default()
-    }
-}
+pub(super) const ALL_SLOTS: SlotRange = SlotRange {
+    from: Slot(0),
+    until: Slot(SLOT_COUNT),
+};
 
 /// One change to a database, made under the lease.
 #[derive(Clone, Copy)]
-enum Change<'a> {
+pub(super) enum Change<'a> {
     Heartbeat,
     Release,
     Reset,
+    /// Records progress under a table's code.
+    Save(i16, &'a [(Subject, Record)]),
+    /// Makes the next attempt start over.
+    Abandon,
     Delete(&'static Table, &'a [Row]),
     Truncate(&'static Table),
     DeferIndexes(&'static Table),
     Complete,
 }
 
-/// The holder of a restore's lease. Call [`Self::clear`], [`Self::write`] for each batch, and [`Self::finish`].
+/// The holder of a restore's lease. Call [`Self::begin`], [`Self::write`] for each batch, [`Self::verify`] and [`Self::commit`].
 #[derive(Debug)]
 pub struct Writer<'a> {
-    restore: &'a Restore,
-    token: i64,
-    map: &'a PartitionMap,
+    pub(super) restore: &'a Restore,
+    pub(super) token: i64,
+    pub(super) map: &'a PartitionMap,
     settings: &'a Settings,
     /// The rewind epoch that the restore begins.
     rewind_epoch: u64,
@@ -102,7 +80,7 @@ impl Restore {
     }
 }
 
-fn report(error: StoreError) -> Report {
+pub(super) fn report(error: StoreError) -> Report {
     match error {
         StoreError::StepRefused { .. } => Report::new(&storage::RESTORE_FAILED, error.to_string()),
         _ => error.report(),
@@ -133,113 +111,39 @@ impl Writer<'_> {
     }
 
     /// Deletes the rows of an earlier attempt. Fails if the lease was lost.
-    pub async fn clear(&self) -> Result<(), Report> {
-        let all = SlotRange {
-            from: Slot(0),
-            until: Slot(SLOT_COUNT),
-        };
-        for database in &self.restore.databases {
-            self.change(database, Change::Reset).await.map_err(report)?;
-            database.refresh_key_state().await.map_err(report)?;
-            for table in MOVING {
-                if database.engine() == Engine::Postgres {
-                    self.change(database, Change::Truncate(table))
-                        .await
-                        .map_err(report)?;
-                    continue;
-                }
-                let mut behind = Behind::default();
-                loop {
-                    let piece = read_piece(database, table, all, &behind).await?;
-                    if !piece.rows.is_empty() {
-                        self.change(database, Change::Delete(table, &piece.rows))
-                            .await
-                            .map_err(report)?;
-                    }
-                    if piece.last {
-                        break;
-                    }
-                    behind = piece.continuation(table);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns how many calls of [`Self::write`] should run at once.
-    #[must_use]
-    pub fn streams(&self) -> usize {
-        let mut databases = self.restore.databases.iter();
-        if databases.all(|database| database.engine() == Engine::Postgres) {
-            POSTGRES_STREAMS
-        } else {
-            1
-        }
-    }
-
-    /// Prepares a table for a number of rows in any order.
     #[tim_macros::boxed]
-    pub async fn reserve(&self, table: i16, rows: u64) -> Result<(), Report> {
-        let Some(table) = Table::of_code(table).filter(|_| rows >= LARGE_TABLE_ROWS) else {
-            return Ok(());
-        };
-        for database in &self.restore.databases {
+    pub(super) async fn clear(&self, database: &Database) -> Result<(), Report> {
+        self.change(database, Change::Abandon).await.map_err(report)?;
+        for table in MOVING {
             if database.engine() == Engine::Postgres {
-                self.change(database, Change::DeferIndexes(table))
+                self.change(database, Change::Truncate(table))
                     .await
                     .map_err(report)?;
+                continue;
+            }
+            let mut behind = Behind::default();
+            loop {
+                let piece = read_piece(database, table, ALL_SLOTS, &behind).await?;
+                if !piece.rows.is_empty() {
+                    self.change(database, Change::Delete(table, &piece.rows))
+                        .await
+                        .map_err(report)?;
+                }
+                if piece.last {
+                    break;
+                }
+                behind = piece.continuation(table);
             }
         }
         Ok(())
     }
 
-    /// Writes each row to the database of its slot.
+    /// Makes the verified databases usable.
     ///
     /// # Errors
-    /// The rows do not fit the schema, any error of a database, or the lease was lost.
+    /// Any error of a database, or the lease was lost.
     #[tim_macros::boxed]
-    pub async fn write(&self, batch: Batch, written: &mut Checksums) -> Result<(), Report> {
-        let Some(table) = Table::of_code(batch.table).filter(|_| batch.fits_schema()) else {
-            let observed = format!(
-                "the rows of table {} do not fit this version's schema",
-                batch.table
-            );
-            return Err(Report::new(&storage::BACKUP_INCOMPATIBLE, observed));
-        };
-        written.add(table, &batch.rows);
-        let mut routed: BTreeMap<&DatabaseName, Vec<Row>> = BTreeMap::new();
-        for row in batch.rows {
-            let range = self.map.range_of(Slot(row[0].as_number() as u32));
-            routed.entry(&range.database).or_default().push(row);
-        }
-        for (name, rows) in routed {
-            let database = self.restore.store.database(name).map_err(report)?;
-            let rows = &rows;
-            let inserted = database.transact(Access::Write, async |transaction| {
-                transaction.insert_bulk(table, rows.clone()).await?;
-                // Last, so that the streams wait for each other only to commit.
-                transaction.hold_lease(self.token).await
-            });
-            inserted.await.map_err(report)?;
-        }
-        Ok(())
-    }
-
-    /// Reads all rows back and compares them with what was `written`. Then it makes the databases usable.
-    ///
-    /// # Errors
-    /// The rows differ, any error of a database, or the lease was lost.
-    pub async fn finish(&self, written: &Checksums) -> Result<(), Report> {
-        let builds = try_join_all(
-            self.restore
-                .databases
-                .iter()
-                .map(|database| self.build_indexes(database)),
-        );
-        builds.await.map_err(report)?;
-        for table in MOVING {
-            Box::pin(self.verify(table, written)).await?;
-        }
+    pub async fn commit(&self) -> Result<(), Report> {
         for database in &self.restore.databases {
             self.change(database, Change::Complete).await.map_err(report)?;
         }
@@ -250,57 +154,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    #[tim_macros::boxed]
-    async fn build_indexes(&self, database: &Database) -> Result<(), StoreError> {
-        if database.engine() != Engine::Postgres {
-            return Ok(());
-        }
-        let database = database.with_statement_timeout(INDEX_TIMEOUT);
-        loop {
-            let built = database.transact(Access::Write, async |transaction| {
-                let has_built = transaction.build_deferred_index().await?;
-                transaction.hold_lease(self.token).await?;
-                Ok(has_built)
-            });
-            if !built.await? {
-                database.close().await;
-                return Ok(());
-            }
-        }
-    }
-
-    async fn verify(&self, table: &'static Table, written: &Checksums) -> Result<(), Report> {
-        let mut found = Checksums::default();
-        for range in self.map.ranges() {
-            let database = self.restore.store.database(&range.database).map_err(report)?;
-            let slots = SlotRange {
-                from: range.from,
-                until: self.map.end_of(range.from),
-            };
-            let mut next = Some(Position::default());
-            while let Some(position) = &next {
-                let scanned = database
-                    .transact(Access::Read, async |transaction| {
-                        transaction.scan(Scan::new(table, slots), position).await
-                    })
-                    .await
-                    .map_err(report)?;
-                found.add(table, &scanned.rows);
-                next = scanned.next;
-            }
-        }
-        let (expected, found) = (written.of(table), found.of(table));
-        if expected != found {
-            let observed = format!(
-                "the {} rows in {} differ from the {} rows of the backup",
-                found.0, table.name, expected.0
-            );
-            return Err(Report::new(&storage::RESTORE_FAILED, observed));
-        }
-        Ok(())
-    }
-
-    async fn change(&self, database: &Database, change: Change<'_>) -> Result<(), StoreError> {
+    pub(super) async fn change(&self, database: &Database, change: Change<'_>) -> Result<(), StoreError> {
         database
             .transact(Access::Write, async |transaction| {
                 transaction.hold_lease(self.token).await?;
@@ -308,6 +162,12 @@ impl Writer<'_> {
                     Change::Heartbeat => {}
                     Change::Release => transaction.release_lease().await?,
                     Change::Reset => Box::pin(self.reset(transaction)).await?,
+                    Change::Save(table, records) => {
+                        for (subject, record) in records {
+                            transaction.save_restore_progress(*subject, table, record).await?;
+                        }
+                    }
+                    Change::Abandon => transaction.delete_restore_progress(Subject::Plan).await?,
                     Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
                     Change::Truncate(table) => truncate(transaction, table).await?,
                     Change::DeferIndexes(table) => transaction.defer_indexes(table).await?,

@@ -11,7 +11,7 @@ use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{Done, Step};
 use tim_core::rewind::{Cause, Rewind};
 use tim_federation::{Address, ClusterId, Payer};
-use tim_store::backup::{Batch, Cell, Checksums, Restore, Settings, Snapshot, Writer};
+use tim_store::backup::{Batch, Cell, Restore, Settings, Snapshot, Writer};
 use tim_store::replication::RemoteRecord;
 use tim_store::rotation::{KeyState, RotationStep};
 use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
@@ -84,7 +84,7 @@ impl Databases {
     async fn restore_all(&self, map: &PartitionMap, (batches, settings): &(Vec<Batch>, Settings)) -> Store {
         let restore = self.restore("place");
         let writer = claim(&restore, map, settings).await;
-        writer.finish(&write(&writer, batches).await).await.unwrap();
+        finish(&writer, write(&writer, batches).await).await.unwrap();
         self.open(RESTORED).await.unwrap()
     }
 }
@@ -134,13 +134,22 @@ async fn claim<'a>(restore: &'a Restore, map: &'a PartitionMap, settings: &'a Se
     restore.claim(lease, map, settings).await.unwrap().unwrap()
 }
 
-async fn write(writer: &Writer<'_>, batches: &[Batch]) -> Checksums {
-    writer.clear().await.unwrap();
-    let mut written = Checksums::default();
-    for batch in batches {
-        writer.write(batch.clone(), &mut written).await.unwrap();
+/// Returns the number of rows, which also serves as the backup's ID.
+async fn write(writer: &Writer<'_>, batches: &[Batch]) -> u64 {
+    let count = rows(batches).len() as u64;
+    let mut streams = writer.begin(&count.to_string(), &[].into()).await.unwrap();
+    for (number, batch) in (0..).zip(batches) {
+        writer
+            .write(&mut streams[0], 0, number, batch.clone())
+            .await
+            .unwrap();
     }
-    written
+    count
+}
+
+async fn finish(writer: &Writer<'_>, rows: u64) -> Result<(), tim_catalogue::Report> {
+    writer.verify(rows, Duration::ZERO).await?;
+    writer.commit().await
 }
 
 /// Stores a login token of that name in its database.
@@ -390,11 +399,13 @@ async fn unfinished_restore_is_never_served_and_can_be_taken_over(engine: Engine
 
     let successor = claim(&second, &map, &settings).await;
     assert_eq!(
-        stalled.finish(&written).await.unwrap_err().cause().code,
+        finish(&stalled, written).await.unwrap_err().cause().code,
         "TIM-S161"
     );
-    successor.finish(&write(&successor, &wanted).await).await.unwrap();
-    assert!(stalled.clear().await.is_err());
+    finish(&successor, write(&successor, &wanted).await)
+        .await
+        .unwrap();
+    assert!(stalled.begin("other", &[].into()).await.is_err());
     assert!(first.claim(unclaimed, &map, &settings).await.unwrap().is_none());
     let store = databases.open(RESTORED).await.unwrap();
     assert_eq!(rows(&dump(&store).await.0), rows(&wanted));
@@ -422,7 +433,7 @@ async fn restore_interrupted_after_its_commit_is_completed() {
     let written = write(&writer, &backup.0).await;
     let last = &databases.0[1];
     last.sql("CREATE TRIGGER crash BEFORE UPDATE OF cluster ON tim_binding BEGIN SELECT RAISE(ABORT, 'crash'); END").await;
-    writer.finish(&written).await.unwrap_err();
+    finish(&writer, written).await.unwrap_err();
     databases.open(RESTORED).await.unwrap_err();
     last.sql("DROP TRIGGER crash").await;
     assert_eq!(databases.restore("place").inspect().await.unwrap(), None);
@@ -449,12 +460,32 @@ async fn rows_that_differ_from_the_backup_are_not_served() {
     let writer = claim(&restore, &map, &backup.1).await;
     let written = write(&writer, &backup.0).await;
     databases.0[0].sql("UPDATE tim_token SET used = 1").await;
-    let error = writer.finish(&written).await.unwrap_err();
+    let error = finish(&writer, written).await.unwrap_err();
     assert!(
         error.cause().code == "TIM-S161" && error.observed().contains("tim_token"),
         "{error}"
     );
     databases.open(RESTORED).await.unwrap_err();
+    let store = databases.restore_all(&map, &backup).await;
+    assert_eq!(rows(&dump(&store).await.0), rows(&backup.0));
+}
+
+#[tokio::test]
+async fn restore_is_continued_after_a_database_or_the_layout_has_changed() {
+    let backup = tokens(16).await;
+    for is_replaced in [true, false] {
+        let mut databases = Databases::new(Engine::Sqlite, 2).await;
+        let restore = databases.restore("place");
+        let mut map = databases.even();
+        write(&claim(&restore, &map, &backup.1).await, &backup.0).await;
+        if is_replaced {
+            databases.0[1] = Fresh::new(Engine::Sqlite).await;
+        } else {
+            map = whole("d1");
+        }
+        let store = databases.restore_all(&map, &backup).await;
+        assert_eq!(rows(&dump(&store).await.0), rows(&backup.0));
+    }
 }
 
 #[tokio::test]
@@ -606,17 +637,15 @@ async fn indexes_that_a_killed_restore_into_postgres_has_dropped_are_built() {
     let (restore, map) = (databases.restore("place"), databases.even());
     let killed = claim(&restore, &map, &backup.1).await;
     let before = schema().await;
-    write(&killed, &backup.0).await;
-    for table in 0..200 {
-        killed.reserve(table, u64::MAX).await.unwrap();
-    }
+    let sizes = (0..200).map(|table| (table, u64::MAX)).collect();
+    let mut streams = killed.begin("3", &sizes).await.unwrap();
     assert_ne!(schema().await, before);
     let successor = claim(&restore, &map, &backup.1).await;
     let written = write(&successor, &backup.0).await;
     killed
-        .write(backup.0[0].clone(), &mut Checksums::default())
+        .write(&mut streams[0], 0, 0, backup.0[0].clone())
         .await
         .unwrap_err();
-    successor.finish(&written).await.unwrap();
+    finish(&successor, written).await.unwrap();
     assert_eq!(schema().await, before);
 }

@@ -243,7 +243,6 @@ fn full_killed_restore_is_not_served_and_can_be_repeated() {
             (To::Bucket, "GET /files/monday/segments-"),
             (To::LastDatabase, "CREATE TABLE IF NOT EXISTS tim_message"),
             (To::AnyDatabase, "INSERT INTO tim_message"),
-            // Follows the attachment's file.
             (To::AnyDatabase, "INSERT INTO tim_attachment"),
             // Follows the comparison of the rows.
             (To::LastDatabase, "INSERT INTO tim_fence"),

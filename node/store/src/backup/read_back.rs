@@ -1,0 +1,124 @@
+//! Compares the restored rows with the checksums of the written ones, while their indexes are built.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join, try_join_all};
+use tim_catalogue::{Report, storage};
+use tokio::time::Instant;
+
+use super::Writer;
+use super::progress::{Checksum, Subject};
+use super::restore::{ALL_SLOTS, Change, report};
+use crate::entity::MOVING;
+use crate::fence::Access;
+use crate::sql::scan::{Position, Scan};
+use crate::store::Database;
+
+/// The longest time that building one index may take.
+const INDEX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+
+impl Writer<'_> {
+    /// Builds the indexes, and reads back the backup's `rows`. An interruption repeats about `interval` of the reading.
+    ///
+    /// # Errors
+    /// The rows differ, so the next attempt writes them again; any error of a database; or the lease was lost.
+    #[tim_macros::boxed]
+    pub async fn verify(&self, rows: u64, interval: Duration) -> Result<(), Report> {
+        let databases = &self.restore.databases;
+        let checks = Vec::from_iter(
+            databases
+                .iter()
+                .map(|database| self.verify_database(database, interval)),
+        );
+        let found: u64 = try_join_all(checks).await?.into_iter().sum();
+        if found == rows {
+            return Ok(());
+        }
+        for database in databases {
+            self.change(database, Change::Abandon).await.map_err(report)?;
+        }
+        let observed = format!("the databases have {found} rows, but the backup has {rows}");
+        Err(Report::new(&storage::RESTORE_FAILED, observed))
+    }
+
+    /// Returns the number of its rows.
+    #[tim_macros::boxed]
+    async fn verify_database(&self, database: &Database, interval: Duration) -> Result<u64, Report> {
+        let mut written: BTreeMap<i16, Checksum> = BTreeMap::new();
+        for index in 0..self.streams() {
+            for (table, record) in database.restore_progress(Subject::Stream(index)).await? {
+                written
+                    .entry(table)
+                    .or_default()
+                    .merge(Checksum::decode(Some(&record)));
+            }
+        }
+        let own = database.with_statement_timeout(INDEX_TIMEOUT);
+        let (found, built) = join(
+            self.read_back(&own, interval),
+            own.build_deferred_indexes(self.token),
+        )
+        .await;
+        own.close().await;
+        let mut rows = 0;
+        // The comparison comes first, because a duplicated row would fail the index in every attempt.
+        for (table, found) in MOVING.into_iter().zip(found?) {
+            let expected = written.remove(&table.code).unwrap_or_default();
+            if found != expected {
+                self.change(database, Change::Abandon).await.map_err(report)?;
+                let observed = format!(
+                    "the {} rows in {} of database {} differ from the {} rows of the backup",
+                    found.rows,
+                    table.name,
+                    database.name(),
+                    expected.rows
+                );
+                return Err(Report::new(&storage::RESTORE_FAILED, observed));
+            }
+            rows += found.rows;
+        }
+        built.map(|()| rows).map_err(report)
+    }
+
+    /// Returns the checksum of each table.
+    #[tim_macros::boxed]
+    async fn read_back(&self, database: &Database, interval: Duration) -> Result<Vec<Checksum>, Report> {
+        let earlier = database.restore_progress(Subject::Found).await?;
+        let scans = database.restore_progress(Subject::Scan).await?;
+        let mut checksums = Vec::new();
+        for table in MOVING {
+            let mut found = Checksum::decode(earlier.get(&table.code));
+            let mut next = match scans.get(&table.code) {
+                None => Some(Position::Start),
+                Some((0, position)) => Position::decode(table, position),
+                Some(_) => None,
+            };
+            let mut saved = Instant::now();
+            while let Some(position) = next.take() {
+                let scanned = database.transact(Access::Read, async |transaction| {
+                    transaction.await_index_builds().await?;
+                    transaction.scan(Scan::new(table, ALL_SLOTS), &position).await
+                });
+                let scanned = scanned.await.map_err(report)?;
+                if scanned.restarted {
+                    found = Checksum::default();
+                }
+                found.merge(Checksum::of(&scanned.rows));
+                next = scanned.next;
+                let scan = match &next {
+                    Some(next) if saved.elapsed() >= interval => (0, next.encode(table)),
+                    None if position != Position::Start => (1, Vec::new()),
+                    _ => continue,
+                };
+                let records = [(Subject::Found, (0, found.encode())), (Subject::Scan, scan)];
+                self.change(database, Change::Save(table.code, &records))
+                    .await
+                    .map_err(report)?;
+                saved = Instant::now();
+            }
+            checksums.push(found);
+        }
+        Ok(checksums)
+    }
+}
