@@ -31,7 +31,7 @@ pub struct Tuning {
     pub chunk_bytes: u64,
     /// The most work that an interruption repeats.
     pub checkpoint_interval: Duration,
-    /// A snapshot is replaced once its streams together have copied rows for longer.
+    /// A snapshot is replaced once it is older, and its streams together have copied rows for longer.
     pub copy_time_max: Duration,
     /// A backup holds no row that was deleted or changed this long before its point in time.
     pub removed_age_max: Duration,

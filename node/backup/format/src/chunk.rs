@@ -131,6 +131,16 @@ impl Chunk {
         self.rows == stamps.len() as u64 && self.sum == sum(stamps)
     }
 
+    /// Returns whether it must be copied again even if no row has changed.
+    #[must_use]
+    pub fn needs_rewrite(&self, point_ms: i64, removed_age_max: Duration) -> bool {
+        let age = self
+            .removed_since_ms
+            .map(|since| Duration::from_millis(point_ms.abs_diff(since)));
+        // Every backup reads damaged rows again, to count and log them.
+        age.is_some_and(|age| age >= removed_age_max) || self.damaged_rows > 0
+    }
+
     /// Plans the change to the `current` rows. `stored` is not read if it [holds](Self::holds) them already. The result keeps no
     /// row that was removed `removed_age_max` before `point_ms`, or earlier.
     #[must_use]
@@ -155,11 +165,7 @@ impl Chunk {
             delta = Some(Delta { removed, added });
             wanted = missing;
         }
-        let age = self
-            .removed_since_ms
-            .map(|since| Duration::from_millis(point_ms.abs_diff(since)));
-        // Every backup reads damaged rows again, to count and log them.
-        if age.is_some_and(|age| age >= removed_age_max) || self.damaged_rows > 0 {
+        if self.needs_rewrite(point_ms, removed_age_max) {
             return Update::rewrite(current, point_ms);
         }
         let chunk = Self {

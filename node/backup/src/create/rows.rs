@@ -170,7 +170,7 @@ impl Pass<'_> {
             state.has_skipped = true;
             return Ok(stored.next.clone());
         }
-        if state.copy_time > tuning.copy_time_max && !self.is_last {
+        if state.copy_time.min(self.began.elapsed()) > tuning.copy_time_max && !self.is_last {
             state.has_stopped = true;
             return Ok(None);
         }
@@ -179,15 +179,9 @@ impl Pass<'_> {
 
         let permit = self.permits.acquire().await;
         let started = Instant::now();
-        let mut listing = view.list(id, tuning.chunk_bytes).await.map_err(failed)?;
-        let next = listing.next.take();
-        let update = self.plan(stored, std::mem::take(&mut listing.stamps)).await?;
-        let has_changed = update.delta.is_some();
-        let chunk = Chunk {
-            next: next.clone(),
-            is_fresh: true,
-            ..self.copy(view, listing, update).await?
-        };
+        let (mut chunk, has_changed) = self.compare(view, id, stored).await?;
+        chunk.is_fresh = true;
+        let next = chunk.next.clone();
         drop(permit);
         let worked = started.elapsed();
         self.run.catalogue.lock().await.chunks.insert(id.clone(), chunk);
@@ -199,6 +193,36 @@ impl Pass<'_> {
             sleep(pause).await;
         }
         Ok(next)
+    }
+
+    /// Makes a chunk equal to the view. Also returns whether that has added a layer.
+    #[crate::boxed]
+    async fn compare(
+        &self,
+        view: &mut View,
+        id: &ChunkId,
+        stored: Option<Chunk>,
+    ) -> Result<(Chunk, bool), Report> {
+        let tuning = &self.run.cluster.tuning;
+        let point_ms = self.run.described.point_unix_ms;
+        if let Some(stored) = &stored
+            && !stored.needs_rewrite(point_ms, tuning.removed_age_max)
+            && view.sum(id, tuning.chunk_bytes).await.map_err(failed)? == Some((stored.rows, stored.sum))
+        {
+            return Ok((
+                Chunk {
+                    point_ms,
+                    ..stored.clone()
+                },
+                false,
+            ));
+        }
+        let mut listing = view.list(id, tuning.chunk_bytes).await.map_err(failed)?;
+        let next = listing.next.take();
+        let update = self.plan(stored, std::mem::take(&mut listing.stamps)).await?;
+        let has_changed = update.delta.is_some();
+        let chunk = self.copy(view, listing, update).await?;
+        Ok((Chunk { next, ..chunk }, has_changed))
     }
 
     #[crate::boxed]

@@ -1,7 +1,7 @@
 //! Reads PostgreSQL's tables in physical order.
 //!
 //! PostgreSQL never changes a row version, so its file, its address (`ctid`) and its transaction (`xmin`) identify its content
-//! within one [history](super::Witness). The stamp is a hash of these, and an unchanged row is neither read out nor sent.
+//! within one [history](super::Witness). The stamp is a hash of these. The server computes it, so for an unchanged chunk it sends only a sum.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use sea_orm::Value;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::View;
+use super::restore::ALL_SLOTS;
 use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
@@ -21,8 +22,8 @@ use crate::transaction::summary;
 pub(super) const IS_HEAP: &str = "t.relkind = 'r' AND NOT t.relhassubclass AND t.relam = 2";
 const BETWEEN: &str = "ctid BETWEEN ?::text::tid AND ?::text::tid";
 
-/// A row version's page (4 bytes), line (2) and transaction (4), in big-endian order.
-type Version = [u8; 10];
+/// A row version's page (4 bytes), line (2) and stamp (8), in big-endian order.
+type Version = [u8; 14];
 
 /// The row versions in a range of pages, in physical order.
 pub(super) struct Pages {
@@ -93,10 +94,55 @@ impl View {
 
     /// Returns the condition for the served slots, in a form that uses no index.
     fn served(&self) -> String {
+        if self.ranges == [ALL_SLOTS] {
+            return "true".to_owned();
+        }
         let ranges = self.ranges.iter();
         let terms =
             ranges.map(|range| format!("slot + 0 >= {} AND slot + 0 < {}", range.from.0, range.until.0));
         format!("({})", Vec::from_iter(terms).join(" OR "))
+    }
+
+    /// Returns a statement that selects `aggregates` of the columns `ctid` and `stamp` in the chunk that begins at a page.
+    fn over_stamps(
+        &self,
+        table: &Table,
+        first: u32,
+        chunk_bytes: u64,
+        aggregates: &str,
+    ) -> (String, Vec<Value>) {
+        // The difference of the ages is `xmin` - 3. A cast would go through text, which takes longer than the rest of the scan.
+        let text = format!(
+            "SELECT {aggregates} FROM (SELECT ctid, hashtidextended(ctid, \
+             (((SELECT age('3'::xid)::bigint) - age(xmin)) & 4294967295) # \
+             (SELECT hashoidextended(pg_relation_filenode('{0}'), ?))) AS stamp FROM {0} WHERE {BETWEEN} AND {1}) stamps",
+            table.name,
+            self.served()
+        );
+        // A new column changes the rows, but not their versions.
+        let seed = xxh3_64_with_seed(table.column_list().as_bytes(), self.salt);
+        let mut values = vec![Value::from(seed.cast_signed())];
+        // No row has the line 0.
+        let bounds = [first, first.saturating_add(Pages::per_chunk(chunk_bytes))];
+        values.extend(bounds.map(|page| Value::from(format!("({page},0)"))));
+        (text, values)
+    }
+
+    /// Returns the number and the wrapping sum of the stamps that [`Self::list_pages`] would return.
+    pub(super) async fn sum_pages(
+        &self,
+        table: &'static Table,
+        first: u32,
+        chunk_bytes: u64,
+    ) -> Result<Option<(u64, u64)>, StoreError> {
+        let (text, values) = self.over_stamps(
+            table,
+            first,
+            chunk_bytes,
+            "count(*), COALESCE(sum(stamp), 0)::text",
+        );
+        let found: Option<(u64, String)> = self.transaction.first(table.select(), &text, values).await?;
+        Ok(found.and_then(|(rows, sum)| Some((rows, sum.parse::<i128>().ok()? as u64))))
     }
 
     /// Returns the chunk that begins at a page, and its stamps.
@@ -106,25 +152,14 @@ impl View {
         first: u32,
         chunk_bytes: u64,
     ) -> Result<(Pages, Vec<u64>), StoreError> {
-        let text = format!(
-            "SELECT pg_relation_filenode('{0}')::bigint, string_agg(tidsend(ctid) || xidsend(xmin), '') \
-             FROM {0} WHERE {BETWEEN} AND {1}",
-            table.name,
-            self.served()
-        );
-        // No row has the line 0.
-        let bounds = [first, first.saturating_add(Pages::per_chunk(chunk_bytes))];
-        let values = bounds.map(|page| Value::from(format!("({page},0)"))).to_vec();
-        let found: Option<(u64, Option<Vec<u8>>)> =
-            self.transaction.first(table.select(), &text, values).await?;
-        let (file, bytes) = found.unwrap_or_default();
+        let aggregate = "COALESCE(string_agg(tidsend(ctid) || int8send(stamp), ''), '')";
+        let (text, values) = self.over_stamps(table, first, chunk_bytes, aggregate);
+        let bytes: Option<Vec<u8>> = self.transaction.first(table.select(), &text, values).await?;
         let mut versions: Vec<Version> = bytes.unwrap_or_default().as_chunks().0.to_vec();
         versions.sort_unstable();
-        // A new column changes the rows, but not their versions.
-        let seed = xxh3_64_with_seed(format!("{file} {}", table.column_list()).as_bytes(), self.salt);
         let stamps = versions
             .iter()
-            .map(|version| xxh3_64_with_seed(version, seed))
+            .map(|&[_, _, _, _, _, _, stamp @ ..]| u64::from_be_bytes(stamp))
             .collect();
         Ok((
             Pages {

@@ -150,6 +150,17 @@ impl View {
         Ok(opened.ok())
     }
 
+    /// Returns the number and the wrapping sum of a chunk's stamps, if that is cheaper than [listing](Self::list) them.
+    #[tim_macros::boxed]
+    pub async fn sum(&self, chunk: &ChunkId, chunk_bytes: u64) -> Result<Option<(u64, u64)>, StoreError> {
+        let (Some(table), Some(&[BY_PAGE, page @ ..])) =
+            (Table::of_code(chunk.0), chunk.1.first_chunk::<5>())
+        else {
+            return Ok(None);
+        };
+        self.sum_pages(table, u32::from_be_bytes(page), chunk_bytes).await
+    }
+
     /// Lists the rows of a chunk.
     #[tim_macros::boxed]
     pub async fn list(&mut self, chunk: &ChunkId, chunk_bytes: u64) -> Result<Listing, StoreError> {
