@@ -58,6 +58,8 @@ pub mod login {
     /// With the value `1`, the device stores messages. It confirms every delivery itself, and its conversation list has
     /// [`REVISION`](super::message::REVISION) and [`EXPIRED_MID`](super::message::EXPIRED_MID). It needs [`EXTENSIONS`] and [`DEVICE`].
     pub const STORE: &str = "tim.store";
+    /// With the value `1`, a [`GAP`](super::message::GAP) replaces all but the end of a long backlog. It has no effect without [`EXTENSIONS`].
+    pub const GAPS: &str = "tim.gaps";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
     /// In a registration: the invitation code, if the server needs one.
@@ -82,6 +84,8 @@ pub mod message {
     pub const EDIT: i8 = 20;
     /// `odType`: sets the sender's reaction to the message `mid` to `dataString`. An empty one removes it.
     pub const REACTION: i8 = 21;
+    /// `odType`, from the server only: messages and changes to messages were left out of this conversation. History has the result.
+    pub const GAP: i8 = 22;
     /// The maximum length of a reaction in bytes.
     pub const REACTION_BYTES_MAX: usize = 64;
 

@@ -114,6 +114,10 @@ wire_struct! {
         /// `report`: the text of an encrypted message that the reporter discloses, at most 16,384 bytes.
         optional 49 "disclosedText" disclosed_text: String,
     }
+    since "0.6.0" {
+        /// `conversations`: whether the response may have a `tokenHandle`, and a `tokenSuffix` in place of its `token`.
+        optional 50 "shortToken" short_token: bool,
+    }
 }
 
 pub mod report {

@@ -81,6 +81,12 @@ wire_struct! {
         /// `conversations` with `allowPartial`: some conversations were skipped, so sync again later.
         optional 33 "partial" partial: bool,
     }
+    since "0.6.0" {
+        /// `conversations` with `shortToken`: stands for the new token in the next request, while this node has it cached.
+        optional 34 "tokenHandle" token_handle: String,
+        /// `conversations` with `shortToken`: the new token is the previous one, followed by this text.
+        optional 35 "tokenSuffix" token_suffix: String,
+    }
 }
 
 wire_struct! {
