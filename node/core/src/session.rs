@@ -6,11 +6,12 @@
 //! messages completes, it starts at the database's cursor instead, because a pushed cursor may be older than the
 //! session.
 //!
-//! Memory is bounded: entries beyond the window of unacknowledged ones are neither sent nor kept, but fetched later.
+//! Memory is bounded: entries beyond the window of unacknowledged ones are not sent, and only a few hundred are read ahead.
 
 mod backlog;
 mod conversation;
 mod machine;
+mod read_ahead;
 #[cfg(test)]
 mod tests;
 mod unconfirmed;
@@ -68,6 +69,14 @@ pub enum Event {
         /// A range with no entry that is visible to the account. `entries` begin after its end. For a former
         /// member of a room, it can end after `position.head`.
         skip: Option<(Seq, Seq)>,
+    },
+    /// The result of [`Effect::FetchEntries`] for a client that accepts gaps and is far behind.
+    Abridged {
+        position: Position,
+        /// Where the read began.
+        after: Seq,
+        /// In order. Those in between are skipped, and a [gap notice](Entry::is_gap) replaces the first that the client would have received.
+        entries: Vec<Arc<Entry>>,
     },
     /// [`Effect::FetchEntries`] failed.
     FetchFailed(ConversationId),
@@ -196,8 +205,14 @@ pub struct Config {
     /// The maximum number of out-of-order entries that are kept while a gap is fetched. Each may take an equal share of
     /// `max_unconfirmed_bytes`.
     pub max_held: usize,
-    /// Entries per fetch.
+    /// Entries per fetch, unless it reads ahead.
     pub fetch_limit: u32,
+    /// The maximum number of entries that are read before they can be sent.
+    pub read_ahead: usize,
+    /// The maximum body bytes of those entries.
+    pub read_ahead_bytes: usize,
+    /// How long they are kept, in milliseconds. Some deletions have no notice.
+    pub read_ahead_ms: u64,
     /// Entries per offline batch.
     pub offline_batch: usize,
     /// The maximum bytes of an offline batch, including its frame, because some clients reject larger frames. One entry
@@ -241,6 +256,9 @@ impl Default for Config {
             max_owed_echoes: 512,
             max_held: 64,
             fetch_limit: 64,
+            read_ahead: 256,
+            read_ahead_bytes: 128 << 10,
+            read_ahead_ms: 5_000,
             offline_batch: 10,
             offline_batch_bytes: 8 << 10,
             confirm_timeout_ms: 10_000,

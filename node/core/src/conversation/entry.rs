@@ -143,6 +143,20 @@ impl EntryKind {
         matches!(self, Self::Message | Self::RoomMessage)
     }
 
+    /// Returns whether history shows it or its effect, so that a gap can leave it out.
+    #[must_use]
+    pub fn is_reflected_in_history(self) -> bool {
+        self.is_message()
+            || self.is_extension()
+            || matches!(self, Self::Revoke | Self::Burn | Self::RoomRevoke)
+    }
+
+    /// Returns whether it can erase, replace or hide an earlier entry.
+    #[must_use]
+    pub fn may_erase(self) -> bool {
+        !self.is_message() && !matches!(self, Self::Application | Self::RoomApplication | Self::System)
+    }
+
     /// Whether only sessions that have opted in to the protocol extensions receive it.
     #[must_use]
     pub fn is_extension(self) -> bool {
@@ -241,6 +255,15 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// The key of a gap notice. Stored entries have hashes as their keys.
+    pub const GAP_KEY: MessageKey = MessageKey(*b"tim.delivery.gap");
+
+    /// Returns whether it notifies a client that entries are left out from here on. Such a notice is never stored.
+    #[must_use]
+    pub fn is_gap(&self) -> bool {
+        self.key == Self::GAP_KEY
+    }
+
     /// tim's `mid`, which is the same in every data centre.
     #[must_use]
     pub fn mid(&self) -> Mid {

@@ -18,7 +18,7 @@ const FETCHES_PER_HEAD: u8 = 2;
 pub(super) struct Channel {
     /// The last entry sent or skipped; `None` while the starting point is unknown.
     pub(super) position: Option<Seq>,
-    /// The starting position. This session did not deliver the entries up to here.
+    /// The starting position, or the end of a gap. This session did not deliver the entries up to here.
     began: Seq,
     /// All entries up to here are acknowledged or skipped.
     pub(super) confirmed: Seq,
@@ -41,6 +41,8 @@ pub(super) struct Channel {
     handed: VecDeque<SentEntry>,
     /// Consecutive entries that arrived ahead of a gap, in ascending order.
     held: VecDeque<Arc<Entry>>,
+    /// The place of the last gap notice sent.
+    pub(super) gap: Option<Seq>,
     /// The timeout of the fetch in flight.
     pub(super) fetching_until: Option<Moment>,
     /// The timeout of the cursor update in flight.
@@ -181,6 +183,12 @@ impl Channel {
 
     /// Advances the position to the next entry. Set `confirmed` if it needs no acknowledgement.
     pub(super) fn hand_on(&mut self, entry: &Entry, confirmed: bool) {
+        if entry.is_gap() {
+            self.gap = Some(entry.seq);
+            self.began = entry.seq;
+        } else {
+            self.gap.take_if(|gap| *gap >= entry.seq);
+        }
         // An imported message can be older than the entries before it.
         if !entry.is_imported() {
             self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
@@ -211,6 +219,22 @@ impl Channel {
         {
             self.advance(to, true);
         }
+    }
+
+    /// Skips the entries of a gap up to `to`. The session's own submissions among them still need their echoes.
+    pub(super) fn leave_out(&mut self, to: Seq) {
+        if self.position.is_some_and(|position| position < to) {
+            self.began = to;
+            self.advance(to, true);
+        }
+    }
+
+    /// Returns how many entries are known to follow the position.
+    pub(super) fn unsent(&self) -> u32 {
+        let count = self
+            .position
+            .map_or(0, |position| self.wanted.0.saturating_sub(position.0));
+        u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     /// Records the acknowledgement of an entry.

@@ -1,6 +1,7 @@
 //! The session's state machine and its event handling.
 
 mod accepted;
+mod fetch;
 mod hand_on;
 mod lost_commits;
 mod offline;
@@ -15,6 +16,7 @@ use crate::session::backlog::Offline;
 use crate::session::conversation::Channel;
 use crate::session::machine::accepted::PendingEchoes;
 use crate::session::machine::search::Search;
+use crate::session::read_ahead::ReadAhead;
 use crate::session::unconfirmed::Unconfirmed;
 use crate::session::{Config, Effect, Event, offline_frame_bytes};
 use crate::time::{Moment, earliest};
@@ -31,6 +33,7 @@ pub struct Session {
     channels: BTreeMap<ConversationId, Box<Channel>>,
     unconfirmed: Unconfirmed,
     offline: Offline,
+    ahead: ReadAhead,
     search: Search,
     /// The number of out-of-order entries held in all conversations.
     held: usize,
@@ -72,6 +75,7 @@ impl Session {
             channels: BTreeMap::new(),
             unconfirmed: Unconfirmed::default(),
             offline: Offline::Waiting(offline_until),
+            ahead: ReadAhead::default(),
             search,
             held: 0,
             owed: PendingEchoes::default(),
@@ -96,6 +100,14 @@ impl Session {
 
     /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
+        let first = effects.len();
+        self.apply(now, event, effects);
+        self.read_ahead(now, first, effects);
+        self.answer_owed(effects);
+        self.scan_at = earliest(self.scan_at, self.search.deadline());
+    }
+
+    fn apply(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Registered => self.registered(now, effects),
             Event::Head { conversation, seq } => self.head(now, conversation, seq, effects),
@@ -127,14 +139,12 @@ impl Session {
                 position,
                 entries,
                 skip,
-            } => {
-                let bytes: usize = entries.iter().map(|entry| entry.body.len()).sum();
-                self.fetched_bytes = bytes.max(self.fetched_bytes - self.fetched_bytes / 8);
-                self.begin_at(&position);
-                let entries = self.apply_skip(position.conversation, skip, entries);
-                self.fetched(now, position.conversation, entries, effects);
-                self.fetch_deferred(now, effects);
-            }
+            } => self.page_read(now, &position, skip, entries, effects),
+            Event::Abridged {
+                position,
+                after,
+                entries,
+            } => self.abridged(now, &position, after, entries, effects),
             Event::FetchFailed(conversation) => self.fetch_failed(now, conversation, effects),
             Event::Undelivered { positions, complete } => {
                 self.undelivered(now, &positions, complete, effects);
@@ -168,8 +178,6 @@ impl Session {
             }
             Event::Timer => self.timer(now, effects),
         }
-        self.answer_owed(effects);
-        self.scan_at = earliest(self.scan_at, self.search.deadline());
     }
 
     /// Returns when [`Event::Timer`] is due.
@@ -200,17 +208,17 @@ impl Session {
             .map(|(conversation, channel)| (*conversation, channel.cursor, channel.confirmed))
     }
 
-    /// Returns the number of unacknowledged and held entries, which the configuration bounds. Waiting echoes have their
+    /// Returns the number of unacknowledged, held and prefetched entries, which the configuration bounds. Waiting echoes have their
     /// own limit.
     #[must_use]
     pub fn entries_in_memory(&self) -> usize {
-        self.unconfirmed.entries() + self.held
+        self.unconfirmed.entries() + self.held + self.ahead.entries()
     }
 
-    /// Returns the body bytes of the unacknowledged entries and the waiting echoes. The client decides how long they are kept.
+    /// Returns the body bytes of the unacknowledged and prefetched entries and the waiting echoes. The client decides how long they are kept.
     #[must_use]
     pub fn retained_bytes(&self) -> usize {
-        self.unconfirmed.bytes() + self.owed.bytes()
+        self.unconfirmed.bytes() + self.owed.bytes() + self.ahead.bytes()
     }
 
     /// Returns a conversation's position, or `None` if delivery has not started.
@@ -321,6 +329,14 @@ impl Session {
         else {
             return;
         };
+        // A gap notice only has the erased entry's place.
+        if self
+            .channels
+            .get(&conversation)
+            .is_some_and(|channel| channel.gap == Some(seq))
+        {
+            return;
+        }
         let was_waiting = self.unconfirmed.forget(&conversation, seq);
         if let Some(channel) = self.channels.get_mut(&conversation) {
             channel.confirm(seq);

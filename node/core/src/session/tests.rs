@@ -3,6 +3,7 @@ mod checks;
 mod cost;
 mod echoes;
 mod extensions;
+mod long_backlog;
 mod lost_commits;
 mod outage;
 mod settled;
@@ -256,7 +257,7 @@ fn offline_batches_follow_each_other_and_end() {
     let mut rig = Rig::new(config);
     rig.event(Event::Registered);
     rig.event(Event::OfflineRequested);
-    assert_eq!(rig.undelivered(&[(CHAT, 0, 3), (OTHER, 5, 5)]), [fetch(0, 2)]);
+    assert_eq!(rig.undelivered(&[(CHAT, 0, 3), (OTHER, 5, 5)]), [fetch(0, 3)]);
     // Live messages of the conversation wait behind its backlog.
     assert_eq!(rig.push(4..=4, 0), []);
     let effects = rig.fetched(vec![entry(1), entry(2)], 0, 4);
@@ -289,26 +290,15 @@ fn offline_batch_stays_within_its_byte_limit() {
         .map(|(bytes, seq)| sized(seq, bytes))
         .collect();
     let mut batches = Vec::new();
-    let mut after = 0;
+    let mut effects = rig.fetched(waiting, 0, 5);
     for sync_id in 1..=4 {
-        let effects = rig.fetched(waiting[after..].to_vec(), after as u64, 5);
-        let Some(Effect::SendOffline { entries, .. }) = effects.first() else {
+        let Some(Effect::SendOffline { entries, .. }) = effects.last() else {
             panic!("no batch: {effects:?}");
         };
         batches.push(entries.iter().map(|(_, entry)| entry.seq.0).collect::<Vec<_>>());
-        after += entries.len();
-        let effects = rig.confirm(sync_id);
-        let next = if after < 5 {
-            fetch(after as u64, 10)
-        } else {
-            Effect::SendOfflineEnd
-        };
-        assert!(effects.contains(&next), "{effects:?}");
-        rig.event(Event::CursorMoved {
-            conversation: CHAT,
-            cursor: Seq(after as u64),
-        });
+        effects = rig.confirm(sync_id);
     }
+    assert_eq!(effects, [Effect::SendOfflineEnd]);
     assert_eq!(batches, [vec![1, 2], vec![3], vec![4], vec![5]]);
 }
 

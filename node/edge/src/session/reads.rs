@@ -52,7 +52,7 @@ impl OpenReads {
                 self.search = false;
                 return;
             }
-            Event::Fetched { position, .. } => &position.conversation,
+            Event::Fetched { position, .. } | Event::Abridged { position, .. } => &position.conversation,
             Event::FetchFailed(conversation) | Event::CommitsLost(conversation) => conversation,
             _ => return,
         };

@@ -23,7 +23,7 @@ use crate::event::{ClientSubmission, Member};
 use crate::options::SECOND;
 
 /// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind a gap.
-const MAX_IN_MEMORY: usize = 256 + 10 + 64;
+const MAX_IN_MEMORY: usize = 256 + 10 + 64 + 256;
 
 /// A run stops after this many violations.
 const ENOUGH: usize = 5;

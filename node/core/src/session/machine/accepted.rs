@@ -99,9 +99,9 @@ impl PendingEchoes {
     }
 
     /// Records that an entry was written or added to a batch, which serves as its echo.
-    pub(super) fn shown(&mut self, conversation: ConversationId, seq: Seq) {
+    pub(super) fn shown(&mut self, conversation: ConversationId, sent: &Entry) {
         self.waiting
-            .retain(|(of, entry)| *of != conversation || entry.seq != seq);
+            .retain(|(of, entry)| *of != conversation || entry.seq != sent.seq || sent.is_gap());
         self.tidy();
     }
 

@@ -24,6 +24,9 @@ impl Session {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return;
         };
+        if entries.iter().any(|entry| entry.kind.may_erase()) {
+            self.ahead.remove(conversation);
+        }
         let mutations = self.config.mutations;
         let may_begin = self.search.was_answered();
         let channel = self.channels.entry(conversation).or_default();
@@ -50,7 +53,12 @@ impl Session {
         seq: Seq,
         effects: &mut Vec<Effect>,
     ) {
-        self.channels.entry(conversation).or_default().announce(seq);
+        let channel = self.channels.entry(conversation).or_default();
+        if seq > channel.wanted {
+            // The lost push may have been a revocation.
+            self.ahead.remove(conversation);
+        }
+        channel.announce(seq);
         self.pump(now, conversation, effects);
     }
 
@@ -270,7 +278,7 @@ impl Session {
             return false;
         }
         channel.hand_on(entry, false);
-        self.owed.shown(conversation, entry.seq);
+        self.owed.shown(conversation, entry);
         self.write(now, conversation, entry.clone(), answers, effects);
         true
     }
@@ -323,7 +331,7 @@ impl Session {
 
     /// Returns whether an entry is written without a sync ID: the account's own entries, except in rooms.
     fn is_echo(&self, entry: &Entry) -> bool {
-        entry.sender == self.account && !entry.kind.is_of_room()
+        entry.sender == self.account && !entry.kind.is_of_room() && !entry.is_gap()
     }
 
     /// Keeps an out-of-order entry if it is small and there is room. Otherwise it is fetched later.

@@ -69,6 +69,7 @@ impl Session {
         if let Some(mut old) = self.channels.insert(conversation, Box::new(fresh)) {
             self.held -= old.drop_held();
         }
+        self.ahead.remove(conversation);
         self.unconfirmed.forget_conversation(&conversation);
         if let Offline::Sending(sending) = &mut self.offline {
             sending.batch.retain(|(of, _)| *of != conversation);

@@ -128,7 +128,7 @@ impl Session {
     /// Returns whether an entry counts as sent only because it is in the batch being collected.
     pub(super) fn is_collected(&self, conversation: ConversationId, entry: &Entry) -> bool {
         matches!(&self.offline, Offline::Sending(sending)
-            if sending.batch.iter().any(|(of, other)| *of == conversation && other.seq == entry.seq))
+            if sending.batch.iter().any(|(of, other)| *of == conversation && other.seq == entry.seq && !other.is_gap()))
     }
 
     /// Adds fetched entries to the batch.
@@ -160,7 +160,7 @@ impl Session {
             passed_over |= !shown;
             channel.hand_on(&entry, !shown);
             if shown {
-                self.owed.shown(conversation, entry.seq);
+                self.owed.shown(conversation, &entry);
                 // Reading the next entry only to find that it does not fit would double the cost of large ones.
                 sending.is_full |= entry.body.len() >= self.config.max_unconfirmed_bytes;
                 sending.batch.push((conversation, entry));

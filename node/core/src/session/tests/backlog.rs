@@ -57,8 +57,8 @@ fn drain(asks: bool) -> (usize, usize) {
 }
 
 #[test]
-fn conversations_of_an_offline_batch_are_fetched_together() {
-    assert_eq!(drain(true), (20, 200));
+fn conversations_of_several_offline_batches_are_fetched_together() {
+    assert_eq!(drain(true), (5, 200));
 }
 
 #[test]
