@@ -1,6 +1,7 @@
 //! The details of the conversations on one page of the list.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use tim_core::conversation::{Entry, MemberState, QuietRuns, Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
@@ -222,6 +223,7 @@ impl Transaction {
         self.scan_recent(&mut recents).await?;
         let timestamps = self.inbox_timestamps(&recents, &memberships).await?;
         let joins = self.joins_of_hidden(&recents, &memberships).await?;
+        let mut invitations = self.invitation_entries(&recents, &memberships).await?;
         let mut details: Vec<_> = admitted
             .into_iter()
             .map(|admitted| admitted.map(|()| None))
@@ -230,7 +232,7 @@ impl Transaction {
             let [own, peer] = &with_imported(&recent, states[index]);
             let (key, replica) = (&recent.target.key, replicas.get(&index));
             let if_late = replica.filter(|_| recent.scan.may_have_late_message());
-            let invitation = self.invitation(recent.target, membership.as_ref()).await?;
+            let invitation = invitations.remove(&index);
             let preview_ns = recent.preview.as_ref().map_or(0, |preview| preview.timestamp_ns);
             let is_back = is_invited(membership.as_ref()) || preview_ns.max(joins[index]) > own.hidden_ns;
             details[recent.target.index] = Ok(Some(InboxDetails {
@@ -254,16 +256,21 @@ impl Transaction {
         Ok(details)
     }
 
-    /// Returns the entry of the account's open invitation.
-    async fn invitation(
+    /// Returns the entries of the account's open invitations, by the index of their rooms.
+    async fn invitation_entries<P: Send + Sync>(
         &self,
-        target: &Target<'_>,
-        membership: Option<&(Room, RoomMember)>,
-    ) -> Result<Option<Entry>, StoreError> {
-        match membership.filter(|_| is_invited(membership)) {
-            Some((_, member)) => self.entry_at(&target.query.conversation, member.invited_at).await,
-            None => Ok(None),
+        recents: &[Recent<'_, P>],
+        memberships: &[Option<(Room, RoomMember)>],
+    ) -> Result<BTreeMap<usize, Entry>, StoreError> {
+        let mut places = Vec::new();
+        for (index, membership) in memberships.iter().enumerate().take(recents.len()) {
+            if let Some((_, member)) = membership
+                && member.standing.is_invited()
+            {
+                places.push((index, member.invited_at));
+            }
         }
+        self.single_entries(recents, &places).await
     }
 
     /// Returns when the account last joined each hidden room, and 0 for the other conversations.

@@ -280,6 +280,28 @@ impl Transaction {
             .collect())
     }
 
+    /// Returns at most one entry for the index of each conversation.
+    pub(super) async fn single_entries<P: Send + Sync>(
+        &self,
+        recents: &[Recent<'_, P>],
+        places: &[(usize, Seq)],
+    ) -> Result<BTreeMap<usize, Entry>, StoreError> {
+        let ranges: Vec<Range> = places
+            .iter()
+            .map(|(index, seq)| (*index, (before(*seq), *seq)))
+            .collect();
+        let mut entries = BTreeMap::new();
+        for Found { index, seq, row, .. } in self.look_up(recents, &ranges, &[]).await? {
+            let target = recents[index].target;
+            let entry = match row {
+                Some(row) => Some(self.database.decrypt_entry(&target.key, row)?),
+                None => self.entry_at(&target.query.conversation, seq).await?,
+            };
+            entries.extend(entry.map(|entry| (index, entry)));
+        }
+        Ok(entries)
+    }
+
     async fn batched_round<P: Send + Sync>(
         &self,
         recents: &mut [Recent<'_, P>],
