@@ -70,6 +70,8 @@ pub enum Feature {
     Directory,
     /// Every node lists itself in each database and keeps receipts, which prove that another server has its commits.
     Continuity,
+    /// Sync tokens with appended patches.
+    TokenSuffixes,
     /// Each bot's webhook and each invitation code has a row of its own.
     ListRows,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
@@ -108,7 +110,7 @@ impl Feature {
             | Self::Reports
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
-            Self::Continuity | Self::ListRows | Self::Jobs => FeatureLevel(5),
+            Self::Continuity | Self::TokenSuffixes | Self::ListRows | Self::Jobs => FeatureLevel(5),
         }
     }
 }

@@ -3,6 +3,7 @@
 mod page;
 mod sync;
 mod sync_points;
+mod tokens;
 mod view;
 
 use crate::access::AccessControl;
@@ -24,6 +25,7 @@ use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::{Previews, Urgency};
 use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
+use tokens::Handles;
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
@@ -47,6 +49,8 @@ pub struct Query<'a> {
     pub with_hidden: bool,
     /// Whether the conversations of a failed database are skipped. Otherwise the request fails.
     pub allows_partial: bool,
+    /// Whether the response may have a handle, and a suffix in place of its token.
+    pub wants_short_token: bool,
 }
 
 type Conversation = (InboxKey, ListedConversation);
@@ -97,6 +101,7 @@ pub struct Lists {
     accounts: Arc<Accounts>,
     access: Arc<AccessControl>,
     sync_points: SyncPoints,
+    handles: Handles,
 }
 
 impl Lists {
@@ -106,6 +111,7 @@ impl Lists {
             accounts: Arc::clone(accounts),
             access: Arc::clone(access),
             sync_points: SyncPoints::default(),
+            handles: Handles::default(),
         }
     }
 
@@ -219,7 +225,7 @@ impl Lists {
         &self,
         account: &AccountId,
         conversations: &[&'a Conversation],
-        External { friends, rooms }: &External,
+        external: &External,
         urgency: Urgency,
     ) -> Result<Vec<Candidate<'a>>, Report> {
         let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
@@ -228,6 +234,16 @@ impl Lists {
             .databases
             .inbox_summaries(account, &keys, urgency)
             .await?;
+        Ok(self.with_summaries(account, conversations, summaries, external))
+    }
+
+    fn with_summaries<'a>(
+        &self,
+        account: &AccountId,
+        conversations: &[&'a Conversation],
+        summaries: Vec<Option<Summary>>,
+        External { friends, rooms }: &External,
+    ) -> Vec<Candidate<'a>> {
         let candidate = |(listed, summary): (&'a ListedConversation, Option<Summary>)| {
             let summary = summary?;
             let contact = match (&listed.what, summary.relationship) {
@@ -258,7 +274,7 @@ impl Lists {
             })
         };
         let listed = conversations.iter().copied().map(|(_, listed)| listed);
-        Ok(listed.zip(summaries).filter_map(candidate).collect())
+        listed.zip(summaries).filter_map(candidate).collect()
     }
 
     /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.

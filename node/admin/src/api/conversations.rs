@@ -260,6 +260,7 @@ pub(super) async fn list(
             bytes_max: usize::MAX,
             with_hidden: false,
             allows_partial: false,
+            wants_short_token: false,
         };
         Ok(service.lists.conversations(&actor, query).await?)
     };

@@ -108,6 +108,31 @@ impl Token {
         changes
     }
 
+    /// Returns the patch that turns this token into `newer`: its new and changed entries, and the removed ones as they were.
+    #[must_use]
+    pub fn patch_to(&self, newer: &Self) -> Self {
+        let changed = newer
+            .0
+            .iter()
+            .filter(|(key, value)| self.0.get(*key) != Some(*value));
+        let removed = self.0.iter().filter(|(key, _)| !newer.0.contains_key(*key));
+        Self(
+            changed
+                .chain(removed)
+                .map(|(key, value)| (*key, *value))
+                .collect(),
+        )
+    }
+
+    /// Applies the result of [`Self::patch_to`].
+    pub fn apply(&mut self, patch: Self) {
+        for (key, fingerprint) in patch.0 {
+            if self.0.insert(key, fingerprint) == Some(fingerprint) {
+                self.0.remove(&key);
+            }
+        }
+    }
+
     /// Returns whether the client has an item in its present state.
     #[must_use]
     pub fn covers(&self, item: &Item) -> bool {
@@ -170,6 +195,9 @@ mod tests {
                 assert_ne!(earlier, Some(*item), "an unchanged item was repeated");
                 assert_eq!(token.cover(item), earlier.is_some());
             }
+            let mut patched = Token::decode(&self.token, &account("me")).unwrap();
+            patched.apply(patched.patch_to(&token));
+            assert_eq!(patched, token);
             self.token = token.encode(&account("me"));
             page
         }

@@ -65,6 +65,12 @@ impl Default for Reads {
 }
 
 impl Databases {
+    /// Returns whether the database that holds `id` is known to be down or to hang.
+    pub fn is_failing(&self, id: &[u8]) -> bool {
+        let (name, _) = self.place(id);
+        self.health.is_unresponsive(&name) || self.error_at(&name).is_some()
+    }
+
     /// Runs a read on the database that holds `id`. Returns `None` if that is down, hangs or is overloaded.
     pub async fn unless_failing<T>(
         &self,

@@ -1,11 +1,12 @@
 //! Builds one response of the conversation list and its token, within a size limit.
 
+use super::tokens;
 use crate::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use std::collections::VecDeque;
 use tim_core::id::AccountId;
-use tim_core::inbox::{BadToken, Item, Key, Token};
+use tim_core::inbox::{Item, Key, Token};
 use tim_wire::complete::{TimConversation, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 
@@ -27,20 +28,8 @@ pub(super) struct Page {
 impl Page {
     pub(super) fn new(account: &AccountId, token: Option<&str>, bytes_max: usize) -> Result<Self, Error> {
         let text = token.unwrap_or_default();
-        let token = match text {
-            "" => Ok(Token::default()),
-            _ if text.len() > (Token::MAX_BYTES * 4).div_ceil(3) => Err(BadToken::Format),
-            _ => BASE64
-                .decode(text)
-                .map_or(Err(BadToken::Damaged), |bytes| Token::decode(&bytes, account)),
-        };
-        let invalid = |problem| {
-            Error::Invalid(format!(
-                "token: {problem}; omit it to load the list from the start"
-            ))
-        };
         Ok(Self {
-            token: token.map_err(invalid)?,
+            token: tokens::decode(text, account)?,
             removed: Vec::new(),
             conversations: Vec::new(),
             bytes: EMPTY_RESPONSE_BYTES + text.len(),
@@ -103,7 +92,7 @@ impl Page {
         }
         Ok(TimResponse {
             more: Some(more),
-            token: Some(BASE64.encode(self.token.encode(account))),
+            token: Some(tokens::encode(&self.token, account)),
             conversations: Some(self.conversations),
             removed: Some(self.removed.iter().map(|key| BASE64.encode(key.0)).collect()),
             ..TimResponse::default()

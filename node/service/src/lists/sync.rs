@@ -2,7 +2,7 @@
 
 use super::page::Page;
 use super::sync_points::{SyncPoint, next_full_check};
-use super::{Candidate, Conversation, External, Lists, PAGE_MAX, Query};
+use super::{Candidate, Conversation, External, Lists, PAGE_MAX, Query, tokens};
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::principal::local_store::LocalStore;
@@ -10,8 +10,9 @@ use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::Report;
+use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
-use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};
+use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Summary, Token};
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::Urgency;
 use tim_store::{InboxList, Priority};
@@ -33,6 +34,8 @@ struct ListSync<'a> {
 struct Remainder {
     /// See [`SyncPoint::missing`].
     missing: Vec<Key>,
+    /// See [`SyncPoint::pending`].
+    pending: Vec<Summary>,
     more: bool,
     is_partial: bool,
 }
@@ -41,6 +44,32 @@ impl Lists {
     /// Returns the top conversations that the query's token does not cover.
     #[crate::boxed]
     pub async fn conversations(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
+        let account = &principal.account;
+        let held = self.handles.resolve(account, query.token.unwrap_or_default())?;
+        let shortens = query.wants_short_token
+            && self
+                .runtime
+                .databases
+                .store()
+                .features()
+                .enables(Feature::TokenSuffixes);
+        let reserved = if shortens { tokens::OVERHEAD_BYTES } else { 0 };
+        let resolved = Query {
+            token: Some(&*held.text),
+            bytes_max: query.bytes_max.saturating_sub(reserved),
+            ..query
+        };
+        let mut response = self.sync(principal, resolved).await?;
+        if shortens {
+            let frame_bytes_max = self.runtime.config.limits.frame_bytes_max as usize;
+            self.handles
+                .shorten(account, &held, &mut response, frame_bytes_max)?;
+        }
+        Ok(response)
+    }
+
+    #[crate::boxed]
+    async fn sync(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
         let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
         let page = Page::new(account, query.token, query.bytes_max)?;
         self.access.require_administered(principal).await?;
@@ -117,6 +146,7 @@ impl ListSync<'_> {
                 list,
                 is_list_current,
                 missing: remainder.missing.into(),
+                pending: remainder.pending.into(),
                 is_paging: remainder.more,
                 expires: self.point.map_or_else(next_full_check, |point| point.expires),
             };
@@ -166,7 +196,9 @@ impl ListSync<'_> {
         let (active, mut missing) = lists
             .active(&self.principal.account, wanted, query.allows_partial)
             .await?;
-        let fits_page = active.len() <= query.limit.min(PAGE_MAX) as usize;
+        let count = active.len();
+        let (mut candidates, active) = self.reuse_summaries(active);
+        let fits_page = active.len() == count && count <= query.limit.min(PAGE_MAX) as usize;
         let (map, mut parts) = (lists.runtime.databases.map(), BTreeMap::<_, Vec<_>>::new());
         for conversation in active {
             parts
@@ -178,7 +210,7 @@ impl ListSync<'_> {
         for (database, part) in &parts {
             reads.push(self.read_or_skip(database, part, fits_page.then_some(&page.token)));
         }
-        let (found, mut candidates) = (try_join_all(reads).await?, Vec::new());
+        let found = try_join_all(reads).await?;
         for (part, found) in parts.values().zip(found) {
             match found {
                 Some(found) => candidates.extend(found),
@@ -196,18 +228,48 @@ impl ListSync<'_> {
         let pending = (&mut candidates[..], &items[..], &difference.pending[..]);
         let more =
             Box::pin(lists.fill(page, self.principal, pending, (query.limit, query.with_hidden))).await?;
-        let pending = difference.pending.iter().map(|index| &items[*index]);
-        missing.extend(
-            pending
-                .filter(|item| !page.token.covers(item))
-                .map(|item| item.key),
-        );
+        let left = difference
+            .pending
+            .iter()
+            .filter(|index| !page.token.covers(&items[**index]));
+        let mut pending = Vec::from_iter(left.map(|index| candidates[*index].summary));
+        pending.sort_unstable_by_key(|summary| summary.key);
+        missing.extend(pending.iter().map(|summary| summary.key));
         missing.sort_unstable();
         Ok(Remainder {
             missing,
+            pending,
             more,
             is_partial,
         })
+    }
+
+    /// Returns the candidates whose summaries an earlier page has read, and the other conversations.
+    fn reuse_summaries<'c>(
+        &self,
+        mut conversations: Vec<&'c Conversation>,
+    ) -> (Vec<Candidate<'c>>, Vec<&'c Conversation>) {
+        let (account, databases) = (&self.principal.account, &self.lists.runtime.databases);
+        let (mut known, mut summaries) = (Vec::new(), Vec::new());
+        conversations.retain(|conversation| {
+            let key = &conversation.0;
+            let summary = self
+                .point
+                .as_ref()
+                .and_then(|point| point.summary(self.changes, account, key));
+            // A partial list must skip the conversations whose details cannot be read.
+            let is_known = summary.is_some() && !databases.is_failing(&key.conversation.0);
+            if is_known {
+                known.push(*conversation);
+                summaries.push(summary);
+            }
+            !is_known
+        });
+        (
+            self.lists
+                .with_summaries(account, &known, summaries, &self.external),
+            conversations,
+        )
     }
 
     /// [`Self::read`], or `None` if the database fails and the list may be partial.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use tim_core::id::AccountId;
-use tim_core::inbox::Key;
+use tim_core::inbox::{Key, Summary};
 use tim_core::journal::{Kind, Stamp, member_key};
 use tim_core::placement;
 use tim_core::time::Moment;
@@ -30,6 +30,8 @@ pub(super) struct SyncPoint {
     pub(super) is_list_current: bool,
     /// The sorted conversations that were skipped, or left for the next page.
     pub(super) missing: Box<[Key]>,
+    /// The summaries of those that were left for the next page, sorted by key.
+    pub(super) pending: Arc<[Summary]>,
     /// Whether a next page follows.
     pub(super) is_paging: bool,
     /// When the whole list is read again anyway.
@@ -62,11 +64,30 @@ impl SyncPoint {
         list: &Arc<InboxList>,
         key: &InboxKey,
     ) -> bool {
-        let conversation = placement::hash(&key.conversation.0);
-        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.stamp) == Some(false);
         (Arc::ptr_eq(list, &self.list) || self.list.contains(key))
             && self.missing.binary_search(&key.key()).is_err()
-            && is_unchanged(conversation)
+            && self.is_unchanged(changes, account, key)
+    }
+
+    /// Returns the summary that an earlier page has read, if it is still current.
+    pub(super) fn summary(
+        &self,
+        changes: Changes<'_>,
+        account: &AccountId,
+        key: &InboxKey,
+    ) -> Option<Summary> {
+        let index = self
+            .pending
+            .binary_search_by_key(&key.key(), |summary| summary.key)
+            .ok()?;
+        self.is_unchanged(changes, account, key)
+            .then_some(self.pending[index])
+    }
+
+    fn is_unchanged(&self, changes: Changes<'_>, account: &AccountId, key: &InboxKey) -> bool {
+        let conversation = placement::hash(&key.conversation.0);
+        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.stamp) == Some(false);
+        is_unchanged(conversation)
             && is_unchanged(member_key(conversation, placement::hash(account.as_bytes())))
     }
 }
@@ -91,7 +112,7 @@ impl Default for SyncPoints {
 fn memory_bytes(points: &[(u64, SyncPoint)]) -> usize {
     let mut bytes = ENTRY_BYTES + size_of_val(points);
     for (index, (_, point)) in points.iter().enumerate() {
-        bytes += size_of_val(&*point.missing);
+        bytes += size_of_val(&*point.missing) + size_of_val(&*point.pending);
         if !points[..index]
             .iter()
             .any(|(_, other)| Arc::ptr_eq(&other.list, &point.list))

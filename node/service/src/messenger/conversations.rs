@@ -12,6 +12,7 @@ pub(super) struct Request {
     limit: u32,
     with_hidden: bool,
     allows_partial: bool,
+    wants_short_token: bool,
 }
 
 impl Handler for Request {
@@ -23,6 +24,7 @@ impl Handler for Request {
                     limit: fields.limit()?,
                     with_hidden: fields.include_hidden == Some(true),
                     allows_partial: fields.allow_partial == Some(true),
+                    wants_short_token: fields.short_token == Some(true),
                 })
             }),
         ];
@@ -34,6 +36,7 @@ impl Handler for Request {
             bytes_max,
             with_hidden: self.with_hidden,
             allows_partial: self.allows_partial,
+            wants_short_token: self.wants_short_token,
         };
         service.lists.conversations(principal, query).await
     }
