@@ -16,12 +16,13 @@ use tim_core::session::{Effect, Event, Session};
 use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
+use tim_node_runtime::databases::Gaps;
 use tim_node_runtime::session::{
     CloseReason, Envelope, Hint, Input, Mailbox, RecentSenders, Relayed, Requester, Routes, Sender,
     SharedMeter, Traces, Typed,
 };
 use tim_node_service::{LocalStore, Principal};
-use tim_wire::extension::login::{BATCHED_READS, EXTENSIONS};
+use tim_wire::extension::login::{BATCHED_READS, EXTENSIONS, GAPS};
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
 use tokio::sync::oneshot;
 
@@ -43,6 +44,7 @@ pub(crate) struct Live {
     /// Whether the login opted in to edits, reactions and events.
     pub(crate) extensions: bool,
     takes_batched_reads: bool,
+    takes_gaps: bool,
     recent_senders: RecentSenders,
     /// Whether it has logged in with a bot credential.
     pub(crate) is_bot: bool,
@@ -100,6 +102,7 @@ impl Live {
             encoding,
             extensions: false,
             takes_batched_reads: false,
+            takes_gaps: false,
             recent_senders: RecentSenders::default(),
             is_bot: false,
             tenant: Tenant::default(),
@@ -133,6 +136,7 @@ impl Live {
                 .is_some_and(|value| value == "1")
         };
         (self.extensions, self.takes_batched_reads) = (is_set(EXTENSIONS), is_set(BATCHED_READS));
+        self.takes_gaps = self.extensions && is_set(GAPS);
         self.core = self.core.with_extensions(self.extensions);
         self
     }
@@ -352,6 +356,9 @@ impl Live {
         self.core.set_journaled(edge.runtime.journal.is_active());
         while let Some(event) = next {
             let mut effects = Vec::new();
+            if matches!(event, Event::Abridged { .. }) {
+                edge.runtime.metrics.conversations_read("gap", 1);
+            }
             self.reads.close(&event);
             self.core.handle(clock::now(), event, &mut effects);
             effects.retain(|effect| self.reads.open(effect));
@@ -455,8 +462,16 @@ impl Live {
         edge: &Edge,
         mailbox: &Arc<Mailbox>,
         conversation: ConversationId,
-        page: (Option<Seq>, u32),
+        (after, limit): (Option<Seq>, u32),
     ) {
+        let gaps = if !self.takes_gaps {
+            Gaps::Nowhere
+        } else if edge.runtime.config.storage.retention.undelivered_seconds > 0 {
+            // A direct message may expire as soon as the cursor has passed it.
+            Gaps::InRooms
+        } else {
+            Gaps::Everywhere
+        };
         let is_repair = self.core.is_repairing(&conversation);
         let cause = if is_repair { "repair" } else { "backlog" };
         edge.runtime.metrics.conversations_read(cause, 1);
@@ -467,7 +482,7 @@ impl Live {
             account,
             self.cursor_class,
             conversation,
-            page,
+            (after, limit, gaps),
             is_repair,
         );
     }

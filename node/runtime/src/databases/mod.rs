@@ -70,6 +70,7 @@ mod writers;
 pub use bot_webhooks::{BotWebhook, BotWebhooks};
 pub use inbox::{Previews, Urgency};
 pub use map::follow;
+pub use reads::Gaps;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use waiting::Waiting;

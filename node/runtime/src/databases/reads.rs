@@ -10,6 +10,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
 use tim_core::inbox::{HistoryRange, Visibility};
+use tim_core::placement;
 use tim_core::session::{self, Event};
 use tim_store::{
     Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, PageShape, Position, PositionQuery,
@@ -30,6 +31,14 @@ const ENTRIES_PER_QUERY_MAX: usize = 1_024;
 /// receives.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
+/// The conversations in which a gap may replace a long backlog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gaps {
+    Nowhere,
+    InRooms,
+    Everywhere,
+}
+
 /// A session's queued request for entries.
 #[derive(Debug)]
 pub(super) struct FetchJob {
@@ -40,6 +49,7 @@ pub(super) struct FetchJob {
     pub(super) epoch: Epoch,
     after: Option<Seq>,
     limit: u32,
+    gaps: Gaps,
 }
 
 /// A job's position, and the start of its first page.
@@ -50,8 +60,18 @@ impl FetchJob {
     fn first_page(&self, position: &Position) -> Option<(Seq, u64)> {
         let cursor = position.cursor(&self.account, self.class);
         let is_certain = cursor == position.initial_cursor(&self.account, self.class);
-        self.reader(position)
-            .first_page(self.after.or(is_certain.then_some(cursor))?, self.limit)
+        let from = self.after.or(is_certain.then_some(cursor))?;
+        let page = self.reader(position).first_page(from, self.limit);
+        page.filter(|_| self.gap_end(position, from).is_none())
+    }
+
+    fn gap_end(&self, position: &Position, from: Seq) -> Option<Seq> {
+        let is_allowed = match self.gaps {
+            Gaps::Nowhere => false,
+            Gaps::InRooms => position.windows.is_some(),
+            Gaps::Everywhere => self.conversation != placement::system_conversation(&self.account),
+        };
+        self.reader(position).gap_end(from).filter(|_| is_allowed)
     }
 
     fn reader<'a>(&'a self, position: &'a Position) -> Reader<'a> {
@@ -113,7 +133,7 @@ impl Databases {
         account: AccountId,
         class: DeviceClass,
         conversation: ConversationId,
-        (after, limit): (Option<Seq>, u32),
+        (after, limit, gaps): (Option<Seq>, u32, Gaps),
         is_repair: bool,
     ) {
         session.reading(conversation);
@@ -126,6 +146,7 @@ impl Databases {
             epoch,
             after,
             limit,
+            gaps,
         };
         let databases = Arc::clone(self);
         let queues = self.queues(&name);
@@ -235,6 +256,23 @@ impl Databases {
         };
         let from = job.after.unwrap_or(cursor);
         let reader = job.reader(&position);
+        let stored = session::Position {
+            conversation: job.conversation,
+            cursor,
+            head: position.head,
+            settled: position.settled(&job.account, job.class),
+        };
+        if let Some(end) = job.gap_end(&position, from) {
+            let result = reader.abridge(&database, from, end).await;
+            self.note(name, &result, false);
+            if let Some(entries) = result.ok()? {
+                return Some(Event::Abridged {
+                    position: stored,
+                    after: from,
+                    entries: entries.into_iter().map(Arc::new).collect(),
+                });
+            }
+        }
         let result = reader.read(&database, from, job.limit, prefetched).await;
         self.note(name, &result, false);
         let Next {
@@ -246,10 +284,8 @@ impl Databases {
         let newest = entries.last().map_or(Seq(0), |entry| entry.seq);
         Some(Event::Fetched {
             position: session::Position {
-                conversation: job.conversation,
-                cursor,
-                head: position.head.max(newest),
-                settled: position.settled(&job.account, job.class),
+                head: stored.head.max(newest),
+                ..stored
             },
             entries: entries.into_iter().map(Arc::new).collect(),
             skip: (nothing_until > from).then_some((from, nothing_until)),

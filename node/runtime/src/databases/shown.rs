@@ -4,6 +4,8 @@
 //! messages. A session would fetch those a few at a time while its client waits for the end of its offline messages. So
 //! they are skipped here, in pages of growing size.
 
+mod gap;
+
 use crate::session::Envelope;
 use tim_core::conversation::import::Unread;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};

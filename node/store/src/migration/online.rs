@@ -51,6 +51,17 @@ pub const STEPS: &[Step] = &[
             columns: "expires_ms",
         },
     },
+    // A conversation's rows are scattered over PostgreSQL's table, so a scan of a gap would read a page for each.
+    Step {
+        name: "o0004_index_notices",
+        table: "tim_message",
+        level: FeatureLevel(3),
+        change: Change::PostgresPartialIndex {
+            name: "tim_message_notice",
+            columns: "slot, conversation, lane, seq",
+            condition: crate::page::OUTSIDE_HISTORY,
+        },
+    },
 ];
 
 /// Interval between the log lines of a running backfill.
@@ -72,9 +83,9 @@ impl Step {
     fn applies_to(&self, engine: Engine) -> bool {
         match self.change {
             Change::Index { .. } | Change::Backfill { .. } => true,
-            Change::PostgresUniqueIndex { .. } | Change::PostgresDropIndex { .. } => {
-                engine == Engine::Postgres
-            }
+            Change::PostgresUniqueIndex { .. }
+            | Change::PostgresPartialIndex { .. }
+            | Change::PostgresDropIndex { .. } => engine == Engine::Postgres,
         }
     }
 }
@@ -94,6 +105,12 @@ pub enum Change {
         /// Its columns, separated by commas.
         columns: &'static str,
         /// Selects the rows that it covers.
+        condition: &'static str,
+    },
+    /// Builds a non-unique partial index, on PostgreSQL only.
+    PostgresPartialIndex {
+        name: &'static str,
+        columns: &'static str,
         condition: &'static str,
     },
     /// Drops an index, on PostgreSQL only.
@@ -227,6 +244,11 @@ impl Runner<'_> {
                 } => {
                     Box::pin(self.change_index(&Index::partial_unique(table, name, columns, condition))).await
                 }
+                Change::PostgresPartialIndex {
+                    name,
+                    columns,
+                    condition,
+                } => Box::pin(self.change_index(&Index::partial(table, name, columns, condition))).await,
                 Change::PostgresDropIndex { name } => {
                     Box::pin(self.change_index(&Index::unwanted(name))).await
                 }

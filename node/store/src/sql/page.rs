@@ -28,6 +28,11 @@ pub(crate) const SIZED_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns
 
 const _: () = assert!(SMALL_BYTES == 8192);
 
+/// Selects the entries with [`EntryKind::is_reflected_in_history`].
+const IN_HISTORY: &str = "kind IN (1, 9, 10, 11, 12, 19, 20, 21, 22)";
+/// Selects the other entries with content. It is the condition of an index, and so cannot change.
+pub(crate) const OUTSIDE_HISTORY: &str = "kind NOT IN (1, 4, 8, 9, 10, 11, 12, 19, 20, 21, 22)";
+
 /// The filter and order of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
@@ -37,6 +42,10 @@ pub(crate) enum Reading {
     History,
     /// Messages, oldest first.
     Forward,
+    /// Messages and their changes, oldest first.
+    InHistory,
+    /// Notices and application messages, oldest first.
+    OutsideHistory,
 }
 
 /// The positions `(after, until]` of a conversation.
@@ -92,6 +101,8 @@ impl Reading {
         );
         match self {
             Self::Delivery => format!("{within} ORDER BY m.seq LIMIT ?"),
+            Self::InHistory => format!("{within} AND m.{IN_HISTORY} ORDER BY m.seq LIMIT ?"),
+            Self::OutsideHistory => format!("{within} AND m.{OUTSIDE_HISTORY} ORDER BY m.seq LIMIT ?"),
             Self::History | Self::Forward => format!(
                 "{within} AND m.kind IN ({}, {}) ORDER BY m.seq{} LIMIT ?",
                 EntryKind::Message.to_code(),
@@ -189,6 +200,20 @@ impl Transaction {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn conditions_of_a_gap_match_the_kinds() {
+        let codes = |selects: fn(&EntryKind) -> bool| {
+            let codes = EntryKind::all()
+                .filter(selects)
+                .map(|kind| kind.to_code().to_string());
+            Vec::from_iter(codes).join(", ")
+        };
+        let reflected = codes(|kind| kind.is_reflected_in_history());
+        let skipped = codes(|kind| kind.is_reflected_in_history() || !kind.has_content());
+        assert_eq!(IN_HISTORY, format!("kind IN ({reflected})"));
+        assert_eq!(OUTSIDE_HISTORY, format!("kind NOT IN ({skipped})"));
+    }
 
     #[test]
     fn page_stops_at_the_byte_limit_but_keeps_its_minimum() {

@@ -207,7 +207,7 @@ attributes! {
     }
 
     READ_CAUSE = "tim.read.cause" {
-        description: "`sync` (the conversation has changed), `full_sync` (the node cannot tell), or the `login`, `repair` or periodic `check` of a session",
+        description: "`sync` (the conversation has changed), `full_sync` (the node cannot tell), or the `login`, `backlog`, `gap`, `repair` or periodic `check` of a session",
     }
 
     JOURNAL_OUTCOME = "tim.journal.outcome" {

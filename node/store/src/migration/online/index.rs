@@ -53,6 +53,14 @@ impl<'a> Index<'a> {
         }
     }
 
+    pub(super) fn partial(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
+        let create = format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns}) WHERE {condition}");
+        Self {
+            create: Some(create),
+            ..Self::unwanted(name)
+        }
+    }
+
     pub(super) fn unwanted(name: &'a str) -> Self {
         Self {
             name,
