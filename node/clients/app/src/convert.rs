@@ -104,6 +104,7 @@ pub(crate) fn input(delivery: &TimMessage, me: &str) -> Option<(Chat, Input)> {
         (operation::NORMAL, _) => Input::Message(message),
         (operation::REVOKE | operation::BURN, _) => Input::Erase(mid),
         (_, Some(Update::Edited { content: Some(_), .. })) => Input::Edit(mid, message.item),
+        (keys::GAP, _) => Input::Reset,
         (keys::EDIT, _) => Input::Stale(mid - 1),
         (_, Some(Update::Reaction { .. })) => Input::Reaction(mid, reaction_of(&message.item)),
         _ => return None,

@@ -35,6 +35,9 @@ pub struct Options {
     /// The address's other host.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub standby: Option<Standby>,
+    /// Receives only the end of a long backlog, and loads the rest when it is shown. The skipped messages cause no events.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub gaps: bool,
 }
 
 impl Default for Options {
@@ -47,6 +50,7 @@ impl Default for Options {
             media_cache_bytes: 64 << 20,
             address: None,
             standby: None,
+            gaps: false,
         }
     }
 }

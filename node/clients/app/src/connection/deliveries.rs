@@ -229,8 +229,11 @@ fn apply_message(state: &mut State, delivery: &TimMessage) -> Result<()> {
         live.typing.remove(&message.item.sender);
         return state.deliver(&id, message);
     }
-    // The list's preview and unread count may include an erased message that the device lacks.
-    state.is_list_stale |= matches!(input, Input::Erase(_));
+    if let Input::Reset = input {
+        state.live.entry(id.clone()).or_default().are_pins_stale = true;
+    }
+    // The list's preview and unread count may include an erased or skipped message that the device lacks.
+    state.is_list_stale |= matches!(input, Input::Erase(_) | Input::Reset);
     state.apply(&id, input)
 }
 

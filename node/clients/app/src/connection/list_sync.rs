@@ -23,13 +23,20 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The longest wait after a first failure.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
+/// A short name that the connection's node has given to a sync token.
+struct Handle {
+    name: String,
+    token: String,
+}
+
 impl Link {
     pub(super) async fn keep_list_synced(self: Arc<Self>) -> Result<()> {
         let mut failures = 0_u32;
+        let mut handle = None;
         loop {
             // This sync covers the earlier reasons.
             let _ = futures::poll!(std::pin::pin!(self.shared.list_stale.notified()));
-            let synced = self.sync_list().await;
+            let synced = self.sync_list(&mut handle).await;
             self.is_listed.send_replace(true);
             let synced = match synced {
                 Ok(()) => self.load_titles(false).await,
@@ -51,22 +58,15 @@ impl Link {
         }
     }
 
-    async fn sync_list(&self) -> Result<()> {
+    async fn sync_list(&self, handle: &mut Option<Handle>) -> Result<()> {
         loop {
             let load = |state: &mut State| {
                 state.delivered_since_sync.clear();
                 state.store.get::<String>(Kind::SyncToken, Scope::default())
             };
             let token = self.shared.with(load).await?;
-            let (is_first, limit, op) = (token.is_none(), Some(PAGE_SIZE), op::CONVERSATIONS.to_owned());
-            let request = TimRequest {
-                op,
-                token,
-                limit,
-                allow_partial: Some(true),
-                ..TimRequest::default()
-            };
-            let page = match self.client().call_complete(request).await.map_err(Error::from) {
+            let is_first = token.is_none();
+            let page = match self.list_page(token, handle).await {
                 Err(error) if !is_first && error.is_rejection(&[ErrorCode::Parameters]) => {
                     self.shared.write(discard_list).await?;
                     continue;
@@ -83,6 +83,34 @@ impl Link {
                 (false, false) => return Ok(()),
             }
         }
+    }
+
+    /// Requests the page after `token`, by its handle if possible. The result has the whole new token.
+    async fn list_page(&self, token: Option<String>, handle: &mut Option<Handle>) -> Result<TimResponse> {
+        let known = handle
+            .take()
+            .filter(|handle| Some(&handle.token) == token.as_ref());
+        let mut name = known.map(|handle| handle.name);
+        let mut page = loop {
+            let request = TimRequest {
+                op: op::CONVERSATIONS.to_owned(),
+                token: name.clone().or_else(|| token.clone()),
+                limit: Some(PAGE_SIZE),
+                allow_partial: Some(true),
+                short_token: Some(true),
+                ..TimRequest::default()
+            };
+            match self.client().call_complete(request).await.map_err(Error::from) {
+                Err(error) if name.is_some() && error.is_rejection(&[ErrorCode::Parameters]) => name = None,
+                page => break page?,
+            }
+        };
+        if let Some(suffix) = page.token_suffix.take() {
+            page.token = token.map(|token| token + suffix.as_str());
+        }
+        let named = page.token_handle.take().zip(page.token.clone());
+        *handle = named.map(|(name, token)| Handle { name, token });
+        Ok(page)
     }
 
     pub(super) async fn mark_read(&self, id: &ConversationId) -> Result<()> {

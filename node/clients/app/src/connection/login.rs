@@ -153,10 +153,13 @@ impl Core {
 
 /// Returns the options that all logins of a messenger share.
 pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Result<MessengerOptions> {
-    let messenger = MessengerOptions::default()
+    let mut messenger = MessengerOptions::default()
         .local_store()
         .batched_reads()
         .unauthenticated_udtype();
+    if options.gaps {
+        messenger = messenger.gaps();
+    }
     match (options.address.as_ref().map(AddressLogin::new), &options.standby) {
         (None, None) => Ok(messenger),
         (None, Some(_)) => Err(Error::invalid("only an address has a standby; set address too")),

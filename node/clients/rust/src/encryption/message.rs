@@ -88,7 +88,9 @@ pub(super) fn incoming(message: &mut TimMessage, me: &str) -> Option<Incoming> {
     let is_withheld = value(message, keys::CONTENT_WITHHELD).is_some() && message.from_node() != Some(me);
     let is_empty = message.data_binary.is_none() && message.data_string.as_deref().is_none_or(str::is_empty);
     let kind = match message.od_type {
-        operation::REVOKE | operation::BURN | operation::BUSINESS | operation::STREAM => return None,
+        operation::REVOKE | operation::BURN | operation::BUSINESS | operation::STREAM | keys::GAP => {
+            return None;
+        }
         keys::EDIT if is_withheld => return None,
         // A moderator's removal of a reaction is not encrypted. It has no content to forge.
         keys::REACTION if is_empty => return None,

@@ -197,6 +197,7 @@ pub struct MessengerOptions {
     failover: bool,
     local_store: bool,
     batched_reads: bool,
+    gaps: bool,
     pub(crate) keeps_udtype: bool,
     address: Option<Box<AddressLogin>>,
 }
@@ -239,6 +240,12 @@ impl MessengerOptions {
             batched_reads: true,
             ..self
         }
+    }
+
+    /// Lets the server replace all but the end of a long backlog with an [`Update::Gap`]. Do not use it in a program that must handle every message.
+    #[must_use]
+    pub fn gaps(self) -> Self {
+        Self { gaps: true, ..self }
     }
 
     /// Declares that the [device](Self::device) stores messages, as `docs/clients/local-store.md` specifies. Its list items
@@ -292,6 +299,9 @@ impl Client {
         keys.extend(messenger.device.map(|id| (login::DEVICE.to_owned(), id)));
         if messenger.batched_reads {
             keys.insert(login::BATCHED_READS.to_owned(), "1".to_owned());
+        }
+        if messenger.gaps {
+            keys.insert(login::GAPS.to_owned(), "1".to_owned());
         }
         if messenger.local_store {
             keys.insert(login::STORE.to_owned(), "1".to_owned());

@@ -98,13 +98,22 @@ pub enum Update {
     /// It also follows a reconnect to a server with another [epoch](Client::rewind_epoch). The client itself starts the next sync of
     /// a conversation list over, repeats its push registration, and repairs its encryption keys.
     Rewind,
+    /// With [gaps](super::MessengerOptions::gaps): the server has left out messages, and changes to earlier ones. Discard the conversation's
+    /// messages, and load them from history.
+    Gap {
+        /// The conversation.
+        chat: Chat,
+    },
 }
 
 impl Update {
-    /// Returns the edit or reaction that a delivery to the account `me` is, or `None` for any other message and
+    /// Returns the edit, reaction or gap that a delivery to the account `me` is, or `None` for any other message and
     /// for one that is [unreadable](Protection::Unreadable).
     #[must_use]
     pub fn of_message(delivery: &TimMessage, me: &str) -> Option<Self> {
+        if delivery.od_type == message::GAP {
+            return Chat::of_message(delivery, me).map(|chat| Self::Gap { chat });
+        }
         if ![message::EDIT, message::REACTION].contains(&delivery.od_type)
             || matches!(Protection::of(delivery), Protection::Unreadable { .. })
         {
