@@ -19,6 +19,7 @@ mod directory;
 mod driver;
 mod federation;
 mod frames;
+mod gaps;
 mod generator;
 mod hook;
 mod imports;

@@ -19,6 +19,7 @@ pub const JOURNALS_READ_WITHIN: Duration = Duration::from_millis(1_100);
 #[derive(Debug, Clone, Default)]
 pub struct SyncedList {
     pub token: Option<String>,
+    pub handle: Option<String>,
     /// Pinned ones first, and then the newest first.
     pub conversations: Vec<TimConversation>,
 }
@@ -45,6 +46,20 @@ impl SyncedList {
         }
     }
 
+    /// Requests and applies one page with a short token, and returns whether more follow.
+    pub async fn sync_page(&mut self, client: &mut Raw, limit: i32) -> bool {
+        let sync = TimRequest {
+            token: self.handle.clone().or_else(|| self.token.clone()),
+            limit: Some(limit),
+            short_token: Some(true),
+            ..request(op::CONVERSATIONS)
+        };
+        let page = Box::pin(client.call(sync)).await;
+        let more = page.more == Some(true);
+        self.apply(page);
+        more
+    }
+
     /// Requests and applies one page that may be partial, and returns whether it is.
     pub async fn sync_partially(&mut self, client: &mut Raw) -> bool {
         let sync = TimRequest {
@@ -66,7 +81,11 @@ impl SyncedList {
         self.conversations.extend(changed);
         self.conversations
             .sort_by_key(|item| (Reverse((item.pinned, item.timestamp)), item.key.clone()));
-        self.token = page.token;
+        self.handle = page.token_handle;
+        self.token = match page.token_suffix {
+            Some(suffix) => self.token.take().map(|token| token + suffix.as_str()),
+            None => page.token,
+        };
     }
 }
 

@@ -18,6 +18,17 @@ pub fn messenger_auth(name: &str, device: Option<&str>) -> TimAuth {
     }
 }
 
+/// The login of a named device, which may accept gaps.
+pub fn auth_with_gaps(name: &str, device: &str, takes_gaps: bool) -> TimAuth {
+    let mut auth = messenger_auth(name, Some(device));
+    if takes_gaps {
+        auth.extend
+            .get_or_insert_default()
+            .insert(login::GAPS.to_owned(), "1".to_owned());
+    }
+    auth
+}
+
 /// A request without a conversation.
 pub fn request(op: &str) -> TimRequest {
     TimRequest {

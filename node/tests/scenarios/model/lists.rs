@@ -90,7 +90,9 @@ impl Checker<'_> {
     /// Syncs an online device's copy, and returns it.
     async fn sync_list(&mut self, caller: (User, Device)) -> Vec<TimConversation> {
         let copy = self.lists.entry(caller).or_default();
-        copy.sync(self.driver.online.get_mut(&caller).unwrap()).await;
+        let client = self.driver.online.get_mut(&caller).unwrap();
+        // With short pages, later ones use the summaries that the first has read.
+        while copy.sync_page(client, 2).await {}
         copy.conversations.clone()
     }
 

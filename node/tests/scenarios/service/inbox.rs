@@ -16,7 +16,7 @@ use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Encoding, Tid, TimMessage};
 
-fn text(chat: &Chat, text: &str) -> TimMessage {
+pub(super) fn text(chat: &Chat, text: &str) -> TimMessage {
     let (ms_type, to_tid, room_tid) = match chat {
         Chat::Peer(to) => (message_kind::DIRECT, Some(Tid::of(to.as_str())), None),
         Chat::Room(to) => (message_kind::ROOM, None, Some(Tid::of(to.as_str()))),
@@ -31,7 +31,7 @@ fn text(chat: &Chat, text: &str) -> TimMessage {
     }
 }
 
-async fn post(service: &Service, from: &Principal, message: TimMessage) -> Option<i64> {
+pub(super) async fn post(service: &Service, from: &Principal, message: TimMessage) -> Option<i64> {
     let command = tim::message_command(&service.runtime.ids, message).unwrap();
     match service.send_path.submit(from, command).await.unwrap() {
         Outcome::Stored { mid, .. } => Some(mid.0.cast_signed()),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod calls;
+mod catch_up;
 mod cost;
 mod inbox;
 mod jobs;
