@@ -50,6 +50,8 @@ export interface ConnectionOptions extends HttpOptions {
   extensions?: boolean;
   /** Opts in to the list's `revision` and `expiredMid`, for a device that stores messages. Needs `extensions` and `device.id`. */
   localStore?: boolean;
+  /** Receives only the end of a long backlog, after a `gap` event. The skipped messages cause no events. Needs `extensions`. */
+  gaps?: boolean;
   /** Default: the global `WebSocket`. Before Node.js 22, pass the `ws` package. */
   WebSocket?: new (
     url: string,
@@ -96,6 +98,7 @@ export class Connection {
     if (options.localStore && !(options.extensions && options.device?.id)) {
       throw new TypeError("the option localStore needs extensions and device.id");
     }
+    if (options.gaps && !options.extensions) throw new TypeError("the option gaps needs extensions");
     if ("credential" in options.credentials && !options.device?.id) {
       throw new TypeError("a device credential needs device.id, the ID of the device that created it");
     }
@@ -186,12 +189,13 @@ export class Connection {
   }
 
   async #login(): Promise<object> {
-    const { credentials, device: { id, resource, termtyp } = {}, extensions, localStore } = this.#options;
+    const { credentials, device: { id, resource, termtyp } = {}, extensions, localStore, gaps } = this.#options;
     const { name, password: pwd, domain } = credentials;
     const keys = {
       "tim.extensions": extensions ? "1" : undefined,
       "tim.batchedReads": extensions ? "1" : undefined,
       "tim.device": id,
+      "tim.gaps": gaps ? "1" : undefined,
       "tim.store": localStore ? "1" : undefined,
     };
     if ("credential" in credentials) {

@@ -169,6 +169,10 @@ export interface Response {
   invitations?: { account: string; invitedBy?: string; timestamp: Int64 }[];
   /** With `allowPartial`: the list has skipped the conversations of a failed database. */
   partial?: boolean;
+  /** With `shortToken`: stands for the new token in the next request to this node. */
+  tokenHandle?: string;
+  /** With `shortToken`, in place of `token`: the text to append to the previous one. */
+  tokenSuffix?: string;
   linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 

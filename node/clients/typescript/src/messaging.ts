@@ -50,6 +50,7 @@ import {
 import { Network } from "./network.ts";
 import { abortReason, type Bytes, clock, type Fetch, requireFetch } from "./platform.ts";
 import { Session, type SessionOptions } from "./session.ts";
+import { ShortTokens } from "./short_tokens.ts";
 import { Synchronizer } from "./synchronizer.ts";
 import { Command, toMillis } from "./wire.ts";
 
@@ -92,10 +93,18 @@ export class Messaging extends Session {
     super({ ...options, extensions }, saved?.account ? (saved.rewindEpoch ?? 0) : undefined);
     this.#hasExtensions = extensions;
     this.#fetch = options.fetch;
+    const tokens = new ShortTokens((token) =>
+      this.request("conversations", {
+        token,
+        limit: PAGE_SIZE,
+        allowPartial: this.allowsPartialLists,
+        shortToken: true,
+      }),
+    );
+    this.on("state", () => tokens.reset());
     this.#synchronizer = new Synchronizer(
       {
-        fetch: (token) =>
-          this.request("conversations", { token, limit: PAGE_SIZE, allowPartial: this.allowsPartialLists }),
+        fetch: (token) => tokens.fetch(token),
         changed: (items) => this.notify(["conversations", items]),
         completed: () => this.onListSynced(),
         failed: (error) => this.notify(["error", error]),
@@ -453,7 +462,7 @@ export class Messaging extends Session {
     this.on("edited", ({ conversation, mid }) => synchronizer.edited(conversation, mid));
     this.on("read", ({ conversation, account, mid }) => synchronizer.read(conversation, account, mid, this.account));
     this.on("notice", () => synchronizer.invalidate());
-    for (const name of ["changed", "revoked", "burned"] as const)
+    for (const name of ["changed", "revoked", "burned", "gap"] as const)
       this.on(name, ({ conversation }) => synchronizer.invalidate(conversation));
   }
 }

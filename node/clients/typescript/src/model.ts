@@ -184,6 +184,8 @@ export interface Events {
   burned: { conversation: Conversation; mid: number };
   edited: Edit;
   reaction: ReactionChange;
+  /** With the option `gaps`: messages and changes were left out. Discard the conversation's messages, and load its history. */
+  gap: { conversation: Conversation };
   /** An account, possibly this one on another device, has read up to `mid`. */
   read: { conversation: Conversation; account: string; mid: number };
   typing: { conversation: Conversation; account: string };
@@ -220,7 +222,16 @@ export interface Events {
 export type Event = { [Name in keyof Events]: [Name, Events[Name]] }[keyof Events];
 
 export const MsType = { System: 1, Direct: 2, Room: 3 } as const;
-export const OdType = { Message: 1, Revoke: 2, Burn: 3, Notice: 4, Transient: 5, Edit: 20, Reaction: 21 } as const;
+export const OdType = {
+  Message: 1,
+  Revoke: 2,
+  Burn: 3,
+  Notice: 4,
+  Transient: 5,
+  Edit: 20,
+  Reaction: 21,
+  Gap: 22,
+} as const;
 
 /** Keys of `extend` that have their own fields in `Message`. */
 const Key = {
@@ -377,6 +388,8 @@ export function toEvent(wire: Payload, me: string): Event {
       return ["edited", toEdit(message)];
     case OdType.Reaction:
       return ["reaction", toReactionChange(message)];
+    case OdType.Gap:
+      return ["gap", { conversation }];
     case OdType.Notice: {
       const type = NOTICES[wire.bnType as keyof typeof NOTICES] ?? "other";
       const account = (from === me ? wire.toTid?.node : from) || undefined;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TimError } from "../dist/errors.js";
+import { ShortTokens } from "../dist/short_tokens.js";
 import { Synchronizer } from "../dist/synchronizer.js";
 
 const settled = () => new Promise(setImmediate);
@@ -344,4 +345,19 @@ test("the list equals a model server's, and messages and reads need no sync", as
     await runModel(context, seed, seed <= 10).catch((cause) => assert.fail(`seed ${seed}: ${cause.message}`));
     context.mock.restoreAll();
   }
+});
+
+test("a handle stands for its token until the server refuses it, and suffixes extend the token", async () => {
+  const refusal = new TimError("rejected", "unknown handle", { code: 4104 });
+  const responses = [{ token: "a", tokenHandle: "~1" }, { tokenSuffix: ".b", tokenHandle: "~2" }, refusal, { tokenSuffix: "", tokenHandle: "~3" }, {}];
+  const sent = [];
+  const tokens = new ShortTokens(async (token) => {
+    const response = responses[sent.push(token) - 1];
+    if (response === refusal) throw refusal;
+    return response;
+  });
+  let token;
+  for (let sync = 0; sync < 3; sync++) ({ token } = await tokens.fetch(token));
+  await tokens.fetch("other");
+  assert.deepEqual([token, sent], ["a.b", [undefined, "~1", "~2", "a.b", "other"]]);
 });

@@ -33,6 +33,7 @@ export async function connect(name, credentials, { prepare, ...overrides } = {})
     encryption: indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE)),
     storage: webStorage(area, area.key),
     keep: "drafts",
+    gaps: true,
     // Sending it unasked could be days too late.
     resendWithinMs: 0,
     tabs: name,

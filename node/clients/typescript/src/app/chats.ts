@@ -147,7 +147,7 @@ export class Chats {
   #listen(): void {
     const { client } = this.parts;
     client.onOwnChange = (event) => this.#apply(event);
-    for (const name of ["message", "edited", "reaction", "revoked", "burned"] as const) {
+    for (const name of ["message", "edited", "reaction", "revoked", "burned", "gap"] as const) {
       client.on(name, (value) => this.#apply([name, value] as Event));
     }
     client.on("system", (it) => it.odType === OdType.Message && this.#addSystem({ ...it, from: SYSTEM.account }));
@@ -195,9 +195,11 @@ export class Chats {
     } else if (name === "edited") change = (state) => state.edit(value);
     else if (name === "reaction") change = (state) => state.react(value);
     else if (name === "revoked" || name === "burned") change = (state) => state.erase(value.mid);
+    else if (name === "gap") change = (state) => state.reset();
     else return;
     const chat = this.#chat(value.conversation);
     await chat.update(change);
+    if (name === "gap") this.#viewOf(value.conversation)?.pinsChanged();
     // A room's message can arrive after the list that has removed the room.
     if (name === "message" && chat.conversation.room && !chat.summary && !this.#doubtful.has(chat)) {
       this.#doubtful.add(chat);
