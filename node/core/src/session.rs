@@ -88,6 +88,8 @@ pub enum Event {
         /// Whether every conversation could be read. If not, these are delivered and the search is repeated.
         complete: bool,
     },
+    /// The positions of a running search that has yet to record its new device class. Their backlog is read meanwhile.
+    FoundEarly(Vec<Position>),
     /// [`Effect::FetchUndelivered`] failed.
     UndeliveredFailed,
     /// A frame arrived from the client. Pass this before the event for the frame's content.

@@ -149,6 +149,7 @@ impl Session {
             Event::Undelivered { positions, complete } => {
                 self.undelivered(now, &positions, complete, effects);
             }
+            Event::FoundEarly(positions) => self.found_early(now, &positions, effects),
             Event::UndeliveredFailed => self.search.failed(now, &self.config),
             Event::Frame => self.frame(now, false, effects),
             Event::FrameUnderLoad => self.frame(now, !self.stopped, effects),

@@ -440,6 +440,12 @@ impl Databases {
                 (entry, search)
             })
             .unzip();
+        for search in &newcomers {
+            notify(
+                &search.job.session.mailbox,
+                Event::FoundEarly(search.positions.clone()),
+            );
+        }
         let listed = self.list_classes(name, &entries).await;
         for (search, listed) in newcomers.into_iter().zip(listed) {
             search.complete = listed;

@@ -88,7 +88,10 @@ impl Session {
             .any(|effect| matches!(effect, Effect::FetchEntries { .. }))
         {
             let room = self.enlarge(&mut effects[first..]);
-            self.fetch_queued(now, room, effects);
+            if let Offline::Sending(sending) = &self.offline {
+                let next = self.next_of(sending.queue.iter().copied());
+                self.prefetch(now, next, room, effects);
+            }
         }
     }
 
@@ -119,8 +122,8 @@ impl Session {
         self.fetch_deferred(now, effects);
     }
 
-    /// Raises the limits of fetches to their backlogs. Returns for how many entries there is still room.
-    fn enlarge(&self, effects: &mut [Effect]) -> u32 {
+    /// Returns how many more entries may be read ahead.
+    pub(super) fn room_ahead(&self) -> u32 {
         // A client earns the full amount by acknowledging something, and loses all of it by falling silent.
         let count = if self.window < self.config.first_unconfirmed {
             0
@@ -129,8 +132,13 @@ impl Session {
         } else {
             self.config.read_ahead / 4
         };
-        let mut room =
-            u32::try_from(self.ahead.room(count, self.config.read_ahead_bytes)).unwrap_or(u32::MAX);
+
+        u32::try_from(self.ahead.room(count, self.config.read_ahead_bytes)).unwrap_or(u32::MAX)
+    }
+
+    /// Raises the limits of fetches to their backlogs. Returns for how many entries there is still room.
+    fn enlarge(&self, effects: &mut [Effect]) -> u32 {
+        let mut room = self.room_ahead();
         for effect in effects {
             if let Effect::FetchEntries {
                 conversation, limit, ..
@@ -145,17 +153,21 @@ impl Session {
         room
     }
 
-    /// Fetches up to `room` entries of the conversations that later offline batches need.
-    fn fetch_queued(&mut self, now: Moment, mut room: u32, effects: &mut Vec<Effect>) {
-        let Offline::Sending(sending) = &self.offline else {
-            return;
-        };
+    /// Returns the conversations that may be read at once.
+    pub(super) fn next_of(&self, queue: impl Iterator<Item = ConversationId>) -> Vec<ConversationId> {
+        queue.take(self.window.min(CONVERSATIONS_AHEAD_MAX)).collect()
+    }
+
+    /// Fetches up to `room` entries of conversations that later offline batches need.
+    pub(super) fn prefetch(
+        &mut self,
+        now: Moment,
+        conversations: Vec<ConversationId>,
+        mut room: u32,
+        effects: &mut Vec<Effect>,
+    ) {
         let until = now.plus_ms(self.config.answer_timeout_ms);
-        for &conversation in sending
-            .queue
-            .iter()
-            .take(self.window.min(CONVERSATIONS_AHEAD_MAX))
-        {
+        for conversation in conversations {
             let Some(channel) = self.channels.get_mut(&conversation) else {
                 continue;
             };

@@ -192,6 +192,30 @@ impl Session {
         });
     }
 
+    pub(super) fn found_early(&mut self, now: Moment, positions: &[Position], effects: &mut Vec<Effect>) {
+        self.take_positions(positions, !self.search.answered);
+        let behind = positions
+            .iter()
+            .filter(|position| position.cursor < position.head);
+        let next = self.next_of(behind.map(|position| position.conversation));
+        self.prefetch(now, next, self.room_ahead(), effects);
+    }
+
+    fn take_positions(&mut self, positions: &[Position], first: bool) {
+        let before_sending = matches!(self.offline, Offline::Waiting(_) | Offline::Searching(_));
+        for position in positions {
+            let undelivered = position.cursor < position.head;
+            if !first && !undelivered && !self.channels.contains_key(&position.conversation) {
+                continue;
+            }
+            let channel = self.channels.entry(position.conversation).or_default();
+            channel.take(position, first);
+            if before_sending && channel.is_behind() {
+                channel.backlog_until = channel.backlog_until.max(position.head);
+            }
+        }
+    }
+
     pub(super) fn undelivered(
         &mut self,
         now: Moment,
@@ -206,18 +230,7 @@ impl Session {
             self.search.failed(now, &self.config);
         }
         self.silent = false;
-        let before_sending = matches!(self.offline, Offline::Waiting(_) | Offline::Searching(_));
-        for position in positions {
-            let undelivered = position.cursor < position.head;
-            if !first && !undelivered && !self.channels.contains_key(&position.conversation) {
-                continue;
-            }
-            let channel = self.channels.entry(position.conversation).or_default();
-            channel.take(position, first);
-            if before_sending && channel.is_behind() {
-                channel.backlog_until = channel.backlog_until.max(position.head);
-            }
-        }
+        self.take_positions(positions, first);
         if matches!(self.offline, Offline::Searching(_)) && (complete || self.search.has_failed_often()) {
             self.offline_begin(now, effects);
         }

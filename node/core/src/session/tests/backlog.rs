@@ -69,3 +69,17 @@ fn pushed_backlog_reads_each_conversation_once() {
         "{rounds} rounds, {fetches} fetches"
     );
 }
+
+#[test]
+fn backlog_of_a_new_class_is_read_early_and_sent_once_the_class_is_recorded() {
+    let mut rig = Rig::new(Config::default());
+    rig.event(Event::Registered);
+    rig.event(Event::OfflineRequested);
+    assert_eq!(
+        rig.event(Event::FoundEarly(vec![position(CHAT, 0, 2)])),
+        [fetch(0, 2)]
+    );
+    assert_eq!(rig.fetched(vec![entry(1), entry(2)], 0, 2), []);
+    let effects = rig.undelivered(&[(CHAT, 0, 2)]);
+    assert!(matches!(&effects[..], [Effect::SendOffline { entries, .. }] if entries.len() == 2));
+}

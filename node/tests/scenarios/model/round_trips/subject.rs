@@ -218,6 +218,28 @@ impl<'a> Subject<'a> {
                 self.relay.settle().await;
             }
         }
+        Box::pin(self.login_of_an_app()).await;
+    }
+
+    /// The SDKs request the list beside the offline messages.
+    async fn login_of_an_app(&mut self) {
+        let port = self.port();
+        let sync = async {
+            let mut client = Raw::logged_in(port, &exchange::auth("me", DOMAIN)).await;
+            let id = client.send_request(request(op::CONVERSATIONS)).await;
+            assert!(!client.offline().await.is_empty());
+            let list = client.response_where(|response| response.id == Some(id)).await;
+            assert!(!list.conversations.unwrap().is_empty());
+            client
+        };
+        let name = format!(
+            "{} and the first sync, new device, both requests at once",
+            page::command(Command::Auth)
+        );
+        self.measure(name, sync).await.close().await;
+        for _ in 0..3 {
+            self.relay.settle().await;
+        }
     }
 
     async fn mailboxes(&mut self) {
