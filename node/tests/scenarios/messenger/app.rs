@@ -80,6 +80,13 @@ async fn media_pins_forwarding_rooms_profiles_and_the_account_work() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
+async fn gap_discards_the_stored_messages_and_history_fills_it() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    Box::pin(histories::gaps::long_backlog(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
 async fn app_starts_in_another_data_center_while_its_own_is_down() {
     let mut deployment = Box::pin(Deployment::start(&[1, 1])).await;
     let port = deployment[EAST].nodes[0].client_port;

@@ -7,6 +7,7 @@ mod content;
 pub(crate) mod deployments;
 mod device;
 pub(crate) mod features;
+pub(crate) mod gaps;
 mod management;
 pub(crate) mod network;
 
