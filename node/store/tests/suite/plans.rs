@@ -204,7 +204,13 @@ fn reads_too_much(explained: &Explained) -> bool {
     // Each event would be compared with every entry of its conversation.
     let is_quadratic = explained.text.contains("tim_event")
         && explained.plan.iter().any(|line| line.contains("Join Filter"));
-    if is_quadratic || SEARCHES.iter().any(misses) || explained.text.contains(WITHOUT_INDEX) {
+    // Only PostgreSQL has this name for the primary key, and an index of the notices.
+    let scans_a_gap = explained.text.contains("m.kind NOT IN (1, 4, 8,")
+        && explained
+            .plan
+            .iter()
+            .any(|line| line.contains("tim_message_pkey"));
+    if is_quadratic || scans_a_gap || SEARCHES.iter().any(misses) || explained.text.contains(WITHOUT_INDEX) {
         return true;
     }
     scans_a_table(explained)
@@ -429,5 +435,8 @@ async fn deliver(database: &Database, pair: &Pair) {
         max_bytes: 1 << 20,
     };
     assert_eq!(database.entries_after(wanted).await.unwrap().len(), 10);
+    let around = database.around_gap(wanted, Seq(12)).await.unwrap();
+    assert_eq!(around.first_skipped.unwrap().seq, Seq(4));
+    assert_eq!(around.following.unwrap()[0].seq, Seq(13));
     confirm(database, std::slice::from_ref(pair), [2, 5]).await;
 }
