@@ -389,6 +389,28 @@ test("over 100 unread messages, and those that arrive in a hidden tab, stay unre
   expect((await bob.receipts({ room })).get(me)).toBeLessThan(later[20].mid);
 });
 
+test("after a long absence, the page skips the backlog and opens at the first unread message", async ({
+  open,
+  logIn,
+}) => {
+  const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
+  const { room } = await invite(bob, alice, "the team");
+  await alice.page.goto("about:blank");
+  await Promise.all(numbered(300).map((text) => bob.send({ room }, text)));
+  let received = "";
+  alice.page.on("websocket", (socket) =>
+    socket.on("framereceived", ({ payload }) => {
+      received += payload;
+    }),
+  );
+  await alice.goto("chat");
+  await alice.shows(".badge", "99+");
+  await expect.poll(() => received).toContain("message 299.");
+  expect(received).not.toContain("message 150.");
+  await choose(alice, "the team");
+  await expect(message(alice, "message 1.").locator(".divider")).toBeInViewport();
+});
+
 test("a Chinese browser gets Chinese, and on a touch screen Enter starts a second line", async ({ open }) => {
   const english = await open(LOGIN);
   await register(english, "alice");
