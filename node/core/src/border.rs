@@ -3,5 +3,6 @@
 pub mod account;
 pub mod clock;
 pub mod coordinates;
+pub mod registration;
 pub mod shipping;
 pub mod sweep;

@@ -74,6 +74,8 @@ pub enum Feature {
     TokenSuffixes,
     /// Each bot's webhook and each invitation code has a row of its own.
     ListRows,
+    /// Data centres vote on new accounts, and block an ID that was created for two names.
+    NameVotes,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
     Jobs,
 }
@@ -110,7 +112,9 @@ impl Feature {
             | Self::Reports
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
-            Self::Continuity | Self::TokenSuffixes | Self::ListRows | Self::Jobs => FeatureLevel(5),
+            Self::Continuity | Self::TokenSuffixes | Self::ListRows | Self::NameVotes | Self::Jobs => {
+                FeatureLevel(5)
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::registration::Claim;
 use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
@@ -25,6 +26,9 @@ pub use name::{NameBinding, NameDigest, record_domain};
 /// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
 /// whole seconds, so the value is unambiguous.
 pub const DUPLICATE_BLOCKED_UNTIL_MS: i64 = 253_402_300_799_999;
+
+/// The end of the block on an ID that was created for two names without passwords. An administrator can lift this one.
+pub const COLLISION_BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 2;
 
 /// The most creations of one name that a record lists.
 const MAX_CREATIONS: usize = 64;
@@ -396,6 +400,34 @@ impl AccountRecord {
         Self {
             id: self.id.clone(),
             state,
+        }
+    }
+
+    /// Like [`Self::merge`], but blocks the account if the records were created separately for different names. Otherwise the name
+    /// that wins would inherit the other one's conversations.
+    #[must_use]
+    pub fn merge_as(&self, other: &Self, writer: Writer) -> Self {
+        let mut merged = self.merge(other);
+        if let (Some(ours), Some(theirs), AccountState::Live(account)) =
+            (self.live(), other.live(), &mut merged.state)
+            && ours
+                .name
+                .zip(theirs.name)
+                .is_some_and(|(one, other)| one.digest != other.digest)
+            && ours.stamps.creations.is_disjoint(&theirs.stamps.creations)
+            && !account.is_duplicate()
+        {
+            account.stamps.block(COLLISION_BLOCKED_UNTIL_MS, writer);
+        }
+        merged
+    }
+
+    /// Encodes the record for a vote.
+    #[must_use]
+    pub fn to_claim(&self) -> Claim {
+        Claim {
+            record: self.encode(),
+            additions: self.encode_additions(),
         }
     }
 

@@ -234,3 +234,30 @@ fn domain_follows_the_additions_that_older_versions_read() {
         "the default domain needs no write"
     );
 }
+
+#[test]
+fn separate_creations_without_passwords_are_blocked_only_for_different_names() {
+    let created = |created_ns, name| {
+        AccountRecord::new(
+            AccountId::new("alice").unwrap(),
+            created_ns,
+            String::new(),
+            Vec::new(),
+        )
+        .with_name(Some(NameBinding::first([name; 32], created_ns)))
+    };
+    let writer = Writer {
+        data_center: DataCenterNumber(1),
+        now_ms: 5,
+    };
+    let blocked_until_ms = |other| {
+        created(1, 1)
+            .merge_as(&other, writer)
+            .live()
+            .unwrap()
+            .blocked_until_ms()
+    };
+    assert_eq!(blocked_until_ms(created(2, 1)), 0);
+    assert_eq!(blocked_until_ms(created(1, 2)), 0, "one account was renamed");
+    assert_eq!(blocked_until_ms(created(2, 2)), COLLISION_BLOCKED_UNTIL_MS);
+}
