@@ -23,6 +23,7 @@ mod network;
 mod node;
 pub mod options;
 mod queue;
+pub mod registration;
 mod repartition;
 pub mod scale;
 pub mod streaming;

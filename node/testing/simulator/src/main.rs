@@ -9,10 +9,10 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use clap::Parser;
 use tim_simulator::checker::Violation;
-use tim_simulator::{Mutation, Options, Part, Report, datacenters, moving, run, streaming};
+use tim_simulator::{Mutation, Options, Part, Report, datacenters, moving, registration, run, streaming};
 
 /// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat, a range
-/// that moves under writes, a live stream, and several data centres.
+/// that moves under writes, a live stream, and replication and registration in several data centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {
@@ -68,6 +68,7 @@ struct Outcome {
     moves: Option<moving::Report>,
     streams: Option<streaming::Report>,
     replication: Option<datacenters::Report>,
+    registration: Option<registration::Report>,
 }
 
 impl Outcome {
@@ -79,6 +80,9 @@ impl Outcome {
             moves: runs(Part::Moving).then(|| moving::run(options)),
             streams: runs(Part::Streaming).then(|| streaming::run(options)),
             replication: runs(Part::DataCenters).then(|| datacenters::run(options)),
+            registration: (runs(Part::Registration)
+                || (runs(Part::DataCenters) && options.mutation.is_none()))
+            .then(|| registration::run(options)),
         }
     }
 
@@ -87,7 +91,11 @@ impl Outcome {
         let moves = self.moves.iter().flat_map(|moves| &moves.violations);
         let streams = self.streams.iter().flat_map(|streams| &streams.violations);
         let replication = self.replication.iter().flat_map(|report| &report.violations);
-        chat.chain(moves).chain(streams).chain(replication)
+        let registration = self.registration.iter().flat_map(|report| &report.violations);
+        chat.chain(moves)
+            .chain(streams)
+            .chain(replication)
+            .chain(registration)
     }
 
     fn is_good(&self) -> bool {
@@ -142,6 +150,7 @@ impl Sum {
                 *self.replication.entry(name).or_default() += count;
             }
         }
+        self.events += outcome.registration.as_ref().map_or(0, |report| report.events);
         if !outcome.is_good() {
             self.broken.insert(outcome.seed, outcome);
         }
@@ -265,6 +274,12 @@ fn show(outcome: &Outcome) {
         println!(
             "seed {seed}: {} events, trace {:016x}, {} moves completed, {} undone, {} writes",
             moves.events, moves.trace_hash, moves.completed, moves.canceled, moves.written
+        );
+    }
+    if let Some(report) = &outcome.registration {
+        println!(
+            "seed {seed}: {} events, trace {:016x}, {} accounts created by vote, {} handovers",
+            report.events, report.trace_hash, report.created_by_vote, report.handovers
         );
     }
     if let Some(streams) = &outcome.streams {

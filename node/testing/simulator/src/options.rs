@@ -75,6 +75,16 @@ pub enum Mutation {
     FriendshipAsOneRegister,
     /// An encrypted conversation accepts any key epoch.
     SkipEpochCheck,
+    /// A data centre accepts a claim to a name although it has promised a higher ballot.
+    BrokenPromise,
+    /// A proposer ignores the claims that voters have accepted.
+    IgnoredClaims,
+    /// A restart loses the votes on names.
+    VotesInMemory,
+    /// A handover ends while accounts are still owed.
+    HandoverWithoutBacklog,
+    /// A new electorate replaces the old one at once.
+    NoJointQuorum,
     /// A node that is cut off from a database keeps its homes.
     IgnoredCutoffs,
     /// Any peer counts as a witness, also in an outage.
@@ -92,10 +102,12 @@ pub enum Part {
     Streaming,
     /// Replication ([`crate::datacenters`]).
     DataCenters,
+    /// Votes on new accounts ([`crate::registration`]).
+    Registration,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 38] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -127,6 +139,11 @@ impl Mutation {
         Self::CursorsAsNumbers,
         Self::FriendshipAsOneRegister,
         Self::SkipEpochCheck,
+        Self::BrokenPromise,
+        Self::IgnoredClaims,
+        Self::VotesInMemory,
+        Self::HandoverWithoutBacklog,
+        Self::NoJointQuorum,
         Self::IgnoredCutoffs,
         Self::WitnessWithoutProbe,
     ];
@@ -166,6 +183,11 @@ impl Mutation {
             Self::CursorsAsNumbers => "cursors-as-numbers",
             Self::FriendshipAsOneRegister => "friendship-as-one-register",
             Self::SkipEpochCheck => "skip-epoch-check",
+            Self::BrokenPromise => "broken-promise",
+            Self::IgnoredClaims => "ignored-claims",
+            Self::VotesInMemory => "votes-in-memory",
+            Self::HandoverWithoutBacklog => "handover-without-backlog",
+            Self::NoJointQuorum => "no-joint-quorum",
             Self::IgnoredCutoffs => "ignored-cutoffs",
             Self::WitnessWithoutProbe => "witness-without-probe",
         }
@@ -184,6 +206,11 @@ impl Mutation {
             | Self::CursorsAsNumbers
             | Self::SkipEpochCheck
             | Self::FriendshipAsOneRegister => Part::DataCenters,
+            Self::BrokenPromise
+            | Self::IgnoredClaims
+            | Self::VotesInMemory
+            | Self::HandoverWithoutBacklog
+            | Self::NoJointQuorum => Part::Registration,
             _ => Part::Chat,
         }
     }

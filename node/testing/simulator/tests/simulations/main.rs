@@ -4,6 +4,7 @@ mod datacenters;
 mod federation;
 mod full_mutations;
 mod moving;
+mod registration;
 mod runs;
 mod scale;
 mod streaming;
