@@ -8,6 +8,7 @@ mod domains;
 mod encryption_keys;
 mod profile;
 mod record;
+mod votes;
 
 use serde::{Deserialize, Serialize};
 use tim_core::border::account::{CredentialChange, NameBinding, Stamps};
@@ -197,6 +198,7 @@ impl Database {
                 transaction
                     .index_subjects(Vec::from_iter(self.index_row_of(account, 1)))
                     .await?;
+                transaction.erase_vote(&account.id).await?;
                 transaction.owe_account(&account.id, None).await?;
             }
             Ok(if made == 1 { Created::New } else { Created::Exists })

@@ -4,6 +4,7 @@ use super::Databases;
 use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::border::account::{AccountRecord, CredentialChange};
+use tim_core::border::registration::{Reply, Request};
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, DataCenterNumber, DatabaseName, Epoch, Slot};
 use tim_store::{
@@ -26,6 +27,8 @@ forward! {
     ) -> Option<Account> => write(account.as_bytes());
     pub fn update_profile(account: &AccountId, given: &[u8]) -> ProfileUpdate => write(account.as_bytes());
     pub fn account_record(account: &AccountId) -> Option<AccountRecord> => read(account.as_bytes());
+    pub fn vote(account: &AccountId, request: &Request) -> Reply => write(account.as_bytes());
+    pub fn is_claimed(account: &AccountId) -> bool => read(account.as_bytes());
     pub fn deleted_accounts(accounts: &[AccountId]) -> Vec<Option<SentMessages>> => each(AccountId::as_bytes);
 }
 

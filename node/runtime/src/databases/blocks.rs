@@ -2,7 +2,7 @@
 
 use super::Databases;
 use tim_catalogue::Report;
-use tim_core::border::account::DUPLICATE_BLOCKED_UNTIL_MS;
+use tim_core::border::account::{COLLISION_BLOCKED_UNTIL_MS, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::id::{AccountId, DatabaseName};
 use tim_store::{Block, BlockQuery};
 
@@ -40,14 +40,19 @@ impl Databases {
     #[crate::boxed]
     pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {
         let query = BlockQuery {
-            now_ms: DUPLICATE_BLOCKED_UNTIL_MS - 1,
+            now_ms: COLLISION_BLOCKED_UNTIL_MS - 1,
             set_after_ms: 0,
             after: None,
         };
         let page = self.database(name)?.list_blocks(query).await;
         self.note(name, &page, false);
         let (blocks, _) = page.map_err(|error| error.report())?;
-        let is_duplicate = |block: &&Block| block.until_ms == DUPLICATE_BLOCKED_UNTIL_MS;
+        let is_duplicate = |block: &&Block| {
+            matches!(
+                block.until_ms,
+                DUPLICATE_BLOCKED_UNTIL_MS | COLLISION_BLOCKED_UNTIL_MS
+            )
+        };
         Ok(blocks.iter().filter(is_duplicate).count())
     }
 

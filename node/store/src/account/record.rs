@@ -262,6 +262,7 @@ impl Transaction {
             _ => self.upsert(vec![row]).await?,
         }
         self.index_subjects(vec![indexed]).await?;
+        self.erase_vote(&deletion.account).await?;
         self.owe_account(&deletion.account, informed).await
     }
 
@@ -355,7 +356,7 @@ impl Transaction {
         Ok(Stamps::initial(stored.account.created_ns, until_ms.unwrap_or(0)))
     }
 
-    async fn record(&self, id: &AccountId, lock: &str) -> Result<Option<Found>, StoreError> {
+    pub(super) async fn record(&self, id: &AccountId, lock: &str) -> Result<Option<Found>, StoreError> {
         let row = (placement::slot(id.as_bytes()), self.database.keys().account(id));
         self.record_at(row, Some(id), lock).await
     }
@@ -398,9 +399,11 @@ impl Transaction {
         now_ms: i64,
     ) -> Result<Merged, StoreError> {
         let (before, stored) = self.record(&record.id, self.row_lock()).await?.unzip();
-        let after = before
-            .as_ref()
-            .map_or_else(|| record.clone(), |before| before.merge(record));
+        let after = match (&before, self.database.account_writer()) {
+            (Some(before), Some(writer)) => before.merge_as(record, writer),
+            (Some(before), None) => before.merge(record),
+            (None, _) => record.clone(),
+        };
         let informed = (after == *record).then_some(from);
         match &after.state {
             _ if before.as_ref() == Some(&after) => {
@@ -424,6 +427,7 @@ impl Transaction {
                     .and_then(AccountRecord::live)
                     .zip(stored.flatten());
                 self.write_merged(&record.id, known, live, now_ms).await?;
+                self.erase_vote(&record.id).await?;
                 self.owe_account(&record.id, informed).await?;
             }
         }

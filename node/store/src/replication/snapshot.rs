@@ -267,6 +267,7 @@ mod tests {
                 "tim_logged_record",
                 "tim_mailbox",
                 "tim_mailbox_entry",
+                "tim_name_vote",
                 "tim_outbox",
                 "tim_owed",
                 "tim_peer",

@@ -324,4 +324,12 @@ entities! {
         columns: { up_to: i64 },
         code: 103, layout: ByKey, invalidates: Nothing,
     }
+
+    /// This data centre's votes on the owners of new account IDs. A row is deleted when its account arrives or, in a range that
+    /// is being copied, emptied.
+    NameVote, name_vote, NAME_VOTE = "tim_name_vote" {
+        key: { slot: RowSlot, account: KeyedId },
+        columns: { sealed: Sealed },
+        code: 110, layout: ByKey, invalidates: Nothing,
+    }
 }

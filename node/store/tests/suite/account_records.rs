@@ -6,9 +6,11 @@ use tim_core::account_keys::KeysUpdate;
 use tim_core::border::account::{
     AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS, profile,
 };
+use tim_core::border::registration::{Ballot, Reply, Request};
 use tim_core::border::sweep::Kind;
 use tim_core::conversation::SentMessages;
 use tim_core::device::{Constraints, DeviceList, Identity};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Slot};
 use tim_core::placement;
 use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject, Topology};
@@ -22,6 +24,7 @@ on_every_engine!(
     concurrent_changes_to_an_older_account_merge_and_are_relayed,
     concurrent_changes_to_different_profile_fields_both_survive,
     name_created_twice_is_blocked_until_a_new_password,
+    vote_lasts_until_the_account_replaces_it,
     deletion_is_final_and_starts_a_foreign_task,
     devices_are_registered_atomically_merged_and_deleted,
     keys_are_swapped_atomically_merged_and_deleted,
@@ -79,6 +82,10 @@ impl Site {
             domain: None,
         };
         self.database.create_account(EPOCH, &account).await.unwrap()
+    }
+
+    async fn vote(&self, request: Request) -> Reply {
+        self.database.vote(EPOCH, &alice(), &request).await.unwrap()
     }
 
     async fn set_hash(&self, kind: CredentialChange, hash: &str) {
@@ -277,6 +284,38 @@ async fn concurrent_changes_to_different_profile_fields_both_survive(engine: Eng
         1,
         "it may have a concurrent change to override"
     );
+}
+
+async fn vote_lasts_until_the_account_replaces_it(engine: Engine) {
+    let (east, west) = Site::pair(engine).await;
+    let ballot = |round| Ballot {
+        round,
+        ..Ballot::default()
+    };
+    let claim = AccountRecord::new(alice(), 1, "hash".to_owned(), Vec::new()).to_claim();
+    for site in [&east, &west] {
+        site.store.features().raise(FeatureLevel::SUPPORTED);
+        let prepare = |round| site.vote(Request::Prepare(ballot(round)));
+        tokio::join!(prepare(3), prepare(1), prepare(2));
+        let accept = |round| site.vote(Request::Accept(ballot(round), claim.clone()));
+        assert_eq!(accept(2).await, Reply::Outranked(ballot(3)));
+        assert_eq!(accept(3).await, Reply::Accepted);
+        assert_eq!(
+            prepare(4).await,
+            Reply::Promised(Some((ballot(3), claim.clone())))
+        );
+        assert!(site.database.is_claimed(EPOCH, &alice()).await.unwrap());
+    }
+    east.create(1, "hash").await;
+    east.send_to(&west).await;
+    for site in [&east, &west] {
+        assert!(!site.database.is_claimed(EPOCH, &alice()).await.unwrap());
+        assert_eq!(
+            site.vote(Request::Prepare(ballot(5))).await,
+            Reply::Taken(claim.clone())
+        );
+        assert_eq!(site.fresh.sql("SELECT COUNT(*) FROM tim_name_vote").await, "0");
+    }
 }
 
 async fn name_created_twice_is_blocked_until_a_new_password(engine: Engine) {

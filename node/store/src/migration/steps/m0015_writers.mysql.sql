@@ -4,3 +4,11 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     state BIGINT NOT NULL,
     mark BIGINT NOT NULL
 ) ENGINE=InnoDB;
+
+CREATE TABLE IF NOT EXISTS tim_name_vote (
+    slot INT NOT NULL,
+    account BINARY(16) NOT NULL,
+    sealed MEDIUMBLOB NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, account)
+) ENGINE=InnoDB;

@@ -10,3 +10,11 @@ ALTER TABLE tim_timeline DROP CONSTRAINT tim_timeline_pkey, ADD PRIMARY KEY (mar
 DROP INDEX IF EXISTS tim_timeline_mark;
 
 CREATE INDEX IF NOT EXISTS tim_timeline_id ON tim_timeline (id);
+
+CREATE TABLE IF NOT EXISTS tim_name_vote (
+    slot INTEGER NOT NULL,
+    account BYTEA NOT NULL,
+    sealed BYTEA NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, account)
+);

@@ -4,3 +4,11 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     state BIGINT NOT NULL,
     mark BIGINT NOT NULL
 );
+
+CREATE TABLE IF NOT EXISTS tim_name_vote (
+    slot INT NOT NULL,
+    account BLOB NOT NULL,
+    sealed BLOB NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, account)
+) WITHOUT ROWID;
