@@ -341,6 +341,7 @@ fn handshaker(
                 return;
             };
             reply.data_center = topology.own.number.0.into();
+            reply.electorate = topology.electorates.generation().into();
             if topology.phase != Phase::Inactive {
                 reply.replicates_to = topology.peers.iter().map(|peer| peer.number.0.into()).collect();
             }

@@ -6,6 +6,7 @@ mod sender;
 use bytes::Bytes;
 use futures::StreamExt;
 use std::sync::Arc;
+use tim_core::border::registration::{self, Message as _};
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_node_runtime::datacenters::MESSAGE_BYTES_MAX;
 use tim_node_service::Service;
@@ -13,7 +14,7 @@ use tim_node_service::accounts::{Accounts, replication};
 use tim_proto::border::v1::accounts_server::{self, AccountsServer};
 use tim_proto::border::v1::{
     CreateAccountRequest, CreateAccountResponse, FetchAccountRequest, FetchAccountResponse,
-    MergeAccountsRequest, MergeAccountsResponse,
+    MergeAccountsRequest, MergeAccountsResponse, VoteRequest, VoteResponse,
 };
 use tonic::{Request, Response, Status};
 
@@ -101,12 +102,22 @@ impl accounts_server::Accounts for Handler {
     ) -> Result<Response<FetchAccountResponse>, Status> {
         let id = AccountId::new(&request.get_ref().account);
         let id = id.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let found = self.0.runtime.databases.account_record(&id).await;
-        let found = found.map_err(|report| crate::status(&report))?;
-        let response = found.map(|record| FetchAccountResponse {
-            record: Some(record.encode().into()),
-            additions: record.encode_additions().into(),
-        });
-        Ok(Response::new(response.unwrap_or_default()))
+        let found = self.0.look_up_for_peer(&id).await;
+        Ok(Response::new(found.map_err(|report| crate::status(&report))?))
+    }
+
+    async fn vote(&self, request: Request<VoteRequest>) -> Result<Response<VoteResponse>, Status> {
+        let VoteRequest { account, request } = request.into_inner();
+        let id = AccountId::new(&account).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let request = registration::Request::decode(&request);
+        let request = request.ok_or_else(|| Status::invalid_argument("the request cannot be decoded"))?;
+        // Spawned, because the proposer cancels its remaining calls once it has a majority.
+        let accounts = Arc::clone(&self.0);
+        let reply = tokio::spawn(async move { accounts.vote(&id, &request).await }).await;
+        let reply = reply.map_err(|error| Status::internal(error.to_string()))?;
+        let reply = reply.map_err(|report| crate::status(&report))?;
+        Ok(Response::new(VoteResponse {
+            reply: reply.encode().into(),
+        }))
     }
 }

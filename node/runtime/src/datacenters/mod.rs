@@ -18,6 +18,7 @@ use peer::Peer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::Report;
+use tim_core::border::registration::Quorum;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tokio::sync::watch;
@@ -86,9 +87,9 @@ impl DataCenters {
         member.map_or_else(|| number.0.to_string(), |member| member.name.clone())
     }
 
-    /// The data centre that creates all accounts.
-    pub fn registrar(&self) -> DataCenterNumber {
-        self.topology.borrow().registrar()
+    /// The data centres that must agree to a new account.
+    pub fn quorum(&self) -> Quorum {
+        self.topology.borrow().quorum()
     }
 
     pub fn phase(&self) -> Phase {

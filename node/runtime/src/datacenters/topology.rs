@@ -1,5 +1,6 @@
 //! The members of a deployment and this data centre's place among them.
 
+use tim_core::border::registration::{Electorates, Quorum};
 use tim_core::id::DataCenterNumber;
 
 /// Chosen at random by the first data centre, and shared by all that join it.
@@ -70,6 +71,8 @@ pub struct Topology {
     pub retired: Vec<Member>,
     /// The peers to which every node marks changes as owed, so that they may copy from this data centre.
     pub joinable: Vec<DataCenterNumber>,
+    /// The voters on new accounts.
+    pub electorates: Electorates,
 }
 
 impl Topology {
@@ -85,6 +88,7 @@ impl Topology {
             peers,
             retired,
             joinable: Vec::new(),
+            electorates: Electorates::default(),
         })
     }
 
@@ -98,13 +102,14 @@ impl Topology {
         members.find(|member| member.number == number)
     }
 
-    /// The lowest number that is not retired.
-    pub fn registrar(&self) -> DataCenterNumber {
+    /// The data centres that must agree to a new account.
+    pub fn quorum(&self) -> Quorum {
         let live = self
             .peers
             .iter()
             .chain([&self.own])
             .filter(|member| !member.retired);
-        live.map(|member| member.number).min().unwrap_or(self.own.number)
+        self.electorates
+            .quorum(self.own.number, live.map(|member| member.number).collect())
     }
 }

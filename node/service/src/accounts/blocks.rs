@@ -128,7 +128,7 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
     if is_elsewhere && accounts.replicates() {
         // A block is replicated with its account's row. Rows without a password cannot conflict, so a block need not wait for
-        // the registrar.
+        // other data centres.
         let row = users::without_password(account);
         let created = Box::pin(accounts.runtime.databases.create_account(&row)).await;
         created.map_err(BlockError::Database)?;

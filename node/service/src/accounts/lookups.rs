@@ -1,7 +1,10 @@
 //! Reads accounts from other data centres, so that no request is refused for good because replication is behind.
 
-use super::{Accounts, registrar, replication};
+use super::{Accounts, creation, registrar, replication};
 use crate::error::Error;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
@@ -9,7 +12,7 @@ use tim_core::border::account::AccountRecord;
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_node_runtime::datacenters::DataCenters;
 use tim_node_runtime::log_limit::LogLimit;
-use tim_proto::border::v1::FetchAccountRequest;
+use tim_proto::border::v1::{FetchAccountRequest, FetchAccountResponse};
 use tim_store::Account;
 use tokio::sync::Semaphore;
 
@@ -34,6 +37,14 @@ impl Default for Lookups {
     }
 }
 
+/// A data centre's response to a lookup.
+enum Found {
+    Account(Box<AccountRecord>),
+    /// It has voted for an owner, but lacks the account.
+    Claim,
+    Nothing,
+}
+
 /// Why a lookup has failed.
 enum NoResponse {
     Disconnected,
@@ -50,32 +61,67 @@ impl Accounts {
         }
     }
 
-    /// Fetches an account that is missing here from the registrar, and stores it. Fails if the registrar does not
-    /// respond and only it could confirm that the account does not exist.
+    /// Fetches an account that is missing here from the other data centres, and stores it. Fails if too few of them respond to
+    /// confirm that the account does not exist.
     pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(None);
         };
-        let (registrar, ids) = (data_centers.registrar(), &self.runtime.ids);
-        if registrar == data_centers.number() {
-            return Ok(None);
-        }
-        match self.look_up(data_centers, registrar, id).await {
-            Ok(Some(record)) => self.merge(&record, registrar).await?,
-            Ok(None) => return Ok(None),
-            Err(_) => {
-                // An external user system decides which accounts exist.
-                let is_known = self.users.are_external()
-                    || !ids.is_valid(id.as_str())
-                    || self.runtime.databases.is_deleted(id).await?;
-                if !is_known {
-                    let observed =
-                        "the account is unknown here, and the registrar does not respond; try again later";
-                    return Err(Report::new(&causes::REGISTRAR_UNAVAILABLE, observed));
-                }
-            }
+        // An external user system decides which accounts exist.
+        let is_known = self.fetch_from_quorum(data_centers, id).await?
+            || self.users.are_external()
+            || !self.runtime.ids.is_valid(id.as_str())
+            || self.runtime.databases.is_deleted(id).await?;
+        if !is_known {
+            let observed = "the account is unknown here, and too few data centres respond; try again later";
+            return Err(Report::new(&causes::REGISTRAR_UNAVAILABLE, observed));
         }
         self.runtime.databases.find_account(id).await
+    }
+
+    /// Returns true if the account is now stored here, or does not exist.
+    #[crate::boxed]
+    async fn fetch_from_quorum(&self, data_centers: &DataCenters, id: &AccountId) -> Result<bool, Report> {
+        let (own, quorum) = (data_centers.number(), data_centers.quorum());
+        let mut is_claimed = quorum.needs_votes() && self.runtime.databases.is_claimed(id).await?;
+        let mut responded = BTreeSet::from([own]);
+        let mut lookups = FuturesUnordered::new();
+        for peer in quorum.voters().into_iter().filter(|voter| *voter != own) {
+            lookups.push(async move { (peer, self.look_up(data_centers, peer, id).await) });
+        }
+        while (is_claimed || !quorum.is_met_by(&responded))
+            && let Some((peer, found)) = lookups.next().await
+        {
+            match found {
+                Ok(Found::Account(record)) => return self.merge(&record, peer).await.map(|()| true),
+                Ok(Found::Claim) => is_claimed = true,
+                Ok(Found::Nothing) => {}
+                Err(_) => continue,
+            }
+            responded.insert(peer);
+        }
+        if !is_claimed {
+            return Ok(quorum.is_met_by(&responded));
+        }
+        // The proposer may have confirmed the registration just before it became unreachable.
+        Ok(creation::is_proposer(data_centers) && self.decide(data_centers, id, None).await.is_ok())
+    }
+
+    /// Responds to another data centre's lookup.
+    #[crate::boxed]
+    pub async fn look_up_for_peer(&self, id: &AccountId) -> Result<FetchAccountResponse, Report> {
+        // In this order, because the account replaces the vote.
+        let claimed = self.runtime.databases.is_claimed(id).await?;
+        let record = self.runtime.databases.account_record(id).await?;
+        Ok(FetchAccountResponse {
+            additions: record
+                .as_ref()
+                .map(AccountRecord::encode_additions)
+                .unwrap_or_default()
+                .into(),
+            record: record.map(|record| record.encode().into()),
+            claimed,
+        })
     }
 
     /// Merges the account's records from all reachable data centres. Fails if one of them does not respond, or none is reachable:
@@ -94,8 +140,8 @@ impl Accounts {
         for (peer, record) in peers.iter().zip(records) {
             has_response |= record.is_ok();
             match record {
-                Ok(Some(record)) => self.merge(&record, peer.number).await?,
-                Ok(None) | Err(NoResponse::Disconnected) => {}
+                Ok(Found::Account(record)) => self.merge(&record, peer.number).await?,
+                Ok(Found::Claim | Found::Nothing) | Err(NoResponse::Disconnected) => {}
                 Err(NoResponse::Failed) => has_failure = true,
             }
         }
@@ -114,8 +160,8 @@ impl Accounts {
         let mut silent = None;
         for peer in data_centers.peers() {
             match self.look_up(data_centers, peer.number, id).await {
-                Ok(Some(record)) => return self.merge(&record, peer.number).await.map(|()| true),
-                Ok(None) => {}
+                Ok(Found::Account(record)) => return self.merge(&record, peer.number).await.map(|()| true),
+                Ok(Found::Claim | Found::Nothing) => {}
                 Err(_) => silent = Some(peer.name),
             }
         }
@@ -125,7 +171,7 @@ impl Accounts {
         })
     }
 
-    fn replicating(&self) -> Option<&DataCenters> {
+    pub(super) fn replicating(&self) -> Option<&DataCenters> {
         self.runtime.data_centers.as_deref().filter(|_| self.replicates())
     }
 
@@ -134,7 +180,7 @@ impl Accounts {
         data_centers: &DataCenters,
         peer: DataCenterNumber,
         id: &AccountId,
-    ) -> Result<Option<AccountRecord>, NoResponse> {
+    ) -> Result<Found, NoResponse> {
         let mut client = registrar::client(data_centers.channel(peer).ok_or(NoResponse::Disconnected)?);
         let request = async {
             let _permit = self.lookups.permits.acquire().await;
@@ -150,6 +196,10 @@ impl Accounts {
         let record = response
             .record
             .map(|record| replication::decode(&record, &response.additions));
-        record.transpose().map_err(|_| NoResponse::Failed)
+        Ok(match record.transpose().map_err(|_| NoResponse::Failed)? {
+            Some(record) => Found::Account(Box::new(record)),
+            None if response.claimed => Found::Claim,
+            None => Found::Nothing,
+        })
     }
 }

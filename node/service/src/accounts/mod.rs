@@ -7,6 +7,7 @@ pub(crate) mod bots;
 pub(crate) mod bulk;
 mod callback;
 pub mod contested;
+mod creation;
 pub mod credentials;
 pub mod deletion;
 mod devices;
@@ -40,6 +41,7 @@ pub mod stale_cursors;
 pub mod token_sessions;
 mod users;
 mod verification;
+mod voting;
 
 use crate::error::Error;
 use crate::limits::KeyedLimiter;

@@ -4,7 +4,7 @@ use super::{Accounts, blocks, devices, online, rekey};
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{
-    AccountRecord, AccountState, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount, profile,
+    AccountRecord, AccountState, COLLISION_BLOCKED_UNTIL_MS, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount, profile,
 };
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_store::Merged;
@@ -46,7 +46,7 @@ impl Accounts {
             AccountState::Deleted(_) => _ = Box::pin(blocks::notify_deleted(self, &after.id)).await,
             AccountState::Live(account) => {
                 let before = before.as_ref().and_then(AccountRecord::live);
-                if account.is_duplicate() && !before.is_some_and(LiveAccount::is_duplicate) {
+                if has_two_owners(account) && !before.is_some_and(has_two_owners) {
                     report_duplicate();
                 }
                 // An account that was unknown here has no sessions.
@@ -89,6 +89,10 @@ async fn end_sessions(accounts: &Accounts, id: &AccountId, before: &LiveAccount,
         revoke,
         devices::log_out_classes(&accounts.runtime, id, &released)
     );
+}
+
+fn has_two_owners(account: &LiveAccount) -> bool {
+    account.is_duplicate() || account.blocked_until_ms() == COLLISION_BLOCKED_UNTIL_MS
 }
 
 fn report_duplicate() {

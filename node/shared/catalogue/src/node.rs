@@ -436,10 +436,10 @@ causes! {
     REGISTRAR_UNAVAILABLE = "TIM-N170" {
         name: "registrar_unavailable",
         reason: "RegistrarUnavailable",
-        what: "The data centre that creates accounts is unavailable.",
-        why: "The registrar, the lowest-numbered data centre that is not retired, is unreachable, or it or this data centre is still synchronising.",
+        what: "The data centres that must agree to a new account are unavailable.",
+        why: "No majority of the data centres is connected and active. With two data centres or below feature level 5, the registrar is needed instead: the lowest-numbered one that is not retired.",
         meaning: "New accounts cannot be created here, and requests that name an account unknown here fail. Known accounts can log in and send messages.",
-        remedy: "retry later; if the registrar is lost for good, mark it as retired in every data centre",
+        remedy: "retry later; if a data centre is lost for good, mark it as retired in all others",
         severity: Retried,
     }
 
@@ -447,9 +447,9 @@ causes! {
         name: "account_created_twice",
         reason: "AccountCreatedTwice",
         what: "An account name was created twice.",
-        why: "The registrar lost commits, or was retired while it was still serving clients.",
+        why: "A data centre lost commits or was retired while it was still serving clients, or an issuer's user first signed on during a network partition while the other side gave out the same ID.",
         meaning: "Two users may share the account and its conversations, so it is blocked in every data centre.",
-        remedy: "find the account in GET /api/v1/blocks by its untilUnixMillis of 253402300799999, then set a new password or delete it",
+        remedy: "find the account in GET /api/v1/blocks by its untilUnixMillis of 253402300799999, then set a new password or delete it; if the value ends in 997, two names of an issuer share the ID, so assign it to one and unblock it, or delete it",
         severity: Stays,
     }
 

@@ -32,6 +32,9 @@ pub struct FeaturesReply {
     /// Tag of the newest key in its storage key file; 0 if the file is unusable.
     #[prost(fixed64, tag = "5")]
     pub storage_key: u64,
+    /// Generation of the newest electorate that it asks before it creates an account; 0 if none.
+    #[prost(uint32, tag = "9")]
+    pub electorate: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HandshakeRequest {

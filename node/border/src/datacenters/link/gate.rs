@@ -6,13 +6,14 @@ use futures::future::{Either, Ready, ready};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_core::border::registration::Message as _;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{DataCenters, Phase, Topology};
 use tim_proto::border::v1::link_server::Link;
-use tim_proto::border::v1::{HeartbeatReply, HeartbeatRequest};
+use tim_proto::border::v1::{HeartbeatReply, HeartbeatRequest, StandingReply, StandingRequest};
 use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::{Request, Response, Status};
@@ -56,6 +57,13 @@ impl Link for BorderLink {
             unix_ms: clock::wall_ms(),
             feature_level: Support::reported(FeatureLevel::SUPPORTED, hold).limit().into(),
             serves_join: topology.phase == Phase::Active && topology.joinable.contains(&number),
+        }))
+    }
+
+    async fn standing(&self, _request: Request<StandingRequest>) -> Result<Response<StandingReply>, Status> {
+        let standing = self.own_standing().await.map_err(|report| status(&report))?;
+        Ok(Response::new(StandingReply {
+            standing: standing.encode().into(),
         }))
     }
 }

@@ -1,4 +1,4 @@
-//! The jobs of the control group's leader: activation, the initial copy, catching up, and cleaning up after
+//! The jobs of the control group's leader: activation, the initial copy, catching up, handovers, and cleaning up after
 //! retirements.
 
 use super::BorderLink;
@@ -74,6 +74,7 @@ impl BorderLink {
                 _ = async { control.wait_for(|status| !status.is_leader).await.is_ok() } => {}
                 () = Box::pin(self.advance()) => {}
                 () = Box::pin(self.drop_retired()) => {}
+                () = self.hand_over() => {}
             }
             // The status stops changing when the control group shuts down.
             sleep(FAST_POLL_INTERVAL).await;
@@ -106,7 +107,7 @@ impl BorderLink {
         }
     }
 
-    async fn persist(&self, change: impl Fn(&mut Record) + Sync) {
+    pub(super) async fn persist(&self, change: impl Fn(&mut Record) + Sync) {
         let apply = |record: &mut Option<Record>| record.iter_mut().for_each(&change);
         while Box::pin(self.sync(apply)).await.is_err() {
             sleep(FAST_POLL_INTERVAL).await;

@@ -183,6 +183,14 @@ impl BorderLink {
             if topology.phase != self.data_centers().phase() {
                 tracing::info!(phase = topology.phase.name(), "this data centre changed phase");
             }
+            if let Some(settled) = topology.electorates.settled()
+                && self.data_centers().topology().electorates.settled() != Some(settled)
+            {
+                tracing::info!(
+                    "accounts are created by a majority of {} data centres",
+                    settled.voters.len()
+                );
+            }
             self.configure_store(&topology);
             self.data_centers().set_topology(topology);
         }

@@ -27,4 +27,15 @@ pub(super) fn register(data_centers: &Arc<DataCenters>) {
     observe_f64(&names::ATTACHMENT_COPY_MISSING, per_peer(missing));
     let offset = |peer: &PeerStatus| Some(peer.clock_offset_ms? as f64 / 1_000.0);
     observe_f64(&names::BORDER_CLOCK_OFFSET, per_peer(offset));
+    let handle = Arc::downgrade(data_centers);
+    observe_f64(&names::BORDER_ACCOUNT_VOTERS, move || {
+        let Some(topology) = handle.upgrade().map(|handle| handle.topology()) else {
+            return Vec::new();
+        };
+        let voters = topology
+            .electorates
+            .settled()
+            .map_or(0, |settled| settled.voters.len());
+        vec![(voters as f64, Vec::new())]
+    });
 }

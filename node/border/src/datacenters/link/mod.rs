@@ -7,6 +7,7 @@
 mod activation;
 mod client;
 mod gate;
+mod handover;
 mod handshake;
 mod leader;
 mod lifecycle;

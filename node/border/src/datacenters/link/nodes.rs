@@ -4,6 +4,7 @@ use futures::future::join_all;
 use std::collections::BTreeSet;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::CALL_TIMEOUT;
+use tim_core::border::registration::Electorate;
 use tim_core::feature::upgrade::Support;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::{DataCenterNumber, NodeName};
@@ -59,6 +60,14 @@ impl Nodes {
             }
             Some(_) => None,
         })
+    }
+
+    /// Whether every node asks this electorate before it creates an account.
+    pub(super) fn all_have_adopted(&self, electorate: &Electorate) -> bool {
+        let has_adopted = |reply: &FeaturesReply| reply.electorate >= u32::from(electorate.generation);
+        self.0
+            .iter()
+            .all(|(_, reply)| reply.as_ref().is_some_and(has_adopted))
     }
 
     /// Whether every node writes events and marks them as owed to `peer`.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tim_catalogue::{Report, storage};
 use tim_config::DataCenter;
+use tim_core::border::registration::{Electorate, Electorates};
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DeploymentId, Member, Phase, Topology};
 
@@ -25,6 +26,9 @@ pub(super) struct Record {
     pub(super) synced: Option<u64>,
     /// Every member that was ever configured, by number.
     pub(super) members: BTreeMap<u8, Recorded>,
+    /// The voters on new accounts. Empty below feature level 5.
+    #[serde(default, skip_serializing_if = "Electorates::is_empty")]
+    pub(super) electorates: Electorates,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +53,7 @@ impl Record {
             resync: 0,
             synced: None,
             members: BTreeMap::new(),
+            electorates: Electorates::default(),
         }
     }
 
@@ -72,6 +77,7 @@ impl Record {
         self.copied |= other.copied;
         self.resync = self.resync.max(other.resync);
         self.synced = self.synced.max(other.synced);
+        self.electorates.merge(other.electorates);
         for (number, theirs) in other.members {
             let member = self.members.entry(number).or_insert_with(|| theirs.clone());
             member.retired |= theirs.retired;
@@ -80,6 +86,13 @@ impl Record {
             member.name = theirs.name.min(member.name.clone());
         }
         self
+    }
+
+    /// Returns the electorate of the recorded members.
+    pub(super) fn electorate(&self) -> Option<Electorate> {
+        let members = self.members.iter();
+        let members = members.map(|(number, member)| (DataCenterNumber(*number), member.retired));
+        Electorate::of(&Vec::from_iter(members))
     }
 
     /// Checks that the node is configured as the data centre that the databases belong to.
@@ -190,6 +203,7 @@ impl Record {
         Some(Topology {
             phase: self.phase(),
             deployment: Some(self.deployment),
+            electorates: self.electorates.clone(),
             joinable: joinable.map(|(number, _)| DataCenterNumber(*number)).collect(),
             ..Topology::new(DataCenterNumber(self.number), members.collect())?
         })
@@ -298,7 +312,7 @@ pub(super) mod tests {
         assert_eq!(record.adopt(&config), None);
         assert_eq!(peers(&record, &config), [(3, "east:5084".to_owned())]);
         let topology = record.topology(&config).unwrap();
-        assert_eq!((topology.registrar().0, topology.retired.len()), (2, 0));
+        assert_eq!((topology.quorum().proposer().0, topology.retired.len()), (2, 0));
     }
 
     #[test]

@@ -305,7 +305,7 @@ impl Accounts {
             domain: name.domain().map(str::to_owned),
             ..without_password(account)
         };
-        match self.create_account(&row).await? {
+        match self.create_proven(&row).await? {
             Created::New => Ok(true),
             // Another request created it first, or it has been deleted.
             Created::Exists => self.has_row(account).await,

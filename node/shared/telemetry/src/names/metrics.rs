@@ -161,6 +161,11 @@ metrics! {
         description: "accounts that are blocked because their name was created twice; sum over a cluster's nodes",
     }
 
+    BORDER_ACCOUNT_VOTERS: Gauge = "tim.border.account.voters" {
+        unit: "{data_center}",
+        description: "data centres of which a majority creates accounts; 0 while the registrar is needed",
+    }
+
     BORDER_SESSION_COUNT: Gauge = "tim.border.session.count" {
         unit: "{session}",
         description: "sessions of another data centre that this node has imported as the gateway",
