@@ -302,6 +302,20 @@ impl Deployment {
         }
     }
 
+    /// Waits until every running node creates accounts with a majority of this many data centres.
+    pub async fn until_voters(&self, count: usize) {
+        // The grace period of a handover shows no progress.
+        tokio::time::sleep(std::time::Duration::from_secs(35)).await;
+        let has_settled = |site: usize| {
+            let mut logs = self.running(site).into_iter().map(|index| self[site].log(index));
+            logs.all(|log| {
+                let last = log.rsplit_once("accounts are created by a majority of ");
+                last.is_some_and(|(_, rest)| rest.starts_with(&count.to_string()))
+            })
+        };
+        super::eventually("the handover", async || (0..self.sites.len()).all(&has_settled)).await;
+    }
+
     /// Waits until all running data centres that are not retired see each other as `InSync` with nothing owed.
     ///
     /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write itself.

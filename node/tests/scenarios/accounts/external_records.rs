@@ -5,6 +5,7 @@
 use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::database::Kind;
+use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::operators::Operators;
 use crate::support::person::code;
 use crate::support::raw::{self, DOMAIN, Raw};
@@ -63,6 +64,27 @@ async fn imported_hashes_of_every_variant_log_in() {
             assert!(log_in(&it.cluster, &name, "secret").await.is_ok(), "{hash}");
         }
     }
+}
+
+#[tim_macros::scenario]
+async fn external_user_first_logs_in_on_both_sides_of_a_cut() {
+    let operators = Operators::new(None);
+    people(&operators, "TEXT", &[format!("'1', 'alice', '{BCRYPT}'")]).await;
+    let mut sites = Deployment::prepare(&[1, 1]);
+    for site in [EAST, WEST] {
+        sites[site].extra = operators.configuration(&sites[site], LOGIN) + MANY_SESSIONS;
+    }
+    sites.run_all().await;
+    sites.cut(EAST, WEST);
+    for site in [WEST, EAST] {
+        assert_eq!(log_in(&sites[site], "alice", "secret").await.as_deref(), Ok("1"));
+    }
+    sites
+        .until_peer_where(WEST, EAST, "owed", |peer| peer["owed"] != 0)
+        .await;
+    sites.heal(EAST, WEST);
+    sites.in_sync().await;
+    assert_eq!(log_in(&sites[EAST], "alice", "secret").await.as_deref(), Ok("1"));
 }
 
 #[tim_macros::scenario]

@@ -385,6 +385,47 @@ async fn binding_holds_in_every_data_center() {
     }
 }
 
+/// Returns two data centres at the newest feature level, whose link is cut.
+async fn separated_sites(jwt_keys: &str) -> Deployment {
+    let mut sites = Deployment::prepare(&[1, 1]);
+    for site in [EAST, WEST] {
+        sites[site].extra = format!("{MANY_SESSIONS}{}{jwt_keys}", issuer(&sites[site]));
+    }
+    sites.run_all().await;
+    let active = format!("\"active\":{}", tim_core::feature::FeatureLevel::SUPPORTED.0);
+    sites[WEST]
+        .until(0, "/status", "the newest level", |_, body| body.contains(&active))
+        .await;
+    sites.cut(EAST, WEST);
+    sites.until_peer(WEST, EAST, "Unreachable").await;
+    sites
+}
+
+#[tim_macros::scenario]
+async fn first_sign_on_works_on_both_sides_of_a_cut() {
+    let sites = separated_sites("domain_claim = \"org\"").await;
+    let alice = log_in(&sites[WEST], &jwt("alice", "org")).await.unwrap();
+    assert_eq!(log_in(&sites[EAST], &jwt("alice", "org")).await.unwrap(), alice);
+    log_in(&sites[EAST], &jwt(OWNER, "org")).await.unwrap();
+    log_in(&sites[WEST], &jwt(COLLIDER, "org")).await.unwrap();
+
+    sites.heal(EAST, WEST);
+    for site in [EAST, WEST] {
+        crate::support::eventually("the block", async || sites[site].log(0).contains("TIM-N171")).await;
+        assert_eq!(log_in(&sites[site], &jwt("alice", "org")).await.unwrap(), alice);
+        for name in [OWNER, COLLIDER] {
+            assert!(log_in(&sites[site], &jwt(name, "org")).await.is_err(), "{name}");
+        }
+    }
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn first_sign_on_needs_a_decision_where_clients_register_too() {
+    let sites = separated_sites("allow_registration = true").await;
+    assert_eq!(log_in(&sites[WEST], &signed(&claims("alice"))).await, Err(5104));
+}
+
 fn signed_by(algorithm: &str, key_id: &str, sign: impl Fn(&[u8]) -> Vec<u8>) -> TimAuth {
     let parts = [json!({"alg": algorithm, "kid": key_id}), claims("alice")];
     let message = parts

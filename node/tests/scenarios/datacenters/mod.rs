@@ -7,6 +7,7 @@ mod failover;
 mod files;
 mod invitation_links;
 mod link;
+mod registration;
 mod repair;
 mod replication;
 mod sessions;

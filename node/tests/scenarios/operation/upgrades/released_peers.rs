@@ -5,7 +5,7 @@ use super::{
     until_logged, until_status,
 };
 use crate::support::administered::make_token;
-use crate::support::datacenters::{Deployment, EAST, NAMES, WEST};
+use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::federation::users::{
     Master, Owner, User, befriend, ciphertext, eventually, in_chat, join,
 };
@@ -493,6 +493,41 @@ async fn full_0_3_data_center_replicates_before_and_after_its_upgrade() {
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_2_data_center_replicates_and_keeps_the_level_down() {
     Box::pin(replicate_and_upgrade(RELEASE_0_2)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_registrar_decides_until_it_is_upgraded() {
+    let (mut sites, _) = released_deployment(LAST_RELEASE).await;
+    sites.adopt(cluster());
+    spawn(&mut sites[NORTH], 0, Build::Released(LAST_RELEASE));
+    sites.run_all().await;
+    for site in [WEST, NORTH] {
+        replace(&mut sites[site], 0, Build::Current).await;
+    }
+    sites.in_sync().await;
+    let register = async |cluster: &TestCluster, name: &str| {
+        let ack = post(
+            cluster.port(0),
+            Command::Register,
+            Encoding::Json,
+            &auth(name, "other"),
+        )
+        .await;
+        ack.error.and_then(|error| error.code)
+    };
+    assert_eq!(register(&sites[WEST], "alice").await, None);
+    sites.isolate(EAST);
+    sites[EAST].register(0, "bob").await;
+    assert_eq!(register(&sites[WEST], "bob").await, Some(5104));
+
+    replace(&mut sites[EAST], 0, Build::Current).await;
+    sites.reconnect(EAST);
+    until_level(&sites[EAST], 0, NEWEST).await;
+    sites.until_voters(3).await;
+    sites.kill(EAST);
+    assert_eq!(register(&sites[WEST], "bob").await, Some(4101));
+    assert_eq!(register(&sites[NORTH], "carol").await, None);
 }
 
 async fn replicate_and_upgrade(release: Release) {
