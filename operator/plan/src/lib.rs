@@ -16,6 +16,7 @@ pub mod action;
 pub mod adoption;
 pub mod attachments;
 pub mod backup;
+pub mod balance;
 pub mod cluster;
 pub mod common_metadata;
 pub mod condition;

@@ -1,0 +1,207 @@
+//! Seeded histories of edits, growth and noisy measurements. `TIM_TEST_BALANCE_SEEDS` sets their number.
+
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+
+use super::*;
+use crate::{
+    layout::steps,
+    observed::ReportedRange,
+    repartition::{Kind, Movement},
+};
+
+const BUCKETS: usize = 4_096;
+
+struct World {
+    seed: u64,
+    random: StdRng,
+    /// The true load, which the planner never sees.
+    load: Vec<u64>,
+    weights: Weights,
+    map: Vec<Range>,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let count = [1, 2, 3, 5, 8, 16, 32, 64][seed as usize % 8];
+        let skew: f64 = random.random_range(0.0..2.0);
+        let load = (0..BUCKETS).map(|bucket| {
+            let slope = 1.0 + skew * bucket as f64 / BUCKETS as f64;
+            (1e6 * slope * random.random_range(0.5..1.5)) as u64
+        });
+        let range = |index| Range {
+            from: SLOT_COUNT / count * index,
+            database: format!("d{index}"),
+        };
+        let map: Vec<Range> = (0..count).map(range).collect();
+        Self {
+            seed,
+            load: load.collect(),
+            random,
+            weights: map.iter().map(|range| (range.database.clone(), 2)).collect(),
+            map,
+        }
+    }
+
+    /// Adds, empties or reweights a database, or lets a part of the data grow.
+    fn edit(&mut self) {
+        let index = self.random.random_range(0..(self.weights.len() + 2).min(64));
+        let name = format!("d{index}");
+        match self.random.random_range(0..4) {
+            0 if self.weights.len() > 1 => drop(self.weights.remove(&name)),
+            1 => {
+                let from = self.random.random_range(0..BUCKETS);
+                self.load
+                    .iter_mut()
+                    .skip(from)
+                    .take(BUCKETS / 4)
+                    .for_each(|load| *load += *load / 4);
+            }
+            _ => drop(self.weights.insert(name, self.random.random_range(2..5))),
+        }
+    }
+
+    /// Measures each bucket with an error of up to 5 %, or 1 % if it is large and so has many samples.
+    fn assess(&mut self) -> Verdict {
+        let noisy = self.load.iter().map(|load| {
+            let error: f64 = if *load > 20_000_000 { 0.01 } else { 0.05 };
+            (*load as f64 * (1.0 + self.random.random_range(-error..error))) as u64
+        });
+        let measured: Vec<u64> = noisy.collect();
+        assess(&self.map, &self.weights, Histogram(&measured))
+    }
+
+    /// Runs at most `limit` steps of a plan, and returns the load that they have copied.
+    fn run(&mut self, limit: usize) -> f64 {
+        let Verdict::Better(layout) = self.assess() else {
+            return 0.0;
+        };
+        let reported = self.map.iter().map(|range| ReportedRange {
+            from: range.from,
+            database: range.database.clone(),
+            epoch: 1,
+        });
+        let planned = steps(&reported.collect::<Vec<_>>(), &layout);
+        planned.iter().take(limit).map(|step| self.apply(step)).sum()
+    }
+
+    fn apply(&mut self, step: &Movement) -> f64 {
+        self.map.retain(|range| range.from != step.from);
+        if step.kind != Kind::Merge {
+            let (from, database) = (step.from, step.target.clone());
+            self.map.push(Range { from, database });
+            self.map.sort_by_key(|range| range.from);
+        }
+        if step.source == step.target {
+            0.0
+        } else {
+            Histogram(&self.load).between(step.from, step.until)
+        }
+    }
+
+    /// Returns the load and the target of each database that has a weight.
+    fn shares(&self) -> Vec<(f64, f64)> {
+        let load = Histogram(&self.load);
+        let unit = load.total() / f64::from(self.weights.values().sum::<u32>());
+        let weights = self.weights.iter();
+        weights
+            .map(|(name, weight)| (load.of(&self.map, name), unit * f64::from(*weight)))
+            .collect()
+    }
+
+    /// Noise may lift a database that was just below the trigger above it, but only once.
+    fn assert_comes_to_rest(&mut self) {
+        let plans = (0..6).filter(|_| self.run(usize::MAX) > 0.0).count();
+        assert!(plans <= 1, "seed {}: {plans} further plans", self.seed);
+    }
+
+    fn assert_even(&self) {
+        let seed = self.seed;
+        for (held, target) in self.shares() {
+            assert!(
+                (held / target - 1.0).abs() <= 0.1,
+                "seed {seed}: {held} of {target}"
+            );
+        }
+        assert!(
+            self.map
+                .iter()
+                .all(|range| self.weights.contains_key(&range.database)),
+            "seed {seed}"
+        );
+    }
+
+    /// Adds a room with this multiple of a database's share.
+    fn add_room(&mut self, shares: f64) {
+        let share = Histogram(&self.load).total() / self.weights.len() as f64;
+        self.load[self.random.random_range(0..BUCKETS)] += (shares * share) as u64;
+    }
+}
+
+fn worlds() -> impl Iterator<Item = World> {
+    let seeds = std::env::var("TIM_TEST_BALANCE_SEEDS").map_or(16, |text| text.parse().unwrap());
+    (0..seeds).map(World::new)
+}
+
+#[test]
+fn edits_at_any_step_end_even_with_few_bytes_and_ranges() {
+    for mut world in worlds() {
+        let seed = world.seed;
+        for _ in 0..6 {
+            world.edit();
+            let interrupted_after = world.random.random_range(0..4);
+            world.run(interrupted_after);
+            world.edit();
+            let fewest: f64 = world
+                .shares()
+                .iter()
+                .map(|(held, target)| (target - held).max(0.0))
+                .sum();
+            let moved = world.run(usize::MAX);
+            assert!(moved <= 1.25 * fewest, "seed {seed}: moved {moved} for {fewest}");
+            world.assert_even();
+            if moved > 0.0 {
+                assert_eq!(world.assess(), Verdict::Even, "seed {seed}");
+            }
+        }
+        world.assert_comes_to_rest();
+        let ranges = world.map.len();
+        assert!(
+            ranges <= 5 * world.weights.len() + 8,
+            "seed {seed}: {ranges} ranges"
+        );
+    }
+}
+
+#[test]
+fn rooms_that_fit_a_share_are_balanced() {
+    for mut world in worlds() {
+        for _ in 0..world.weights.len().min(8) {
+            let shares = world.random.random_range(0.1..0.6);
+            world.add_room(shares);
+        }
+        world.weights.insert("new".into(), 2);
+        world.run(usize::MAX);
+        world.assert_even();
+        world.assert_comes_to_rest();
+    }
+}
+
+#[test]
+fn room_beyond_any_share_gets_a_database_and_the_others_share_the_rest() {
+    for mut world in worlds().filter(|world| world.weights.len() > 1) {
+        world.add_room(4.0);
+        world.run(usize::MAX);
+        world.assert_comes_to_rest();
+        assert_eq!(world.assess(), Verdict::Uneven, "seed {}", world.seed);
+        let mut held: Vec<f64> = world.shares().iter().map(|(held, _)| *held).collect();
+        held.sort_by(f64::total_cmp);
+        let room = *world.load.iter().max().unwrap() as f64;
+        assert!(held.pop().unwrap() <= 1.1 * room, "seed {}", world.seed);
+        assert!(
+            held[held.len() - 1] / held[0] <= 1.1 / 0.9,
+            "seed {}: {held:?}",
+            world.seed
+        );
+    }
+}
