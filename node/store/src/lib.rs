@@ -61,6 +61,7 @@ mod rewind;
 pub mod room;
 pub mod roster;
 pub mod rotation;
+pub mod sample;
 mod sent;
 mod sql;
 mod statistics;

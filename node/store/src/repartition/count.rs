@@ -6,7 +6,7 @@ use tim_core::repartition::Plan;
 use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
-use crate::schema::{KEY_BYTES, Kind, Table};
+use crate::schema::Table;
 use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, encrypted_length};
 use crate::store::Store;
 use crate::transaction::Transaction;
@@ -63,13 +63,7 @@ impl Store {
 
 impl Transaction {
     async fn mean_row_bytes(&self, table: &'static Table, range: SlotRange) -> Result<u64, StoreError> {
-        let widths = table.columns.iter().map(|column| match column.kind {
-            Kind::Small => 2,
-            Kind::Int => 4,
-            Kind::Big => 8,
-            Kind::Key | Kind::KeyOptional | Kind::RowKey => KEY_BYTES as u64,
-            Kind::Sealed => 0,
-        });
+        let widths = table.columns.iter().map(|column| column.kind.fixed_bytes());
         let fixed: u64 = widths.sum();
         let Some(length) = encrypted_length(table) else {
             return Ok(fixed);

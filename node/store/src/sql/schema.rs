@@ -37,6 +37,17 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// Returns the typical size of a value, or 0 if it must be measured.
+    pub(crate) fn fixed_bytes(self) -> u64 {
+        match self {
+            Self::Small => 2,
+            Self::Int => 4,
+            Self::Big => 8,
+            Self::Key | Self::KeyOptional | Self::RowKey => KEY_BYTES as u64,
+            Self::Sealed => 0,
+        }
+    }
+
     /// Returns the SQL type, including `NOT NULL`.
     #[cfg(test)]
     pub(crate) fn sql(self, engine: Engine) -> &'static str {

@@ -11,6 +11,7 @@ mod over_earlier_moves;
 mod recovery;
 mod rewind;
 mod rollback;
+mod sampling;
 mod scans;
 mod writers;
 
