@@ -2,6 +2,7 @@
 
 mod attachments;
 mod backup;
+mod balance;
 mod calls;
 mod data_center;
 mod databases;
@@ -18,6 +19,9 @@ mod storage_key;
 
 pub use attachments::{Attachments, CredentialSource, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, BackupSummary, Restore, Retention};
+pub use balance::{
+    Balance, BalancePlan, BalanceState, BalanceStatus, DatabaseShare, PlanApproval, PlannedMove,
+};
 pub use calls::{Calls, Turn, TurnSecret};
 pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenterState, DataCenterStatus};
 pub use databases::{
@@ -109,6 +113,15 @@ pub const REPLICAS_MAX: i32 = 1000;
     ).field_path(".clusterId"),
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))").message(
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
+    ),
+    validation = Rule::new("!has(self.databases) || self.databases.all(d, !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'").message(
+        "TIM-C102 databases: weight, capacity and spare have no effect without partitioning.mode: Balanced"
+    ),
+    validation = Rule::new("!(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced') || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))").message(
+        "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
+    ),
+    validation = Rule::new("!has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))").message(
+        "TIM-C102 databases: a spare never comes into use unless another database has a capacity"
     ),
     validation = Rule::new("has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')").message(
         "TIM-C102 listeners: border has no effect without dataCenter or federation"

@@ -234,7 +234,7 @@
   message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map"
   spec: {partitioning: {mode: Declarative}}
 - name: repartition defaults in Manual mode
-  message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative"
+  message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
   spec: {partitioning: {defaults: {rowsPerSecond: 5}}}
 - name: data centre renamed
   message: "TIM-C104 dataCenter.name cannot be changed: stored messages carry the member's number. try: a new TimCluster"
@@ -307,3 +307,33 @@
 - name: directory listener without federation
   message: "TIM-C102 listeners: directory has no effect without federation"
   spec: {listeners: [{name: directory, port: 5085}]}
+- name: weight without Balanced mode
+  message: "TIM-C102 databases: weight, capacity and spare have no effect without partitioning.mode: Balanced"
+  spec: {databases: [{name: d0, dsnSecretRef: {name: s}, weight: 2}]}
+- name: negative weight
+  local: spec.databases[0].weight must be at least 0 (is -1)
+  server: "spec.databases[0].weight in body should be greater than or equal to 0"
+  spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}, weight: -1}]}
+- name: every weight 0
+  message: "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
+  spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}, weight: 0}]}
+- name: capacity in an unknown unit
+  local: 'spec.databases[0].capacity must match ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$ (is "5GB")'
+  server: "spec.databases[0].capacity in body should match"
+  spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}, capacity: 5GB}]}
+- name: spare without a capacity
+  message: "TIM-C102 databases: a spare never comes into use unless another database has a capacity"
+  spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}}, {name: d1, dsnSecretRef: {name: s}, spare: true}]}
+- name: layout in Balanced mode
+  message: "TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data"
+  spec: {partitioning: {mode: Balanced, layout: [{from: 0, database: d0}]}, databases: [{name: d0, dsnSecretRef: {name: s}}]}
+- name: balance settings in Manual mode
+  message: "TIM-C102 partitioning.balance has no effect without mode: Balanced"
+  spec: {partitioning: {balance: {approval: Manual}}}
+- name: approved plan without manual approval
+  message: "TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual"
+  spec: {partitioning: {mode: Balanced, balance: {approvedPlan: plan-0123abcd}}, databases: [{name: d0, dsnSecretRef: {name: s}}]}
+- name: balance window at an hour that does not exist
+  local: 'spec.partitioning.balance.maintenanceWindows[0].start must match ^([01][0-9]|2[0-3]):[0-5][0-9]$ (is "25:00")'
+  server: "spec.partitioning.balance.maintenanceWindows[0].start in body should match"
+  spec: {partitioning: {mode: Balanced, balance: {maintenanceWindows: [{start: "25:00", durationMinutes: 60}]}}, databases: [{name: d0, dsnSecretRef: {name: s}}]}

@@ -39,6 +39,7 @@ pub(crate) struct Layers {
     /// Present with the section `[federation]`.
     pub(crate) federation: Option<Federation>,
     pub(crate) drain: DrainControl,
+    pub(crate) balancing: Arc<crate::balance::Balancing>,
     pub(crate) rebalancing: Arc<crate::rebalance::Rebalancing>,
     pub(crate) repartition: crate::repartition::Recorder,
     pub(crate) backups: tim_backup::Jobs,

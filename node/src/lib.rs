@@ -10,6 +10,7 @@
 mod admin_port;
 mod backup;
 mod backup_commands;
+mod balance;
 mod capacity;
 mod clone_command;
 mod command_line;

@@ -182,6 +182,17 @@ impl NodeControl for Control {
         Ok(Response::new(self.status_reply()))
     }
 
+    async fn balance(
+        &self,
+        request: Request<api::BalanceRequest>,
+    ) -> Result<Response<api::BalanceReply>, Status> {
+        Ok(Response::new(crate::balance::exchange(
+            &self.0.balancing,
+            &self.0.control,
+            request.into_inner(),
+        )))
+    }
+
     async fn drain(&self, request: Request<api::DrainRequest>) -> Result<Response<api::DrainReply>, Status> {
         let request = request.into_inner();
         let left_ms = request.deadline_ms.saturating_sub(clock::wall_ms());

@@ -249,6 +249,7 @@ async fn collect(node: &Layers) -> ClusterOverview {
         partitions: partitions.collect(),
         databases: databases.collect(),
         repartition: latest_repartition(node),
+        balance: node.balancing.status(),
         data_center: data_center.map(|handle| data_centers::overview(handle, peers)),
         advice,
         advice_if_exposed,

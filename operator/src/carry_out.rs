@@ -77,6 +77,7 @@ pub(crate) async fn action(
         Action::Backup(action) => Box::pin(backups::action(context, cluster, action)).await,
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
         Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,
+        Action::FinishRepartition { name } => repartitions::finish(context, cluster, name).await,
         Action::DeleteRepartition { name } => repartitions::delete(context, cluster, name).await,
         Action::AcknowledgeRewind { epoch, via } => {
             nodes::acknowledge_rewind(context, seen, *epoch, via).await

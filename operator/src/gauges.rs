@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_crds::{Condition, TimCluster};
+use tim_crds::{Condition, TimCluster, cluster::DatabaseShare};
 use tim_plan::backup::schedule;
 use tim_telemetry::names::{self, Metric};
 use tim_telemetry::{KeyValue, attribute};
@@ -56,6 +56,14 @@ pub(crate) fn register(clusters: &Store<TimCluster>, fallback: Arc<FallbackNodes
     export_value(&names::OPERATOR_CLUSTER_NODE_FALLBACK, clusters, move |cluster| {
         fallback.get(cluster.metadata.uid.as_deref()?).try_into().ok()
     });
+    export(&names::OPERATOR_DATABASE_UNTIL_FULL, clusters, |cluster| {
+        database_samples(cluster, |database| {
+            Some(database.days_until_full?.saturating_mul(86_400))
+        })
+    });
+    export(&names::OPERATOR_DATABASE_SPLIT_TIME, clusters, |cluster| {
+        database_samples(cluster, |database| Some(database.split_seconds))
+    });
     export_value(&names::OPERATOR_BACKUP_HEALTHY, clusters, |cluster| {
         let healthy = conditions(cluster).find(|condition| condition.type_ == schedule::HEALTHY)?;
         Some((healthy.status == "True").into())
@@ -87,6 +95,20 @@ fn condition_samples(cluster: &TimCluster) -> Samples {
             ];
             (1, attributes)
         })
+        .collect()
+}
+
+fn database_samples(cluster: &TimCluster, read: fn(&DatabaseShare) -> Option<u64>) -> Samples {
+    let balance = cluster.status.iter().flat_map(|status| &status.balance);
+    let sample = |database: &DatabaseShare| {
+        Some((
+            read(database)?,
+            vec![attribute(&names::DATABASE_NAME, database.name.clone())],
+        ))
+    };
+    balance
+        .flat_map(|balance| &balance.databases)
+        .filter_map(sample)
         .collect()
 }
 

@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tim_core::id::NodeName;
-use tim_plan::observed::SILENCE;
+use tim_plan::observed::{Node, SILENCE};
 use tim_proto::control::v1::node_control_client::NodeControlClient;
-use tim_proto::control::v1::{StatusReply, StatusRequest};
+use tim_proto::control::v1::{BalanceReply, BalanceRequest, StatusReply, StatusRequest};
 use tim_trust::links::operator_channel;
 use tim_trust::tls::{Material, PeerIdentity, Trust};
 use tokio::sync::Semaphore;
@@ -171,6 +171,29 @@ impl NodeLinks {
             .await
             .ok()
             .map(tonic::Response::into_inner)
+    }
+
+    /// Exchanges the state of a balanced layout with the nodes that have just reported their status.
+    pub(crate) async fn exchange_balance(&self, nodes: &mut [Node], request: &BalanceRequest) {
+        for round in nodes.chunks_mut(ASKED_AT_ONCE) {
+            let mut calls = Vec::new();
+            for node in round.iter() {
+                calls.push(self.balance(&node.uid, request));
+            }
+            let replies = join_all(calls).await;
+            for (node, reply) in round.iter_mut().zip(replies) {
+                if let Some(report) = &mut node.report {
+                    report.balance = reply;
+                }
+            }
+        }
+    }
+
+    async fn balance(&self, uid: &str, request: &BalanceRequest) -> Option<BalanceReply> {
+        let channel = self.channels.lock().get(uid).cloned()?;
+        let mut client = NodeControlClient::new(channel);
+        let reply = tokio::time::timeout(CALL_TIMEOUT, client.balance(request.clone())).await;
+        Some(reply.ok()?.ok()?.into_inner())
     }
 
     /// Calls one node.

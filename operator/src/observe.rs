@@ -220,6 +220,9 @@ async fn nodes(
         })
         .collect();
     nodes.sort_by_key(|node| node.ordinal);
+    if let Some(request) = control_api::balance_request(cluster) {
+        context.links.exchange_balance(&mut nodes, &request).await;
+    }
     (
         nodes,
         addresses

@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Balance;
 use crate::repartition::CutoverPolicy;
 
 /// One key of a Secret in the same namespace.
@@ -33,6 +34,17 @@ pub struct Database {
     /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
     /// uses a SQLite file.
     pub dsn_secret_ref: SecretKey,
+    /// In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100))]
+    pub weight: Option<u32>,
+    /// In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), regex(pattern = r"^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$"))]
+    pub capacity: Option<String>,
+    /// In Balanced mode, keeps the database empty until another one nears its `capacity`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spare: bool,
 }
 
 /// Assignment of slots to databases.
@@ -42,16 +54,26 @@ pub struct Database {
     validation = Rule::new("!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0").message(
         "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map"
     ),
-    validation = Rule::new("!has(self.defaults) || has(self.mode) && self.mode == 'Declarative'").message(
-        "TIM-C102 partitioning.defaults has no effect without mode: Declarative"
+    validation = Rule::new("!has(self.defaults) || has(self.mode) && self.mode != 'Manual'").message(
+        "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
+    ),
+    validation = Rule::new("!has(self.balance) || has(self.mode) && self.mode == 'Balanced'").message(
+        "TIM-C102 partitioning.balance has no effect without mode: Balanced"
+    ),
+    validation = Rule::new("!has(self.mode) || self.mode != 'Balanced' || !has(self.layout) || size(self.layout) == 0").message(
+        "TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data"
     )
 )]
 pub struct Partitioning {
     /// With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
     /// LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
+    /// With Balanced, it derives the layout from the databases' weights and measured data; that needs nodes of 0.6.0 or later.
     #[serde(default, skip_serializing_if = "PartitioningMode::is_manual")]
     pub mode: PartitioningMode,
-    /// Settings of the TimRepartitions that the operator creates in Declarative mode.
+    /// When the plans of Balanced mode run. By default, they run at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balance: Option<Balance>,
+    /// Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defaults: Option<RepartitionDefaults>,
     /// Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
@@ -80,12 +102,19 @@ pub enum PartitioningMode {
     Manual,
     /// The operator creates TimRepartitions until the partition map matches the layout.
     Declarative,
+    /// The operator creates TimRepartitions until each database has its share of the data.
+    Balanced,
 }
 
 impl PartitioningMode {
     /// Returns whether the layout applies only at cluster creation.
     pub fn is_manual(&self) -> bool {
         *self == Self::Manual
+    }
+
+    /// Returns whether the operator derives the layout.
+    pub fn is_balanced(&self) -> bool {
+        *self == Self::Balanced
     }
 }
 
@@ -96,7 +125,8 @@ pub struct RepartitionDefaults {
     /// With Manual, each step that moves data waits for approval before its cutover.
     #[serde(default)]
     pub cutover: CutoverPolicy,
-    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the window.
+    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the window,
+    /// in Balanced mode for at most 300 seconds.
     #[serde(default)]
     #[schemars(range(min = 0, max = 604800))]
     pub rollback_window_seconds: u32,

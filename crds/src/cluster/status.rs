@@ -4,7 +4,10 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupSummary, DataCenterStatus, FederationStatus, RolloutStatus, StorageKeyStatus, WaitStatus};
+use super::{
+    BackupSummary, BalanceStatus, DataCenterStatus, FederationStatus, RolloutStatus, StorageKeyStatus,
+    WaitStatus,
+};
 use crate::{Condition, Time};
 
 /// Observed state of the cluster.
@@ -81,9 +84,12 @@ pub struct TimClusterStatus {
     /// The partition map, as the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Partitions>,
-    /// Remaining steps towards `spec.partitioning.layout`. Set only in Declarative mode.
+    /// Remaining steps towards the layout. Unset in Manual mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_plan: Option<LayoutPlan>,
+    /// The databases' shares, and the plan that corrects them. Set only in Balanced mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balance: Option<BalanceStatus>,
     /// Expiry and renewal of node certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,

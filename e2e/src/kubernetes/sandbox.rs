@@ -26,7 +26,7 @@ impl Sandbox {
     pub async fn run(name: &str, test: impl AsyncFnOnce(&Self) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let surroundings = TestCluster::with_operator().await?;
         let sandbox = Self::create(surroundings, name).await?;
-        match test(&sandbox).await {
+        match Box::pin(test(&sandbox)).await {
             Ok(()) => sandbox.delete().await,
             Err(error) => {
                 let folder = evidence::keep(&sandbox).await?;

@@ -58,7 +58,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 49] = [
+const NEED_NONE: [(&str, &str, &str); 50] = [
     (
         "operator/cli/src/admin_api.rs",
         "StatusCode::NOT_FOUND",
@@ -247,6 +247,11 @@ const NEED_NONE: [(&str, &str, &str); 49] = [
     (CONDITIONS, r#""NotAsked""#, "nobody to ask"),
     (CONDITIONS, r#""MapUnknown""#, "nobody to ask"),
     (CONDITIONS, r#""NoLayout""#, "nothing to compare"),
+    (
+        CONDITIONS,
+        "balance.message",
+        "the message has the code of a fault",
+    ),
     (CONDITIONS, r#""Same""#, "good news"),
     (CONDITIONS, r#""Idle""#, "good news"),
     (CONDITIONS, r#""AsExpected""#, "good news"),

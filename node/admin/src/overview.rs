@@ -67,6 +67,9 @@ pub struct ClusterOverview {
     pub databases: Vec<DatabaseOverview>,
     /// The running repartition, or else the most recent one.
     pub repartition: Option<RepartitionOverview>,
+    /// The TimCluster's `status.balance`. Null unless the operator runs the cluster in Balanced mode.
+    #[schema(value_type = Option<Object>)]
+    pub balance: Option<serde_json::Value>,
     /// Null unless the cluster is one of several data centres.
     pub data_center: Option<DataCenterOverview>,
     /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows that it is exposed.

@@ -125,7 +125,7 @@ pub(super) async fn build(
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let (trust, ring, keys) = begin_trust(&config, &name, &health, (tls, supervisor)).await;
     let advertise = advertised(&config, sockets.peer_address).await;
-    let password_tags = keys.password_tags().clone();
+    let tags = keys.password_tags().clone();
     let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;
     let (settings_agreed, rotation) = (Arc::<AtomicBool>::default(), Arc::<Rotation>::default());
     let databases = databases(&config, keys, &health, Arc::clone(&settings_agreed))?;
@@ -144,13 +144,13 @@ pub(super) async fn build(
         data_centers,
         (&links, members),
     );
-    let accounts = Accounts::new(&runtime, password_tags)?;
-    let service = service(&runtime, accounts, sockets.listening).await?;
+    let service = service(&runtime, Accounts::new(&runtime, tags)?, sockets.listening).await?;
     let webhooks = Arc::new(Webhooks::new(&runtime.config));
     let (presence_notifier, presence_inputs) = presence_notifier::channel(&service, &webhooks);
     let (drain, drain_inputs) = drain::channel();
     let edge = Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?);
     let node = Arc::new(Layers {
+        balancing: Arc::default(),
         rebalancing: crate::rebalance::Rebalancing::new(&runtime, &edge.admission),
         edge,
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),

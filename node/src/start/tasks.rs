@@ -208,6 +208,10 @@ fn run_redis_presence(
 
 /// Starts the tasks that act only while this node leads the control group.
 fn run_leader_tasks(node: &Layers, links: Links, supervisor: &mut Supervisor) {
+    supervisor.run(
+        "sampling",
+        crate::balance::run(Arc::clone(&node.balancing), Arc::clone(&node.runtime)),
+    );
     let driver = Driver {
         control: node.control.clone(),
         databases: Arc::clone(&node.databases),

@@ -74,6 +74,22 @@ impl Controls {
         .await
     }
 
+    /// Exchanges the state of a balanced layout for the node's measurements.
+    ///
+    /// # Errors
+    /// The node did not respond in time, or is older than 0.6.0.
+    pub async fn balance(
+        &self,
+        node: &str,
+        address: SocketAddr,
+        request: control::BalanceRequest,
+    ) -> Result<control::BalanceReply, ControlError> {
+        self.call(node, address, CALL_MAX, |mut client| async move {
+            client.balance(request).await
+        })
+        .await
+    }
+
     /// Starts or continues a drain.
     ///
     /// # Errors

@@ -263,6 +263,7 @@ mod tests {
                 name: "d1".into(),
                 key: "dsn".into(),
             },
+            ..Default::default()
         }];
         let directory = LocalDirectory::of(&after).cluster("chat");
         write(&store, &directory, &without_nodes(&cluster)).unwrap();
@@ -284,6 +285,7 @@ mod tests {
                 name: format!("chat-{name}"),
                 key: "dsn".into(),
             },
+            ..Default::default()
         };
         cluster.spec.databases = vec![database("d0"), database("d1"), database("d2")];
         for (name, key) in [("chat-d1", "dsn"), ("chat-d2", "other")] {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_proto::control::v1::{NodeState, StatusReply};
+use tim_proto::control::v1::{BalanceReply, BalanceRequest, NodeState, StatusReply};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -30,6 +30,7 @@ pub struct PollTarget {
 #[derive(Debug, Clone)]
 pub struct StatusResponse {
     pub reply: StatusReply,
+    pub balance: Option<BalanceReply>,
     pub at: Instant,
 }
 
@@ -37,6 +38,7 @@ pub struct StatusResponse {
 pub struct Poller {
     controls: Arc<Controls>,
     answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
+    balance: Arc<Mutex<Option<BalanceRequest>>>,
     tasks: HashMap<PollTarget, JoinHandle<()>>,
     news: Arc<Notify>,
 }
@@ -47,9 +49,15 @@ impl Poller {
         Self {
             controls,
             answers: Arc::default(),
+            balance: Arc::default(),
             tasks: HashMap::new(),
             news,
         }
+    }
+
+    /// Sets the request that follows each status request.
+    pub fn set_balance(&self, request: Option<BalanceRequest>) {
+        *self.balance.lock() = request;
     }
 
     /// Replaces the set of polled instances.
@@ -69,6 +77,7 @@ impl Poller {
                     self.controls.clone(),
                     asked.clone(),
                     self.answers.clone(),
+                    self.balance.clone(),
                     self.news.clone(),
                 ));
                 self.tasks.insert(asked.clone(), task);
@@ -92,6 +101,7 @@ async fn ask(
     controls: Arc<Controls>,
     asked: PollTarget,
     answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
+    balance: Arc<Mutex<Option<BalanceRequest>>>,
     news: Arc<Notify>,
 ) {
     loop {
@@ -101,13 +111,15 @@ async fn ask(
                 if reply.state() == NodeState::Serving {
                     interval = INTERVAL_CALM;
                 }
-                answers.lock().insert(
-                    asked.uid.clone(),
-                    StatusResponse {
-                        reply,
-                        at: Instant::now(),
-                    },
-                );
+                let at = Instant::now();
+                let request = balance.lock().clone();
+                let balance = match request {
+                    Some(request) => controls.balance(&asked.node, asked.address, request).await.ok(),
+                    None => None,
+                };
+                answers
+                    .lock()
+                    .insert(asked.uid.clone(), StatusResponse { reply, balance, at });
                 news.notify_one();
             }
             Err(error) => tracing::debug!(node = asked.node, %error, "no status"),

@@ -308,6 +308,7 @@ impl Supervisor {
         }
         let asked: Vec<PollTarget> = self.asked();
         if let Some(poller) = &mut self.poller {
+            poller.set_balance(tim_plan::control_api::balance_request(&self.cluster));
             poller.watch(&asked);
         }
         any

@@ -106,6 +106,8 @@ pub enum Action {
     CreateRepartition(Box<TimRepartition>),
     /// Set `spec.cancel` on a step that the layout no longer needs.
     CancelRepartition { name: String },
+    /// Close the rollback window of a step that holds up a balanced layout.
+    FinishRepartition { name: String },
     /// Delete a finished step to limit the history.
     DeleteRepartition { name: String },
     /// Create or expire a scheduled TimBackup.

@@ -4,6 +4,7 @@
 //! node is voluntarily disrupted at a time; see `disruption`.
 
 mod backup;
+mod balance;
 mod certificates;
 mod data_intact;
 mod deletion;
@@ -82,7 +83,7 @@ pub fn plan(observed: &Observed) -> Plan {
     let mut problems = problems::find(observed, &intent);
     let blocked = problems.iter().any(|problem| problem.blocks);
     let mut work = Work {
-        layout: layout::plan(observed, blocked),
+        layout: layout::plan(observed, &intent, blocked),
         rollout: rollout::assess(observed, &intent),
         backup: backup::schedule(observed, &intent),
         ..Work::default()
@@ -119,6 +120,7 @@ pub fn plan(observed: &Observed) -> Plan {
     // An untested canary and a rewind do not degrade the cluster.
     let rewind = data_intact::problem(&status.conditions);
     let reports = problems.into_iter().map(|problem| problem.report);
+    let reports = reports.chain(work.layout.uneven);
     Plan {
         actions,
         status,

@@ -36,6 +36,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         feature_level: reply.protocol_version_min,
         storage_key: reply.storage_key,
         rewind: reply.rewind,
+        balance: None,
         boot_generation: reply.boot_generation,
         messages_stored: reply.n_messages_stored,
         messages_failed: reply.n_messages_failed,
@@ -154,6 +155,21 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         switched: time(operation.switched_unix_ms),
         rollback_deadline: time(operation.rollback_deadline_unix_ms),
     }
+}
+
+/// Returns the request that follows each status request in Balanced mode.
+pub fn balance_request(cluster: &tim_crds::TimCluster) -> Option<control::BalanceRequest> {
+    let status = cluster.status.as_ref().and_then(|status| status.balance.as_ref());
+    cluster
+        .spec
+        .partitioning
+        .mode
+        .is_balanced()
+        .then(|| control::BalanceRequest {
+            status_json: status
+                .and_then(|status| serde_json::to_string(status).ok())
+                .unwrap_or_default(),
+        })
 }
 
 /// Returns the request that starts or estimates a repartition.

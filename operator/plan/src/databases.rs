@@ -84,6 +84,12 @@ impl Usage<'_> {
             .filter_map(|(from, database)| (database == name).then_some(from))
             .collect();
         let first = starts.first()?;
+        if self.cluster.spec.partitioning.mode.is_balanced() {
+            return Some((
+                "the operator has emptied it".to_owned(),
+                format!("tim layout {cluster}"),
+            ));
+        }
         let ranges = if starts.len() == 1 {
             "range at slot"
         } else {
@@ -162,7 +168,7 @@ pub fn unopened<'a>(
 
 /// Renders [`LIST_FILE`].
 pub fn render_list(cluster: &TimCluster, list: &[String]) -> String {
-    let layout = &cluster.spec.partitioning.layout;
+    let layout = crate::layout::initial(&cluster.spec);
     let file = serde_json::json!({"storage": {"databases": list}, "partitioning": {"layout": layout}});
     toml::to_string(&file).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 //! A layout is reached when every slot is on its database and no two ranges of one database meet at a slot that the
 //! layout does not name. A boundary between two ranges of one database is never created for its own sake.
 
-use tim_crds::{SLOT_COUNT, TimRepartition, cluster::Range, labels};
+use tim_crds::{SLOT_COUNT, TimClusterSpec, TimRepartition, cluster::Range, labels};
 
 use crate::{
     observed::ReportedRange,
@@ -77,6 +77,29 @@ fn next(map: &[Range], index: usize, layout: &[&Range]) -> Option<Movement> {
         source: range.database.clone(),
         target: target.clone(),
     })
+}
+
+/// Returns the layout with which a new cluster starts. If it is empty, the nodes divide the slots evenly.
+pub fn initial(spec: &TimClusterSpec) -> Vec<Range> {
+    if !spec.partitioning.mode.is_balanced() {
+        return spec.partitioning.layout.clone();
+    }
+    let used = || {
+        spec.databases
+            .iter()
+            .filter(|database| !database.spare && database.weight != Some(0))
+    };
+    let total: u32 = used().map(|database| database.weight.unwrap_or(1)).sum();
+    let mut below = 0;
+    let ranges = used().map(|database| {
+        let from = SLOT_COUNT / total * below;
+        below += database.weight.unwrap_or(1);
+        Range {
+            from,
+            database: database.name.clone(),
+        }
+    });
+    ranges.collect()
 }
 
 /// Returns the step number of a TimRepartition that the operator created for a layout, and `None` for any other.

@@ -350,9 +350,7 @@ fn own(cluster: &TimCluster, surroundings: &DriverSettings) -> Table {
         ("settle_seconds", spec.drain.settle_seconds.into()),
         ("connections_per_second", spec.drain.connections_per_second.into()),
     ]);
-    let layout: Array = spec
-        .partitioning
-        .layout
+    let layout: Array = crate::layout::initial(spec)
         .iter()
         .map(|range| {
             table([

@@ -403,6 +403,8 @@ pub struct NodeReport {
     pub directory_peers: Option<u64>,
     /// The cluster's latest rewind.
     pub rewind: Option<tim_proto::control::v1::RewindStatus>,
+    /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed, as before 0.6.0.
+    pub balance: Option<tim_proto::control::v1::BalanceReply>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

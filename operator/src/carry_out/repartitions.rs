@@ -1,4 +1,4 @@
-//! Writes to the TimRepartitions that the operator creates in Declarative mode.
+//! Writes to the TimRepartitions that the operator creates for a layout.
 
 use super::metadata::unless_deleted;
 use super::objects::namespaced;
@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use serde_json::json;
+use serde_json::{Value, json};
 use tim_crds::{TimCluster, TimRepartition, labels};
 
 /// Creates a step. An existing object of that name is never overwritten, so an administrator's edits stay.
@@ -30,11 +30,32 @@ pub(super) async fn create(
 }
 
 pub(super) async fn cancel(context: &Context, cluster: &TimCluster, name: &str) -> Result<(), Failure> {
-    let patch = Patch::Merge(json!({"spec": {"cancel": true}}));
+    patch(context, cluster, name, "cancel", json!({"cancel": true})).await
+}
+
+pub(super) async fn finish(context: &Context, cluster: &TimCluster, name: &str) -> Result<(), Failure> {
+    patch(
+        context,
+        cluster,
+        name,
+        "finish",
+        json!({"rollback": {"windowSeconds": 0}}),
+    )
+    .await
+}
+
+async fn patch(
+    context: &Context,
+    cluster: &TimCluster,
+    name: &str,
+    verb: &str,
+    spec: Value,
+) -> Result<(), Failure> {
+    let patch = Patch::Merge(json!({"spec": spec}));
     context.api_writes.add(1, &[]);
     let api = namespaced::<TimRepartition>(context, cluster);
     let patched = api.patch(name, &PatchParams::default(), &patch).await;
-    unless_deleted(patched, format!("cancel TimRepartition {name}"))
+    unless_deleted(patched, format!("{verb} TimRepartition {name}"))
 }
 
 pub(super) async fn delete(context: &Context, cluster: &TimCluster, name: &str) -> Result<(), Failure> {

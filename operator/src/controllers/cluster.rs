@@ -37,7 +37,7 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
         cluster.namespace().unwrap_or_default(),
     ));
     span.set(attribute(&names::CLUSTER_NAME, cluster.name_any()));
-    let result = step(&cluster, &context).await;
+    let result = Box::pin(step(&cluster, &context)).await;
     let error_type = match &result {
         Ok((progress, _)) => progress.error_type,
         Err(failure) => Some(failure.error_type()),

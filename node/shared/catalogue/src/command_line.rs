@@ -227,10 +227,10 @@ causes! {
     LAYOUT_IS_DECLARATIVE = "TIM-L124" {
         name: "layout_is_declarative",
         reason: "LayoutIsDeclarative",
-        what: "The partition map follows the layout in the manifest.",
-        why: "With partitioning.mode: Declarative, a manual split, move or merge would be undone.",
+        what: "The partition map follows the layout or the weights in the spec.",
+        why: "With partitioning.mode: Declarative or Balanced, a manual split, move or merge would be undone.",
         meaning: "Nothing was changed.",
-        remedy: "edit spec.partitioning.layout, or set spec.partitioning.mode to Manual",
+        remedy: "edit spec.partitioning.layout or the weights, or set spec.partitioning.mode to Manual",
         severity: Stays,
     }
 

@@ -239,7 +239,7 @@ causes! {
         what: "The operator has stopped applying the partition layout.",
         why: "A TimRepartition that it created failed, was cancelled or was rolled back.",
         meaning: "The cluster keeps serving with its current partition map.",
-        remedy: "delete that TimRepartition to retry it, or change spec.partitioning.layout",
+        remedy: "delete that TimRepartition to retry it, or change spec.partitioning.layout or, in Balanced mode, the weights",
         severity: Stays,
     }
 
@@ -311,5 +311,25 @@ causes! {
         meaning: "Writes to the range wait while changes are copied, until the cutover. No message is lost.",
         remedy: "wait for the cutover, or pause the repartition and resume it when there is less traffic",
         severity: Retried,
+    }
+
+    UNEVEN = "TIM-R140" {
+        name: "repartition_uneven",
+        reason: "Uneven",
+        what: "The operator finds no layout that gives every database its share.",
+        why: "A conversation is stored in one database, and a room is too large for the shares.",
+        meaning: "The cluster keeps serving, and the remaining data is balanced.",
+        remedy: "raise the weight of the room's database, or limit the room's history with retention",
+        severity: Stays,
+    }
+
+    OVER_CAPACITY = "TIM-R141" {
+        name: "repartition_over_capacity",
+        reason: "OverCapacity",
+        what: "The plan would fill a database beyond its capacity.",
+        why: "The weights give the database more data than its capacity in spec.databases.",
+        meaning: "The plan does not start, and the cluster keeps its partition map.",
+        remedy: "lower that database's weight, raise its capacity, or add a database",
+        severity: Stays,
     }
 }

@@ -31,6 +31,8 @@ impl Bounded for crate::federation::v1::SignalledPresence { const LAYOUT: Layout
 impl Bounded for crate::federation::v1::SendSignalsResponse { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::federation::v1::ReadPieceRequest { const LAYOUT: Layout = Layout(&[(1, Layout(&[]))]); }
 impl Bounded for crate::federation::v1::ReadPieceResponse { const LAYOUT: Layout = Layout(&[]); }
+impl Bounded for crate::border::v1::StandingRequest { const LAYOUT: Layout = Layout(&[]); }
+impl Bounded for crate::border::v1::StandingReply { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::Introduction { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::HeartbeatRequest { const LAYOUT: Layout = Layout(&[(1, Layout(&[]))]); }
 impl Bounded for crate::border::v1::HeartbeatReply { const LAYOUT: Layout = Layout(&[(1, Layout(&[]))]); }
@@ -60,6 +62,8 @@ impl Bounded for crate::border::v1::CreateAccountRequest { const LAYOUT: Layout 
 impl Bounded for crate::border::v1::CreateAccountResponse { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::FetchAccountRequest { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::FetchAccountResponse { const LAYOUT: Layout = Layout(&[]); }
+impl Bounded for crate::border::v1::VoteRequest { const LAYOUT: Layout = Layout(&[]); }
+impl Bounded for crate::border::v1::VoteResponse { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::ReadAttachmentRequest { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::ReadAttachmentResponse { const LAYOUT: Layout = Layout(&[]); }
 impl Bounded for crate::border::v1::ListAttachmentsRequest { const LAYOUT: Layout = Layout(&[]); }

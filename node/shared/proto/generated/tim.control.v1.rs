@@ -689,6 +689,42 @@ pub struct Repartition {
     pub backlog_growth_per_second: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceRequest {
+    /// The TimCluster's `status.balance` as JSON, which the node shows in its console. Empty if there is none yet.
+    #[prost(string, tag = "1")]
+    pub status_json: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceReply {
+    /// Only the leader has it, and only if it could sample every database that holds slots.
+    #[prost(message, optional, tag = "1")]
+    pub usage: ::core::option::Option<SlotUsage>,
+    /// Why the last sampling failed.
+    #[prost(message, optional, tag = "2")]
+    pub cause: ::core::option::Option<Cause>,
+}
+/// Estimates for 4,096 buckets of 256 slots each, in slot order.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlotUsage {
+    /// Live rows with their index entries.
+    #[prost(uint64, repeated, tag = "1")]
+    pub bytes: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<u64>,
+    /// New messages, averaged over the last week.
+    #[prost(uint64, repeated, tag = "3")]
+    pub written_bytes_per_day: ::prost::alloc::vec::Vec<u64>,
+    /// What retention will delete from all buckets, averaged over the next week.
+    #[prost(uint64, tag = "4")]
+    pub expiring_bytes_per_day: u64,
+    /// The expected speed of an unthrottled repartition, from its start to the end of its cleanup.
+    #[prost(uint64, tag = "5")]
+    pub moved_rows_per_second: u64,
+    /// The ID of the room that dominates the largest bucket. Empty if there is none.
+    #[prost(string, tag = "6")]
+    pub largest_room: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockAccountRequest {
     #[prost(string, tag = "1")]
     pub account: ::prost::alloc::string::String,
@@ -1497,6 +1533,29 @@ pub mod node_control_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
+        /// databases only while it receives these calls. Since 0.6.0.
+        pub async fn balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalanceReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Balance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Balance"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Blocks an account from logging in until a time, and ends its sessions on every node. Any node accepts the call.
         pub async fn block_account(
             &mut self,
@@ -1748,6 +1807,12 @@ pub mod node_control_server {
             tonic::Response<super::ListRepartitionsReply>,
             tonic::Status,
         >;
+        /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
+        /// databases only while it receives these calls. Since 0.6.0.
+        async fn balance(
+            &self,
+            request: tonic::Request<super::BalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalanceReply>, tonic::Status>;
         /// Blocks an account from logging in until a time, and ends its sessions on every node. Any node accepts the call.
         async fn block_account(
             &self,
@@ -2483,6 +2548,51 @@ pub mod node_control_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListRepartitionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.control.v1.NodeControl/Balance" => {
+                    #[allow(non_camel_case_types)]
+                    struct BalanceSvc<T: NodeControl>(pub Arc<T>);
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BalanceRequest>
+                    for BalanceSvc<T> {
+                        type Response = super::BalanceReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeControl>::balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BalanceSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

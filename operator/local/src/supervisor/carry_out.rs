@@ -93,6 +93,7 @@ impl Supervisor {
             }
             Action::CreateRepartition(step) => self.create_repartition(step),
             Action::CancelRepartition { name } => self.cancel_repartition(name),
+            Action::FinishRepartition { name } => self.finish_repartition(name),
             Action::DeleteRepartition { name } => Ok(self.store.delete::<TimRepartition>(name)?),
             // These actions apply only to Kubernetes objects and volumes, and never occur in a local plan.
             Action::ApplyObject(_)

@@ -15,7 +15,9 @@ use tim_crds::cluster::{Listener, ListenerName};
 use tim_plan::control_api;
 use tim_plan::databases::Usage;
 use tim_plan::federation::{Resolved, directory_node};
-use tim_plan::observed::{Node, NodePhase, Observed, ReportedState, SILENCE, Secrets, StartFailure};
+use tim_plan::observed::{
+    Node, NodePhase, NodeReport, Observed, ReportedState, SILENCE, Secrets, StartFailure,
+};
 
 /// An older status response is too stale to show as progress.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(3);
@@ -143,9 +145,10 @@ impl Supervisor {
         // A slow node keeps its last status. A process that has ended has no instance, and so no status.
         let answer = self.poller.as_ref().and_then(|poller| poller.answer(&life.uid()));
         let answer = answer.filter(|answer| answer.at.elapsed() < SILENCE.unsigned_abs());
-        let report = answer
-            .as_ref()
-            .map(|answer| control_api::node_report(answer.reply.clone()));
+        let report = answer.as_ref().map(|answer| NodeReport {
+            balance: answer.balance.clone(),
+            ..control_api::node_report(answer.reply.clone())
+        });
         let ready = report
             .as_ref()
             .is_some_and(|report| report.state == ReportedState::Serving);

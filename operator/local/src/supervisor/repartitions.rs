@@ -62,6 +62,12 @@ impl Supervisor {
         Ok(())
     }
 
+    pub(super) fn finish_repartition(&self, name: &str) -> Result<(), ActionError> {
+        let patch = serde_json::json!({"spec": {"rollback": {"windowSeconds": 0}}});
+        self.store.patch::<TimRepartition>(name, &patch)?;
+        Ok(())
+    }
+
     /// Reconciles each repartition once. Returns whether one is in progress.
     pub(super) async fn drive_repartitions(&mut self, observed: &Observed) -> Result<bool, SupervisorError> {
         let unchanged = self.repartitions.fingerprint == self.seen.repartitions;

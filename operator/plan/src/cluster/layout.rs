@@ -1,4 +1,4 @@
-//! Declarative mode: runs the steps towards the layout, one TimRepartition at a time.
+//! Runs the steps towards a declared or derived layout, one TimRepartition at a time.
 //!
 //! Steps are numbered. `status.layoutPlan.firstStep` separates those of the current layout from earlier ones, and
 //! is stored before any action relies on it. So a restarted operator makes the same decisions.
@@ -9,15 +9,15 @@ use jiff::SignedDuration;
 use tim_catalogue::{Report, repartition::LAYOUT_HALTED};
 use tim_crds::{
     TimCluster, TimRepartition, TimRepartitionSpec,
-    cluster::LayoutPlan,
+    cluster::{BalanceState, BalanceStatus, LayoutPlan, Range},
     labels,
     repartition::{ClusterRef, Cutover, RepartitionPhase, Rollback, Throttle},
 };
 
-use super::facts;
+use super::{balance, facts};
 use crate::{
     action::Action,
-    intent::hash,
+    intent::{Intent, hash},
     layout::{step_number, steps},
     observed::{Observed, ReportedRange},
     ownership::{Ownership, controller_reference},
@@ -36,6 +36,9 @@ pub(super) struct Outcome {
     pub(super) status: Option<LayoutPlan>,
     pub(super) state: State,
     pub(super) actions: Vec<Action>,
+    pub(super) balance: Option<BalanceStatus>,
+    /// Why no layout is balanced.
+    pub(super) uneven: Option<Report>,
 }
 
 /// How far the map is from the layout.
@@ -80,34 +83,54 @@ impl Step<'_> {
 }
 
 /// Plans the next step. No step is created while `blocked`.
-pub(super) fn plan(observed: &Observed, blocked: bool) -> Outcome {
-    let cluster = &observed.cluster;
-    if cluster.spec.partitioning.mode.is_manual() {
+pub(super) fn plan(observed: &Observed, intent: &Intent, blocked: bool) -> Outcome {
+    let partitioning = &observed.cluster.spec.partitioning;
+    if partitioning.mode.is_manual() {
         return Outcome::default();
     }
-    let stored = cluster
-        .status
-        .as_ref()
-        .and_then(|status| status.layout_plan.as_ref());
     // A starting node guesses ranges from the layout, and reports them with version or epoch 0.
     let report = facts::best_map_report(observed)
         .filter(|report| report.map_version > 0 && report.ranges.iter().all(|range| range.epoch > 0));
     let Some(report) = report else {
+        let balance = partitioning.mode.is_balanced().then(|| BalanceStatus {
+            state: BalanceState::Measuring,
+            message: "no node has reported its partition map".into(),
+            ..balance::stored(observed).cloned().unwrap_or_default()
+        });
         return Outcome {
-            status: stored.cloned(),
+            status: stored(observed).cloned(),
             state: State::MapUnknown,
-            actions: Vec::new(),
+            balance,
+            ..Outcome::default()
         };
     };
-    let mut layout = cluster.spec.partitioning.layout.clone();
+    let hold = blocked.then_some("waiting until the error in the Reconciled condition is fixed");
+    if partitioning.mode.is_balanced() {
+        return balance::plan(observed, intent, &report.ranges, hold);
+    }
+    converge(observed, &report.ranges, partitioning.layout.clone(), hold)
+}
+
+pub(super) fn stored(observed: &Observed) -> Option<&LayoutPlan> {
+    observed.cluster.status.as_ref()?.layout_plan.as_ref()
+}
+
+/// Plans the next step from `ranges` towards `layout`. `hold` is a reason not to create it yet.
+pub(super) fn converge(
+    observed: &Observed,
+    ranges: &[ReportedRange],
+    mut layout: Vec<Range>,
+    hold: Option<&str>,
+) -> Outcome {
+    let cluster = &observed.cluster;
     layout.sort_by_key(|range| range.from);
-    let remaining = steps(&report.ranges, &layout);
+    let remaining = steps(ranges, &layout);
     let layout_hash = hash(&layout);
-    let stored = stored.filter(|stored| stored.layout_hash == layout_hash);
+    let stored = stored(observed).filter(|stored| stored.layout_hash == layout_hash);
     let created = created_steps(observed);
     let latest = created.last().copied();
     let first_step = inherited_step(cluster, latest, &remaining)
-        .unwrap_or_else(|| first_step(stored, latest, &report.ranges, &remaining));
+        .unwrap_or_else(|| first_step(stored, latest, ranges, &remaining));
     let is_stored = stored.is_some_and(|stored| stored.first_step == first_step);
 
     let mut actions = Vec::new();
@@ -120,7 +143,7 @@ pub(super) fn plan(observed: &Observed, blocked: bool) -> Outcome {
     }
     let state = match remaining.first() {
         None => State::Reached,
-        Some(next) => obstacle(observed, latest, first_step, next, blocked).unwrap_or_else(|| {
+        Some(next) => obstacle(observed, latest, first_step, next, hold).unwrap_or_else(|| {
             let number = latest.map_or(1, |step| step.number + 1).max(first_step);
             if is_stored {
                 actions.push(Action::CreateRepartition(Box::new(new_step(
@@ -150,6 +173,7 @@ pub(super) fn plan(observed: &Observed, blocked: bool) -> Outcome {
         status: Some(status),
         state,
         actions,
+        ..Outcome::default()
     }
 }
 
@@ -203,7 +227,7 @@ fn obstacle(
     latest: Option<Step<'_>>,
     first_step: i64,
     next: &Movement,
-    blocked: bool,
+    hold: Option<&str>,
 ) -> Option<State> {
     let waiting_for = |name: &str| {
         let summary = observed.repartitions.iter().find(|other| other.name == name);
@@ -221,7 +245,13 @@ fn obstacle(
         );
         if !is_completed && !interrupted && step.number >= first_step {
             let (name, phase) = (step.name(), step.phase().as_str());
-            let detail = format!("{name} is {phase}; delete it to retry, or change spec.partitioning.layout");
+            let is_balanced = observed.cluster.spec.partitioning.mode.is_balanced();
+            let input = if is_balanced {
+                "the weights"
+            } else {
+                "spec.partitioning.layout"
+            };
+            let detail = format!("{name} is {phase}; delete it to retry, or change {input}");
             return Some(State::Halted(Report::new(&LAYOUT_HALTED, detail)));
         }
         let completed = step
@@ -241,7 +271,7 @@ fn obstacle(
     if let Some(other) = runnable.min_by_key(|other| (!other.started, other.created)) {
         return Some(waiting_for(&other.name));
     }
-    blocked.then(|| State::Converging("waiting until the error in the Reconciled condition is fixed".into()))
+    hold.map(|reason| State::Converging(reason.into()))
 }
 
 fn step_name(cluster: &TimCluster, number: i64) -> String {

@@ -2,7 +2,7 @@
 
 mod canary;
 mod traffic;
-mod window;
+pub(super) mod window;
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, kubernetes};

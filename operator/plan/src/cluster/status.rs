@@ -101,6 +101,7 @@ pub(super) fn build(
         nodes: nodes::of(&picture),
         partitions: partitions(observed, before.partitions),
         layout_plan: work.layout.status.clone(),
+        balance: work.layout.balance.clone(),
         certificates: certificates_of(observed, intent),
         storage_key: storage_key::status(observed, before.storage_key),
         backup: work.backup.summary.clone(),

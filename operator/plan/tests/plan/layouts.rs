@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod balanced;
+
 use jiff::SignedDuration;
 use serde_json::json;
 use tim_crds::{
@@ -97,6 +99,11 @@ impl World {
                 let index = position(&name).unwrap();
                 steps[index].spec.cancel = true;
                 format!("cancel {name}")
+            }
+            Action::FinishRepartition { name } => {
+                let index = position(&name).unwrap();
+                steps[index].spec.rollback = None;
+                format!("finish {name}")
             }
             Action::DeleteRepartition { name } => {
                 let index = position(&name).unwrap();

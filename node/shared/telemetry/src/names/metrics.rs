@@ -953,6 +953,18 @@ metrics! {
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
     }
 
+    OPERATOR_DATABASE_UNTIL_FULL: Gauge = "tim.operator.database.until_full" {
+        unit: "s",
+        description: "estimated time until a growing database reaches its `capacity`, in whole days",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, DATABASE_NAME],
+    }
+
+    OPERATOR_DATABASE_SPLIT_TIME: Gauge = "tim.operator.database.split_time" {
+        unit: "s",
+        description: "estimated time to move half of a database's data; only in Balanced mode",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, DATABASE_NAME],
+    }
+
     OPERATOR_LEADER: Gauge = "tim.operator.leader" {
         unit: "1",
         description: "1 if this operator replica is the leader",

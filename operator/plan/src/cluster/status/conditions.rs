@@ -1,7 +1,10 @@
 //! A cluster's conditions. Flux reads Ready, Reconciling and Stalled, and `charts/argocd` also Degraded and Paused.
 
 use tim_catalogue::Report;
-use tim_crds::{Condition, cluster::Range};
+use tim_crds::{
+    Condition,
+    cluster::{BalanceState, Range},
+};
 
 use super::StatusInputs;
 use crate::{
@@ -254,6 +257,14 @@ fn layout_differs(picture: &StatusInputs<'_>) -> ConditionUpdate {
     else {
         return ConditionUpdate::unknown(type_, "MapUnknown", "no node has reported its partition map");
     };
+    if let Some(balance) = &picture.work.layout.balance {
+        let reason = format!("{:?}", balance.state);
+        return match balance.state {
+            BalanceState::Measuring => ConditionUpdate::unknown(type_, &reason, &balance.message),
+            _ if balance.plan.is_some() => ConditionUpdate::yes(type_, &reason, &balance.message),
+            _ => ConditionUpdate::no(type_, &reason, &balance.message),
+        };
+    }
     if wanted.is_empty() {
         return ConditionUpdate::no(type_, "NoLayout", "the spec has no layout");
     }

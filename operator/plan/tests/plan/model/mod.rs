@@ -391,6 +391,7 @@ impl Model {
             Action::AcknowledgeRewind { .. }
             | Action::CreateRepartition(_)
             | Action::CancelRepartition { .. }
+            | Action::FinishRepartition { .. }
             | Action::DeleteRepartition { .. } => {
                 panic!("{action:?} in Manual mode")
             }

@@ -62,6 +62,7 @@ fn view() -> ClusterView {
             name: "chat-d0".into(),
             key: "dsn".into(),
         },
+        ..Default::default()
     }];
     ClusterView {
         cluster,

@@ -1,0 +1,173 @@
+//! The node's part in a balanced layout: the leader samples the databases, and every node keeps the plan for its console.
+
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_cluster::control::ControlGroup;
+use tim_core::control::{ControlState, Repartition};
+use tim_core::repartition::{Direction, Phase, Settings};
+use tim_node_runtime::{Runtime, clock};
+use tim_proto::control::v1::{BalanceReply, BalanceRequest, Cause, SlotUsage};
+use tim_store::sample::{Bucket, Periods, Sample};
+use tim_store::{Priority, StoreError};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+const DAY_NS: i64 = 86_400_000_000_000;
+/// Writes and expiry are averaged over a week, which evens out weekends.
+const PERIOD_DAYS: i64 = 7;
+/// The pause after sampling is this multiple of its duration, within the limits below.
+const PAUSE_FACTOR: u32 = 200;
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// How long a result outlasts that pause, so that it is valid until the next one is ready.
+const SAMPLE_GRACE: Duration = Duration::from_secs(600);
+/// The console drops a status that the operator has not repeated for this long.
+const STATUS_TTL: Duration = Duration::from_secs(60);
+/// The speed of a whole repartition until the cluster has measured one.
+const ASSUMED_ROWS_PER_SECOND: u64 = 10_000;
+/// The duration of a smaller repartition is mostly fixed cost.
+const TIMED_ROWS_MIN: u64 = 100_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Balancing {
+    /// The last result of sampling, and its expiry.
+    reply: Mutex<Option<(BalanceReply, Instant)>>,
+    /// The operator's last status as JSON, and its expiry.
+    status: Mutex<Option<(String, Instant)>>,
+    wanted: Notify,
+}
+
+fn unexpired<T: Clone>(kept: &Mutex<Option<(T, Instant)>>) -> Option<T> {
+    let kept = kept.lock();
+    let (value, expiry) = kept.as_ref()?;
+    (Instant::now() < *expiry).then(|| value.clone())
+}
+
+impl Balancing {
+    /// Returns the TimCluster's `status.balance`.
+    pub(crate) fn status(&self) -> Option<serde_json::Value> {
+        serde_json::from_str(&unexpired(&self.status)?).ok()
+    }
+}
+
+/// Handles the operator's call without waiting for a database.
+pub(crate) fn exchange(
+    balancing: &Balancing,
+    control: &ControlGroup,
+    request: BalanceRequest,
+) -> BalanceReply {
+    *balancing.status.lock() = Some((request.status_json, Instant::now() + STATUS_TTL));
+    if !control.status().borrow().is_leader {
+        return BalanceReply::default();
+    }
+    balancing.wanted.notify_waiters();
+    let mut reply = unexpired(&balancing.reply).unwrap_or_default();
+    if let Some(usage) = &mut reply.usage {
+        usage.moved_rows_per_second = move_rate(&control.view().borrow().state);
+    }
+    reply
+}
+
+/// Samples the databases while the operator asks for it. Never returns.
+pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
+    loop {
+        balancing.wanted.notified().await;
+        let began = Instant::now();
+        let mut reply = BalanceReply::default();
+        let mut pause = PAUSE_MIN;
+        match Priority::Repair.scope(measure(&node)).await {
+            Ok(None) => continue,
+            Ok(usage) => {
+                reply.usage = usage;
+                pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+                tracing::debug!(elapsed = ?began.elapsed(), "sampled the databases");
+            }
+            Err(error) => {
+                let report = error.report();
+                reply.cause = Some(Cause {
+                    code: report.cause().code.to_owned(),
+                    detail: report.observed().to_owned(),
+                });
+                pause = pause.max(began.elapsed());
+            }
+        }
+        *balancing.reply.lock() = Some((reply, Instant::now() + pause + SAMPLE_GRACE));
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Returns `None` if the map is unknown, or has changed so that a cleanup may have deleted rows before they were counted.
+async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
+    let map = node.databases.map();
+    if map.version() == 0 {
+        return Ok(None);
+    }
+    let now_ns = clock::wall_ms().saturating_mul(1_000_000);
+    let (direct, room) = (
+        node.config.storage.retention.direct_seconds,
+        node.config.storage.retention.room_seconds,
+    );
+    // Only the longer period applies to every message. Counting too few deletions makes the forecast early.
+    let kept_seconds = if direct == 0 || room == 0 {
+        u64::MAX
+    } else {
+        direct.max(room)
+    };
+    let kept_ns = i64::try_from(kept_seconds)
+        .unwrap_or(i64::MAX)
+        .saturating_mul(1_000_000_000);
+    let periods = Periods {
+        recent_from_ns: now_ns - PERIOD_DAYS * DAY_NS,
+        expiring_until_ns: (now_ns + PERIOD_DAYS * DAY_NS).saturating_sub(kept_ns),
+    };
+    let sample = node.databases.store().sample(&map, periods).await?;
+    Ok((node.databases.map().version() == map.version()).then(|| usage(&sample, now_ns)))
+}
+
+fn usage(sample: &Sample, now_ns: i64) -> SlotUsage {
+    // The messages of a young cluster span less than the period.
+    let age_days = now_ns.saturating_sub(sample.oldest_ns) as f64 / DAY_NS as f64;
+    let days = age_days.clamp(1.0, PERIOD_DAYS as f64);
+    let column = |value: &dyn Fn(&Bucket) -> f64| -> Vec<u64> {
+        sample
+            .buckets
+            .iter()
+            .map(|bucket| value(bucket).round() as u64)
+            .collect()
+    };
+    SlotUsage {
+        bytes: column(&|bucket| bucket.bytes),
+        rows: column(&|bucket| bucket.rows),
+        written_bytes_per_day: column(&|bucket| bucket.recent_bytes / days),
+        expiring_bytes_per_day: column(&|bucket| bucket.expiring_bytes / days).iter().sum(),
+        largest_room: sample
+            .largest_room
+            .as_ref()
+            .map(|room| room.as_str().to_owned())
+            .unwrap_or_default(),
+        ..SlotUsage::default()
+    }
+}
+
+/// Returns the speed of the latest large repartition that completed with default settings.
+fn move_rate(state: &ControlState) -> u64 {
+    let timed = state
+        .repartitions
+        .values()
+        .filter_map(|held| Some((held.started, rate_of(held)?)));
+    timed.max().map_or(ASSUMED_ROWS_PER_SECOND, |(_, rate)| rate)
+}
+
+fn rate_of(held: &Repartition) -> Option<u64> {
+    let progress = &held.progress;
+    let is_typical = progress.phase == Phase::Completed
+        && progress.plan.direction == Direction::OneWay
+        && held.settings == Settings::default()
+        && held.options.started_ms > 0
+        && progress.rows_copied >= TIMED_ROWS_MIN;
+    let millis = u64::try_from(progress.statistics.finished_ms - held.options.started_ms).ok()?;
+    (progress.rows_copied * 1_000)
+        .checked_div(millis)
+        .filter(|_| is_typical)
+}

@@ -1,0 +1,191 @@
+//! Figures that follow from the leader's measurements: loads, shares, durations and forecasts.
+
+use std::collections::BTreeSet;
+
+use tim_catalogue::{
+    Report,
+    repartition::{OVER_CAPACITY, UNEVEN},
+};
+use tim_crds::{
+    SLOT_COUNT, TimClusterSpec,
+    cluster::{BalancePlan, DatabaseShare, Range},
+};
+use tim_proto::control::v1::SlotUsage;
+
+use crate::{
+    balance::{Histogram, Weights},
+    observed::Observed,
+    quantity,
+};
+
+/// A bucket's load is its size after this many days of its current writes.
+const HORIZON_DAYS: u64 = 28;
+/// Load that is spread over all slots, so that a nearly empty cluster is divided by slots and its first chats move nothing.
+const BASE_LOAD: u64 = 256 << 20;
+/// The status keeps its figures until one has changed by this fraction.
+const SHOWN_DRIFT_MAX: f64 = 0.05;
+/// A smaller change of a size never counts.
+pub(super) const BYTES_IGNORED: f64 = 1_048_576.0;
+const FORECAST_DAYS_MAX: f64 = 3_650.0;
+
+pub(super) struct Measured<'a> {
+    spec: &'a TimClusterSpec,
+    usage: &'a SlotUsage,
+    load: Vec<u64>,
+}
+
+impl<'a> Measured<'a> {
+    /// Returns the measurements, or why there are none.
+    pub(super) fn of(observed: &'a Observed) -> Result<Self, String> {
+        let mut reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+        let leader = reports
+            .find(|report| report.leader)
+            .ok_or("waiting for a leader of the control group")?;
+        let reply = leader
+            .balance
+            .as_ref()
+            .ok_or("the leader reports no measurements, which need nodes of 0.6.0 or later")?;
+        if let Some(cause) = &reply.cause {
+            return Err(format!("sampling has failed: {} {}", cause.code, cause.detail));
+        }
+        let usage = reply.usage.as_ref().filter(|usage| is_complete(usage));
+        let usage = usage.ok_or("the leader is sampling the databases")?;
+        let base = BASE_LOAD / usage.bytes.len() as u64;
+        let buckets = usage.bytes.iter().zip(&usage.written_bytes_per_day);
+        Ok(Self {
+            spec: &observed.cluster.spec,
+            usage,
+            load: buckets
+                .map(|(bytes, written)| base + bytes + HORIZON_DAYS * written)
+                .collect(),
+        })
+    }
+
+    pub(super) fn load(&self) -> Histogram<'_> {
+        Histogram(&self.load)
+    }
+
+    pub(super) fn bytes(&self) -> Histogram<'_> {
+        Histogram(&self.usage.bytes)
+    }
+
+    pub(super) fn rows(&self) -> Histogram<'_> {
+        Histogram(&self.usage.rows)
+    }
+
+    /// Returns how long it takes to move this many rows.
+    pub(super) fn seconds(&self, rows: f64) -> u64 {
+        let limit = self
+            .spec
+            .partitioning
+            .defaults
+            .map(|defaults| u64::from(defaults.rows_per_second));
+        let limit = limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX);
+        (rows as u64).div_ceil(self.usage.moved_rows_per_second.clamp(1, limit))
+    }
+
+    /// Describes every database that the spec lists or that holds slots.
+    pub(super) fn shares(
+        &self,
+        map: &[Range],
+        weights: &Weights,
+        plan: Option<&BalancePlan>,
+    ) -> Vec<DatabaseShare> {
+        let declared = self.spec.databases.iter().map(|database| &database.name);
+        let names: BTreeSet<&String> = declared.chain(map.iter().map(|range| &range.database)).collect();
+        let percent = |part: f64, whole: f64| (1_000.0 * part / whole.max(1.0)).round() / 10.0;
+        let total = self.load().total();
+        let all_weights = f64::from(weights.values().sum::<u32>());
+        let share = |name: &String| DatabaseShare {
+            name: name.clone(),
+            percent: percent(self.load().of(map, name), total),
+            target_percent: percent(weights.get(name).copied().unwrap_or(0).into(), all_weights),
+            planned_percent: plan.map(|plan| percent(self.load().of(&plan.layout, name), total)),
+            bytes: self.bytes().of(map, name) as u64,
+            days_until_full: self.days_until_full(map, name),
+            split_seconds: self.seconds(self.rows().of(map, name) / 2.0),
+        };
+        names.into_iter().map(share).collect()
+    }
+
+    fn days_until_full(&self, map: &[Range], name: &str) -> Option<u64> {
+        let bytes = self.bytes().of(map, name);
+        let free = capacity(self.spec, name)? - bytes;
+        if free <= 0.0 {
+            return Some(0);
+        }
+        let expiring = self.usage.expiring_bytes_per_day as f64 * bytes / self.bytes().total().max(1.0);
+        let growth = Histogram(&self.usage.written_bytes_per_day).of(map, name) - expiring;
+        (growth > 0.0).then(|| (free / growth).min(FORECAST_DAYS_MAX) as u64)
+    }
+
+    /// Reports a database that `layout` would grow beyond its capacity.
+    pub(super) fn overfull(&self, map: &[Range], layout: &[Range]) -> Option<Report> {
+        self.spec.databases.iter().find_map(|database| {
+            let (name, stated) = (&database.name, database.capacity.as_ref()?);
+            let limit = capacity(self.spec, name)?.max(self.bytes().of(map, name) + BYTES_IGNORED);
+            let detail = format!("databases: the plan would fill \"{name}\" beyond its capacity of {stated}");
+            (self.bytes().of(layout, name) > limit).then(|| Report::new(&OVER_CAPACITY, detail))
+        })
+    }
+
+    /// Names the largest bucket as the cause of an uneven map.
+    pub(super) fn uneven(&self, map: &[Range]) -> Report {
+        let width = self.load().width();
+        let largest = |buckets: &[u64]| {
+            let index = (0..buckets.len()).max_by_key(|index| buckets[*index]);
+            index.unwrap_or(0) as u32 * width
+        };
+        let from = largest(&self.load);
+        let holder = map.iter().rfind(|range| range.from <= from);
+        let database = holder.map_or("", |range| &range.database);
+        let room = &self.usage.largest_room;
+        let subject = if room.is_empty() || largest(&self.usage.bytes) != from {
+            "a conversation".to_owned()
+        } else {
+            format!("room {room:?}")
+        };
+        let last = from + width - 1;
+        Report::new(
+            &UNEVEN,
+            format!("{subject} in slots {from}–{last} of {database} is too large for even shares"),
+        )
+    }
+}
+
+fn is_complete(usage: &SlotUsage) -> bool {
+    let buckets = usage.bytes.len();
+    buckets.is_power_of_two()
+        && buckets <= SLOT_COUNT as usize
+        && usage.rows.len() == buckets
+        && usage.written_bytes_per_day.len() == buckets
+}
+
+/// Returns a database's capacity in bytes.
+pub(super) fn capacity(spec: &TimClusterSpec, name: &str) -> Option<f64> {
+    let database = spec.databases.iter().find(|database| database.name == name)?;
+    Some(quantity::nanos(database.capacity.as_ref()?)? as f64 / 1e9)
+}
+
+/// Returns whether two figures differ by at most a fraction of the larger, or by at most `ignored`.
+pub(super) fn is_near(left: f64, right: f64, fraction: f64, ignored: f64) -> bool {
+    (left - right).abs() <= (fraction * left.max(right)).max(ignored)
+}
+
+/// Returns whether the differences are not worth a write of the status.
+pub(super) fn are_similar(old: &[DatabaseShare], new: &[DatabaseShare]) -> bool {
+    let days = |share: &DatabaseShare| share.days_until_full.map_or(-1.0, |days| days as f64);
+    let is_similar = |(old, new): (&DatabaseShare, &DatabaseShare)| {
+        (&old.name, old.target_percent) == (&new.name, new.target_percent)
+            && is_near(old.percent, new.percent, SHOWN_DRIFT_MAX, 0.15)
+            && is_near(old.bytes as f64, new.bytes as f64, SHOWN_DRIFT_MAX, BYTES_IGNORED)
+            && is_near(
+                old.split_seconds as f64,
+                new.split_seconds as f64,
+                SHOWN_DRIFT_MAX,
+                60.0,
+            )
+            && is_near(days(old), days(new), SHOWN_DRIFT_MAX, 0.0)
+    };
+    old.len() == new.len() && old.iter().zip(new).all(is_similar)
+}

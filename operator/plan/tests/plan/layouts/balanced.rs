@@ -1,0 +1,221 @@
+//! Balanced mode: when a plan is proposed, kept, started and held.
+
+use jiff::SignedDuration;
+use serde_json::{Value, json};
+use tim_crds::{
+    Time,
+    cluster::{BalanceState as State, BalanceStatus, Database, PartitioningMode},
+    repartition::{CutoverStatus, Operation},
+};
+use tim_plan::observed::NodeReport;
+use tim_proto::control::v1::{BalanceReply, SlotUsage};
+
+use super::{AFTER_SPLIT, HALF, NOTHING, Phase, QUARTER, SHIFTED, START, World};
+
+const BUCKETS: usize = 256;
+const GIB: u64 = 1 << 30;
+const FIRST: [&str; 1] = ["create chat-layout-1"];
+
+impl World {
+    /// Two databases with 128 GiB each. With weight 3, `d1` needs half of `d0`.
+    fn balanced(weight: u32, settings: Value) -> Self {
+        let mut world = Self::new(&[]);
+        let partitioning = &mut world.observed.cluster.spec.partitioning;
+        partitioning.mode = PartitioningMode::Balanced;
+        partitioning.balance = serde_json::from_value(settings).unwrap();
+        world.database(1).weight = Some(weight);
+        let usage = SlotUsage {
+            bytes: vec![GIB; BUCKETS],
+            rows: vec![1_000_000; BUCKETS],
+            written_bytes_per_day: vec![GIB / 128; BUCKETS],
+            moved_rows_per_second: 10_000,
+            ..SlotUsage::default()
+        };
+        world.leader().leader = true;
+        world.leader().balance = Some(BalanceReply {
+            usage: Some(usage),
+            cause: None,
+        });
+        world
+    }
+
+    fn database(&mut self, index: usize) -> &mut Database {
+        &mut self.observed.cluster.spec.databases[index]
+    }
+
+    fn leader(&mut self) -> &mut NodeReport {
+        self.observed.nodes[0].report.as_mut().unwrap()
+    }
+
+    fn usage(&mut self) -> &mut SlotUsage {
+        self.leader().balance.as_mut().unwrap().usage.as_mut().unwrap()
+    }
+
+    fn approve(&mut self, id: String) {
+        let partitioning = &mut self.observed.cluster.spec.partitioning;
+        partitioning.balance.as_mut().unwrap().approved_plan = Some(id);
+    }
+
+    /// Checks that the operator changes no step and reports this state.
+    #[track_caller]
+    fn rests(&mut self, state: State, text: &str) -> BalanceStatus {
+        assert_eq!(self.settle(), NOTHING);
+        let status = self.observed.cluster.status.clone().unwrap().balance.unwrap();
+        assert!(
+            status.state == state && status.message.contains(text),
+            "{status:?}"
+        );
+        status
+    }
+}
+
+#[test]
+fn plan_runs_to_its_end_and_noise_then_writes_nothing() {
+    let mut world = World::balanced(3, Value::Null);
+    assert_eq!(world.settle(), FIRST);
+    assert_eq!(world.latest().spec.operation, Operation::split(0, QUARTER, "d1"));
+    let status = world.rests(State::Moving, "chat-layout-1");
+    assert_eq!(status.databases[1].planned_percent, Some(75.0));
+    let plan = status.plan.unwrap();
+    assert_eq!((plan.bytes, plan.seconds), (64 * GIB, 6_404));
+    world.report(Phase::Completed);
+    world.publish(AFTER_SPLIT);
+    assert_eq!(world.settle(), ["create chat-layout-2"]);
+    world.report(Phase::Completed);
+    world.publish(SHIFTED);
+    assert_eq!(world.rests(State::Balanced, "").plan, None);
+    let before = world.observed.cluster.status.clone();
+    world.usage().bytes[..64].fill(GIB + GIB / 30);
+    world.rests(State::Balanced, "");
+    assert_eq!(world.observed.cluster.status, before);
+}
+
+#[test]
+fn approval_covers_exactly_one_plan() {
+    let mut world = World::balanced(3, json!({"approval": "Manual"}));
+    let proposed = |world: &mut World| {
+        world
+            .rests(State::AwaitingApproval, "approvedPlan")
+            .plan
+            .unwrap()
+            .id
+    };
+    let first = proposed(&mut world);
+    world.usage().bytes[..64].fill(GIB + GIB / 30);
+    assert_eq!(proposed(&mut world), first);
+    world.approve(first);
+    world.usage().bytes.fill(2 * GIB);
+    let larger = proposed(&mut world);
+    world.approve(larger);
+    world.database(1).weight = Some(2);
+    let reweighted = proposed(&mut world);
+    world.approve(reweighted);
+    assert_eq!(world.settle(), FIRST);
+}
+
+#[test]
+fn step_needs_measurements_health_space_and_its_window() {
+    let mut world = World::balanced(
+        3,
+        json!({"maintenanceWindows": [{"start": "00:00", "durationMinutes": 5}]}),
+    );
+    let opening = world.observed.now + SignedDuration::from_mins(10);
+    let settings = world.observed.cluster.spec.partitioning.balance.as_mut().unwrap();
+    settings.maintenance_windows[0].start = opening.strftime("%H:%M").to_string();
+    let reply = world.leader().balance.take();
+    world.rests(State::Measuring, "0.6.0");
+    world.leader().balance.clone_from(&reply);
+    world.rests(State::Waiting, "maintenance window");
+    world.observed.now = opening;
+    world.leader().balance = Some(BalanceReply::default());
+    world.rests(State::Waiting, "sampling");
+    world.leader().balance = reply;
+    world.observed.nodes[1].ready = false;
+    world.rests(State::Waiting, "all nodes");
+    world.observed.nodes[1].ready = true;
+    world.leader().open_databases.pop();
+    world.rests(State::Waiting, "open database d1");
+    world.leader().open_databases.push("d1".into());
+    world.database(1).capacity = Some("190Gi".into());
+    world.rests(State::Halted, "TIM-R141");
+    assert!(world.condition("Stalled").starts_with("True"));
+    world.database(1).capacity = Some("200Gi".into());
+    assert_eq!(world.settle(), FIRST);
+}
+
+#[test]
+fn reverted_weight_cancels_the_step() {
+    let mut world = World::balanced(3, Value::Null);
+    assert_eq!(world.settle(), FIRST);
+    world.report(Phase::Copying);
+    world.database(1).weight = None;
+    assert_eq!(world.settle(), ["cancel chat-layout-1"]);
+}
+
+fn switched(weight: u32) -> World {
+    let mut world = World::balanced(weight, Value::Null);
+    let defaults = json!({"rollbackWindowSeconds": 86_400});
+    world.observed.cluster.spec.partitioning.defaults = serde_json::from_value(defaults).unwrap();
+    assert_eq!(world.settle(), FIRST);
+    world.report(Phase::Switched);
+    let switched_at = Some(Time(world.observed.now));
+    world.latest().status.as_mut().unwrap().cutover = Some(CutoverStatus {
+        switched_at,
+        ..CutoverStatus::default()
+    });
+    world
+}
+
+#[test]
+fn rollback_window_holds_the_next_step_for_five_minutes() {
+    let mut world = switched(3);
+    world.publish(AFTER_SPLIT);
+    world.database(1).weight = Some(7);
+    world.rests(State::Moving, "rollback window");
+    world.observed.now += SignedDuration::from_mins(5);
+    assert_eq!(world.settle(), ["finish chat-layout-1"]);
+}
+
+#[test]
+fn last_step_keeps_its_window_and_its_rollback_halts_the_plan() {
+    let mut world = switched(0);
+    assert_eq!(world.latest().spec.operation, Operation::merge(HALF));
+    // A merge joins its ranges only after the window.
+    world.publish(&[(0, "d0"), (HALF, "d0")]);
+    world.observed.now += SignedDuration::from_mins(10);
+    world.rests(State::Moving, "");
+    world.report(Phase::RolledBack);
+    world.publish(START);
+    world.rests(State::Halted, "TIM-R124");
+}
+
+#[test]
+fn forecast_counts_down_and_a_spare_comes_into_use_for_good() {
+    let mut world = World::balanced(1, Value::Null);
+    world.database(0).capacity = Some("400Gi".into());
+    world.database(1).spare = true;
+    assert_eq!(tim_plan::layout::initial(&world.observed.cluster.spec).len(), 1);
+    world.publish(&[(0, "d0")]);
+    let days = |world: &mut World| world.rests(State::Balanced, "").databases[0].days_until_full;
+    assert_eq!(days(&mut world), Some(72));
+    world.usage().expiring_bytes_per_day = 2 * GIB;
+    assert_eq!(days(&mut world), None);
+    world.usage().bytes.fill(GIB * 13 / 10);
+    assert_eq!(world.settle(), FIRST);
+    world.report(Phase::Completed);
+    world.publish(START);
+    world.usage().bytes.fill(GIB / 2);
+    world.rests(State::Balanced, "");
+}
+
+#[test]
+fn room_that_exceeds_a_share_is_named() {
+    let mut world = World::balanced(1, Value::Null);
+    world.usage().bytes[200] = 10_000 * GIB;
+    world.usage().largest_room = "lobby".into();
+    world.publish(&[(0, "d0"), (200 * 4_096, "d1"), (201 * 4_096, "d0")]);
+    world.rests(
+        State::Uneven,
+        "TIM-R140 room \"lobby\" in slots 819200–823295 of d1",
+    );
+}
