@@ -37,9 +37,9 @@ pub use tenants::{
 };
 pub use verbs::{
     AccountsAction, AccountsArguments, ClientLanguage, CompletionArguments, DownArguments, ExplainArguments,
-    HelpArguments, LogsArguments, ManArguments, RebalanceArguments, RecoverArguments, ReplaceArguments,
-    ReportArguments, RotateArguments, RotateType, ScaleArguments, SecretArguments, SecretType,
-    StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
+    HelpArguments, LayoutArguments, LogsArguments, ManArguments, RebalanceArguments, RecoverArguments,
+    ReplaceArguments, ReportArguments, RotateArguments, RotateType, ScaleArguments, SecretArguments,
+    SecretType, StatusArguments, UpArguments, UrlArguments, Verb, WaitFor,
 };
 
 use crate::output::OutputFormat;

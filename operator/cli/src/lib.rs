@@ -166,10 +166,8 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             let target = target::choose(global, plugin).await?;
             verbs::status::run(terminal, target.as_ref(), global.output, global.timeout, &status).await
         }
-        Verb::Scale(scale) => {
-            let target = target::choose(global, plugin).await?;
-            verbs::scale::run(terminal, target.as_ref(), global.timeout, &scale).await
-        }
+        Verb::Scale(scale) => Box::pin(verbs::scale::run(terminal, global, &scale)).await,
+        Verb::Layout(layout) => Box::pin(verbs::layout::run(terminal, global, &layout)).await,
         Verb::Split(_) | Verb::Move(_) | Verb::Merge(_) | Verb::Repartition(_) => {
             let target = target::choose(global, plugin).await?;
             let context = verbs::repartition::Context::new(terminal, target.as_ref(), global, plugin);

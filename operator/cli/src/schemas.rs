@@ -10,6 +10,7 @@ use crate::verbs::bots::BotDocument;
 use crate::verbs::bulk_import::BulkImportDocument;
 use crate::verbs::explain::ExplainDocument;
 use crate::verbs::invitations::InvitationsDocument;
+use crate::verbs::layout::LayoutDocument;
 use crate::verbs::lists::{AccountItem, ListDocument, RoomItem};
 use crate::verbs::rebalance::RebalanceDocument;
 use crate::verbs::repartition::RepartitionDocument;
@@ -41,6 +42,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             "new-account.schema.json",
             schemars::schema_for!(NewAccountDocument),
         ),
+        ("layout.schema.json", schemars::schema_for!(LayoutDocument)),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),
         (

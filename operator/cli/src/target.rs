@@ -61,6 +61,10 @@ pub trait Target: Send + Sync {
     async fn clusters(&self) -> Outcome<Vec<String>>;
     /// Takes a snapshot of the cluster.
     async fn observe(&self, cluster: &str) -> Outcome<Observation>;
+    /// Reads the TimCluster.
+    async fn object(&self, cluster: &str) -> Outcome<TimCluster>;
+    /// Sets `spec.partitioning.balance.approvedPlan`.
+    async fn approve_plan(&self, cluster: &str, plan: &str) -> Outcome<()>;
     /// Reads the cluster's keys.
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys>;
     /// Reads `status.storageKey`.

@@ -14,6 +14,7 @@ pub mod down;
 pub mod explain;
 pub mod help;
 pub mod invitations;
+pub mod layout;
 pub mod lists;
 pub mod logs;
 pub mod man;

@@ -68,12 +68,20 @@ Examples
   tim status --output json             print JSON for scripts
   kubectl tim status chat -n chat      query a cluster on Kubernetes", after_help = STATUS_COLUMNS)]
     Status(StatusArguments),
-    /// Change the number of nodes
+    /// Change the number of nodes or databases
     #[command(before_help = "\
 Examples
   tim scale chat --replicas 5          scale up without interrupting clients
-  tim scale chat --replicas 2          scale down; nodes are drained before they stop")]
+  tim scale chat --replicas 2          scale down; nodes are drained before they stop
+  tim scale chat --databases 4 --wait  spread the data over four databases (local clusters only)")]
     Scale(ScaleArguments),
+    /// Show the databases' shares in a balanced layout, and show or approve its plan
+    #[command(before_help = "\
+Examples
+  tim layout chat                      show the shares, the forecast and the planned moves
+  tim layout chat --approve plan-1f0c9a42 --wait
+  kubectl tim layout chat -n chat      the same on Kubernetes")]
+    Layout(LayoutArguments),
     /// Spread the sessions over the nodes, by making some clients reconnect
     #[command(before_help = "\
 Examples
@@ -506,14 +514,31 @@ pub struct ScaleArguments {
     #[arg(value_name = "CLUSTER")]
     pub cluster: String,
     /// Number of nodes
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
-    pub replicas: i32,
-    /// Wait until all nodes are serving
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000), required_unless_present = "databases")]
+    pub replicas: Option<i32>,
+    /// Number of databases of a local cluster. Adds SQLite files or empties the last databases, in Balanced mode
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16), conflicts_with = "replicas")]
+    pub databases: Option<u8>,
+    /// Wait until all nodes are serving, or the data has moved
     #[arg(long)]
     pub wait: bool,
     /// Show the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
+}
+
+/// `tim layout`.
+#[derive(Debug, Clone, Args)]
+pub struct LayoutArguments {
+    /// Cluster name; required if there is more than one
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: Option<String>,
+    /// Approve the plan with this ID
+    #[arg(long, value_name = "PLAN")]
+    pub approve: Option<String>,
+    /// Wait until the data has moved, or a plan needs approval
+    #[arg(long)]
+    pub wait: bool,
 }
 
 /// `tim rebalance`.

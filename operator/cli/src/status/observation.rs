@@ -17,7 +17,7 @@ pub struct Observation {
     pub replicas: u32,
     /// Whether the annotation `timcluster.io/pause` stops changes.
     pub paused: bool,
-    /// Whether `partitioning.mode` is Declarative.
+    /// Whether `partitioning.mode` is Declarative or Balanced.
     pub declarative: bool,
     /// The databases in the spec.
     pub databases: Vec<DeclaredDatabase>,

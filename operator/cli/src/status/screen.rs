@@ -28,6 +28,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(status.federation.iter().flat_map(super::federation::lines));
     lines.extend(footer(status, now));
     lines.extend(canary(status));
+    lines.extend(layout(status));
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }
@@ -295,6 +296,22 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
         format!("Feature level: {active}{available}{held}.")
     }));
     lines
+}
+
+/// Shows a balanced layout that is not at rest.
+fn layout(status: &StatusDocument) -> Vec<String> {
+    let reasons = ["Uneven", "AwaitingApproval", "Waiting", "Moving", "Halted"];
+    let mut conditions = status
+        .conditions
+        .iter()
+        .filter(|condition| condition.kind == "LayoutDiffers");
+    let found = conditions.find(|condition| reasons.contains(&condition.reason.as_str()));
+    found.map_or_else(Vec::new, |condition| {
+        wrap(
+            &format!("Layout: {}. See tim layout.", condition.message),
+            WIDTH_MAX,
+        )
+    })
 }
 
 /// Shows a failed or untested canary, which the nodes do not know of.

@@ -375,6 +375,23 @@ impl Target for KubernetesTarget {
         Ok(observation(&object, nodes, &repartitions, self.describe(cluster)))
     }
 
+    async fn object(&self, cluster: &str) -> Outcome<TimCluster> {
+        self.cluster(cluster).await
+    }
+
+    async fn approve_plan(&self, cluster: &str, plan: &str) -> Outcome<()> {
+        let patch =
+            Patch::Merge(serde_json::json!({"spec": {"partitioning": {"balance": {"approvedPlan": plan}}}}));
+        let parameters = PatchParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            ..PatchParams::default()
+        };
+        let patched = self.clusters_api().patch(cluster, &parameters, &patch).await;
+        patched
+            .map(drop)
+            .map_err(|error| self.failure("approve the plan", &error))
+    }
+
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
         let object = self.cluster(cluster).await?;
         let location = provided_key::location(&object);

@@ -94,8 +94,16 @@ impl LocalTarget {
     /// # Errors
     /// The object cannot be read or written.
     pub fn remove_database(&self, cluster: &str, database: &str) -> Outcome<()> {
+        self.edit(cluster, |object| remove_split_database(object, database))
+    }
+
+    /// Changes the stored TimCluster.
+    ///
+    /// # Errors
+    /// It does not exist or cannot be written.
+    pub fn edit(&self, cluster: &str, change: impl FnOnce(&mut TimCluster)) -> Outcome<()> {
         let edited = self.store().edit::<TimCluster, ObjectError>(cluster, |object| {
-            remove_split_database(object, database);
+            change(object);
             Ok(())
         });
         edited.map(drop).map_err(|error| objects_failure(&error))
@@ -162,6 +170,29 @@ impl Target for LocalTarget {
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
         let seen = self.view(cluster).await?;
         Ok(observation(&seen, self.describe(cluster)))
+    }
+
+    async fn object(&self, cluster: &str) -> Outcome<TimCluster> {
+        let missing = ObjectError::Missing {
+            kind: "TimCluster".into(),
+            name: cluster.into(),
+        };
+        let found = self
+            .store()
+            .get::<TimCluster>(cluster)
+            .and_then(|found| found.ok_or(missing));
+        found.map_err(|error| objects_failure(&error))
+    }
+
+    async fn approve_plan(&self, cluster: &str, plan: &str) -> Outcome<()> {
+        self.edit(cluster, |object| {
+            object
+                .spec
+                .partitioning
+                .balance
+                .get_or_insert_default()
+                .approved_plan = Some(plan.to_owned());
+        })
     }
 
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
@@ -305,6 +336,7 @@ impl Target for LocalTarget {
                     name: format!("{cluster}-{name}"),
                     key: "dsn".into(),
                 },
+                ..Default::default()
             };
             store
                 .edit::<TimCluster, ObjectError>(cluster, |object| {

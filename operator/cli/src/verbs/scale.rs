@@ -1,10 +1,12 @@
 //! `tim scale`: changes the number of nodes in the object, as `kubectl scale` does.
 
-use crate::arguments::ScaleArguments;
+mod databases;
+
+use crate::arguments::{Global, ScaleArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::{StatusDocument, Verdict};
-use crate::target::{Target, find_cluster};
+use crate::target::{Target, choose, find_cluster};
 use crate::terminal::Terminal;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -15,16 +17,19 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// How long `--wait` waits without `--timeout`.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
-/// Sets the replica count, and optionally waits for it.
+/// Sets the number of nodes or databases, and optionally waits for it.
 ///
 /// # Errors
 /// The cluster does not exist, a local one has no supervisor, or the wait timed out.
-pub async fn run(
-    terminal: &Terminal,
-    target: &dyn Target,
-    timeout: Option<Duration>,
-    arguments: &ScaleArguments,
-) -> Outcome {
+pub async fn run(terminal: &Terminal, global: &Global, arguments: &ScaleArguments) -> Outcome {
+    if let Some(count) = arguments.databases {
+        return databases::run(terminal, global, arguments, count.into()).await;
+    }
+    let replicas = arguments
+        .replicas
+        .ok_or_else(|| Failure::usage("--replicas or --databases is required"))?;
+    let target = choose(global, global.is_plugin).await?;
+    let target = target.as_ref();
     let cluster = find_cluster(target, Some(&arguments.cluster)).await?;
     terminal.message(target.describe(&cluster));
     let observed = target.observe(&cluster).await?;
@@ -32,22 +37,22 @@ pub async fn run(
         .databases
         .iter()
         .any(|database| database.name == tim_plan::names::ONLY_DATABASE)
-        && arguments.replicas > 1
+        && replicas > 1
     {
         let text = format!(
             "databases: SQLite is local to one node, so replicas must be 1 (is {})",
-            arguments.replicas
+            replicas
         );
         return Err(Failure::new(&configuration::SQLITE_ONE_REPLICA, text).exit(Exit::Refused));
     }
-    let change = if i64::from(observed.replicas) == i64::from(arguments.replicas) {
+    let change = if i64::from(observed.replicas) == i64::from(replicas) {
         format!("replicas is already {}", observed.replicas)
     } else {
-        format!("replicas {} → {}", observed.replicas, arguments.replicas)
+        format!("replicas {} → {}", observed.replicas, replicas)
     };
     if arguments.dry_run {
         let line = format!("{cluster}: {change} (dry run: nothing was changed)");
-        match target.scale_patch(&cluster, arguments.replicas) {
+        match target.scale_patch(&cluster, replicas) {
             // Only the patch goes to standard output, so that a script can run it.
             Some(patch) => {
                 terminal.message(line);
@@ -58,10 +63,10 @@ pub async fn run(
         return Ok(Exit::Done);
     }
     target.check_changeable(&cluster).await?;
-    target.scale(&cluster, arguments.replicas).await?;
+    target.scale(&cluster, replicas).await?;
     terminal.result(format!("{cluster}: {change}"));
     if arguments.wait {
-        return wait(terminal, target, &cluster, timeout.unwrap_or(WAIT_MAX)).await;
+        return wait(terminal, target, &cluster, global.timeout.unwrap_or(WAIT_MAX)).await;
     }
     Ok(Exit::Done)
 }

@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 61] = [
+const CALLS: [&[&str]; 62] = [
     &[],
     &["--help"],
     &["--version"],
@@ -68,6 +68,7 @@ const CALLS: [&[&str]; 61] = [
     &["status", "--output", "name"],
     &["status", "nobody"],
     &["scale", "chat", "--replicas", "2", "--dry-run"],
+    &["layout"],
     &["rebalance", "chat", "--dry-run"],
     &["recover", "chat", "--dry-run"],
     &["acknowledge", "chat", "--dry-run"],

@@ -36,6 +36,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("down chat", &[]),
     ("explain TIM-L171", &[]),
     ("help exit-codes", &[]),
+    ("layout chat", &[]),
     ("logs", &[]),
     ("man --to man", &[]),
     ("merge chat --from 1", &[]),

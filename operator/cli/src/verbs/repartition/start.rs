@@ -58,8 +58,9 @@ impl Context<'_> {
             observed = self.target.observe(&cluster).await?;
         }
         if observed.declarative {
-            let observed =
-                format!("{cluster} has partitioning.mode: Declarative, which would undo this change");
+            let observed = format!(
+                "{cluster} has partitioning.mode: Declarative or Balanced, which would undo this change"
+            );
             return Err(Failure::new(&command_line::LAYOUT_IS_DECLARATIVE, observed).exit(Exit::Refused));
         }
         Ok(observed)

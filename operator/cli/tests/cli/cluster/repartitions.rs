@@ -305,3 +305,41 @@ fn full_edited_declarative_layout_is_applied_and_a_cancelled_step_is_retried() {
     await_map(&place, "0:d0 1024:d1");
     chat.assert_history_is_complete();
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn scaling_the_databases_spreads_the_data_and_empties_removed_ones() {
+    let place = place();
+    let mut chat = start(&place, 1);
+    expect(&place, "layout chat", 2, &["mode: Balanced"]);
+    let picture = "|------d0-------|";
+    expect(
+        &place,
+        "scale chat --databases 4 --wait",
+        0,
+        &["databases 2 → 4", "Balanced: ", picture],
+    );
+    chat.send("on four databases");
+    expect(
+        &place,
+        "layout chat --approve plan-00000000",
+        5,
+        &["need no approval"],
+    );
+    streams(&place, "scale chat --databases 3 --wait", 0);
+    let (stdout, _) = streams(&place, "layout chat --output json", 0);
+    let layout: Value = serde_json::from_str(&stdout).unwrap();
+    let violations = schema::violations(&schema::committed("layout.schema.json"), &layout);
+    assert!(violations.is_empty(), "{violations:?}");
+    let databases = layout["balance"]["databases"].as_array().unwrap();
+    let has_share = |database: &Value| (30.0..36.7).contains(&database["percent"].as_f64().unwrap());
+    assert!(
+        databases.len() == 3 && databases.iter().all(has_share),
+        "{layout}"
+    );
+    assert!(
+        databases.iter().any(|database| database["bytes"] != 0),
+        "{layout}"
+    );
+    chat.assert_history_is_complete();
+}
