@@ -179,7 +179,8 @@ async fn documented_telemetry_of_the_operator_and_of_pods_is_emitted() -> anyhow
         }
     }
     if std::env::var_os("TIM_TEST_FULL").is_none() {
-        // Only the full scenarios make backups and fail reconciliations.
+        // Only the full scenarios make backups, balance databases and fail reconciliations.
+        missing.retain(|name| !name.contains(".database."));
         missing.retain(|name| !name.contains(".backup.") && !name.ends_with("error.type"));
     }
     anyhow::ensure!(missing.is_empty(), "never emitted: {missing:?}");

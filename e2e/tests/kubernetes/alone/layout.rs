@@ -176,7 +176,7 @@ async fn until_layout(cluster: &Cluster, layout: &[&str]) -> anyhow::Result<()> 
 }
 
 /// Returns each pod's UID and restart count.
-async fn pod_identities(cluster: &Cluster) -> anyhow::Result<BTreeMap<Option<String>, i32>> {
+pub(super) async fn pod_identities(cluster: &Cluster) -> anyhow::Result<BTreeMap<Option<String>, i32>> {
     let pods = cluster.pods().await?;
     let identities = pods.values().map(|pod| {
         let statuses = pod.status.iter().flat_map(|status| &status.container_statuses);
@@ -194,7 +194,7 @@ pub(super) async fn psql(sandbox: &Sandbox, statement: &str) -> anyhow::Result<S
     sandbox.kubectl(&arguments).await
 }
 
-async fn create_databases(sandbox: &Sandbox, names: &[&str]) -> anyhow::Result<()> {
+pub(super) async fn create_databases(sandbox: &Sandbox, names: &[&str]) -> anyhow::Result<()> {
     for name in names {
         psql(sandbox, &format!("CREATE DATABASE {name}")).await?;
         let dsn = format!("postgres://tim:timcluster@postgresql:5432/{name}");

@@ -1,6 +1,7 @@
 //! Scenarios that disturb the whole Kubernetes cluster, and so run one at a time.
 
 mod backup;
+mod balance;
 mod drain;
 mod layout;
 mod operator;
