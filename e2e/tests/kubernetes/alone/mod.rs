@@ -1,5 +1,6 @@
 //! Scenarios that disturb the whole Kubernetes cluster, and so run one at a time.
 
+mod autoscaling;
 mod backup;
 mod balance;
 mod drain;

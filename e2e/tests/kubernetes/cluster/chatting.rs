@@ -125,7 +125,7 @@ async fn administer(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> 
 }
 
 /// Waits until every node has within 25% of its share, without requesting a run.
-async fn until_spread(sandbox: &Sandbox, nodes: u64, sessions: u64) -> anyhow::Result<()> {
+pub(crate) async fn until_spread(sandbox: &Sandbox, nodes: u64, sessions: u64) -> anyhow::Result<()> {
     let (begin, mut last) = (Instant::now(), serde_json::Value::Null);
     loop {
         let changed = while_progressing(async {

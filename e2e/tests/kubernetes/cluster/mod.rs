@@ -2,7 +2,7 @@
 
 mod autoscaling;
 pub(crate) mod certificates;
-mod chatting;
+pub(crate) mod chatting;
 mod coexistence;
 mod data_centers;
 mod databases;
