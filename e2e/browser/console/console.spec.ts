@@ -59,6 +59,13 @@ test.describe("one node", () => {
       const cause = { code: "TIM-S100", detail: markup, remedy: markup };
       overview.nodes[0].summary?.capacity?.push(cause);
       overview.rewind = { epoch: 7, closed: false, cause };
+      const moves = [{ from: 0, until: 256, source: markup, target: "d0", bytes: 1 }];
+      overview.balance = {
+        state: "AwaitingApproval",
+        message: markup,
+        databases: [{ name: "d0", percent: 50, targetPercent: 100, plannedPercent: 100, bytes: 1, daysUntilFull: 9 }],
+        plan: { id: "plan-0123abcd", bytes: 1, seconds: 2, moves, layout: [{ from: 0, database: "d0" }] },
+      };
       await route.fulfill({ json: overview });
     });
     await signIn(tab, cluster);
@@ -73,6 +80,7 @@ test.describe("one node", () => {
     await pick(tab, "Acknowledge");
     await tab.shows("dialog [role=alert]", "the cluster has had no rewind");
     const bodies: unknown[] = [];
+    await tab.shows("#balance", /50% → 100%.*Days until full: 9.*plan-0123abcd moves.*slots 0–255/s);
     await tab.page.route(`${API}/rewind/acknowledge`, (route) => {
       bodies.push(route.request().postDataJSON());
       return route.fulfill({ status: 204 });

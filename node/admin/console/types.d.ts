@@ -13,6 +13,28 @@ export interface Cluster {
   /** Missing on nodes before 0.5.0, like `rewind` and `capacity`. */
   adviceIfExposed?: Diagnosis[];
   rewind?: Rewind | null;
+  /** Missing on nodes before 0.6.0. */
+  balance?: Balance | null;
+}
+
+export interface Balance {
+  state: string;
+  message: string;
+  databases?: {
+    name: string;
+    percent: number;
+    targetPercent: number;
+    plannedPercent?: number;
+    bytes: number;
+    daysUntilFull?: number;
+  }[];
+  plan?: {
+    id: string;
+    bytes: number;
+    seconds: number;
+    moves: { from: number; until: number; source: string; target: string; bytes: number }[];
+    layout: { from: number; database: string }[];
+  };
 }
 
 export interface DataCenterPeer {

@@ -1,6 +1,6 @@
 // Renders the cluster overview.
 
-/** @import { Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind } from "./types.d.ts" */
+/** @import { Balance, Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind } from "./types.d.ts" */
 import { action } from "./dialogs.js";
 import { actions, badge, byId, element, fact, update } from "./dom.js";
 import { duration, integer, MISSING, percent, rate, size, words } from "./format.js";
@@ -156,6 +156,42 @@ function repartitionCard(repartition) {
   ];
 }
 
+/**
+ * @param {Cluster} cluster
+ * @param {NonNullable<Balance["plan"]>} plan
+ */
+function balancePlan(cluster, { id, bytes, seconds, moves, layout }) {
+  const partitions = layout.map((range, index) => ({ ...range, until: layout[index + 1]?.from ?? SLOT_COUNT }));
+  const picture = element("div", "", ...slotMap({ ...cluster, partitions, repartition: null }));
+  // The list of moves has the same information.
+  picture.setAttribute("aria-hidden", "true");
+  const listed = moves.map((move) =>
+    element("li", "", `${move.source} → ${move.target}: slots ${slots(move)}, ${size(move.bytes)}`),
+  );
+  const summary = `${id} moves about ${size(bytes)} in about ${duration(seconds)}, and results in this slot map:`;
+  return [element("p", "", summary), picture, element("ul", "", ...listed)];
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Balance} balance
+ */
+function balanceCard(cluster, { state, message, databases = [], plan }) {
+  const tone = state === "Balanced" ? "good" : ["Halted", "Uneven"].includes(state) ? "bad" : "busy";
+  const shares = databases.map((database) => {
+    const planned = database.plannedPercent === undefined ? "" : ` → ${database.plannedPercent}%`;
+    const forecast =
+      database.daysUntilFull === undefined ? "" : `. Days until full: ${integer(database.daysUntilFull)}`;
+    const note = `${size(database.bytes)}, target ${database.targetPercent}%${forecast}`;
+    return fact(database.name, `${database.percent}%${planned}`, note);
+  });
+  return [
+    element("p", "headline", badge(words(state), tone), element("span", "", message)),
+    element("dl", "facts", ...shares),
+    ...(plan ? balancePlan(cluster, plan) : []),
+  ];
+}
+
 /** @param {Rewind} rewind */
 function rewindCard({ epoch, closed, cause }) {
   const acknowledge = action("Acknowledge", "POST /cluster/rewind/acknowledge", {
@@ -198,6 +234,7 @@ export function render(cluster) {
   updateCard("advice", items(cluster.advice));
   updateCard("latent", items(cluster.adviceIfExposed));
   updateCard("rewind", cluster.rewind ? [rewindCard(cluster.rewind)] : []);
+  updateCard("balance", cluster.balance ? balanceCard(cluster, cluster.balance) : []);
   updateCard("centres", cluster.dataCenter?.peers.map(dataCenterItem) ?? []);
   update("totals", totals(cluster));
   update("repartition", repartitionCard(cluster.repartition));
