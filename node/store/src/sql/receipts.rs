@@ -14,7 +14,7 @@ use crate::sql::timeline::Seen;
 use crate::store::{Database, Shared};
 use crate::transaction::Transaction;
 
-/// A commit in flight. Its outcome is unknown if it is dropped before [`Self::finish`].
+/// A commit in flight. Its outcome is unknown if it is dropped between [`Self::sent`] and [`Self::finish`].
 pub(crate) struct PendingReceipt {
     database: Database,
     began: Position,
@@ -25,6 +25,14 @@ pub(crate) struct PendingReceipt {
 }
 
 impl PendingReceipt {
+    /// Called just before `COMMIT`, when a queued check has read the mark too.
+    pub(crate) fn sent(mut self, transaction: &Transaction) -> Self {
+        let checked = Mark(transaction.written.checked_mark.load(Ordering::Relaxed));
+        self.mark = self.mark.max(checked);
+        self.is_in_doubt = true;
+        self
+    }
+
     pub(crate) fn finish(mut self, result: &Result<(), StoreError>) {
         self.is_in_doubt = matches!(result, Err(StoreError::CommitInDoubt { .. }));
         if result.is_ok() {
@@ -114,7 +122,7 @@ impl Transaction {
             began,
             mark,
             tag: new_tag(),
-            is_in_doubt: true,
+            is_in_doubt: false,
         };
         if database.inner.timeline.is_closed.load(Ordering::SeqCst) {
             return Err(database.server_changed());

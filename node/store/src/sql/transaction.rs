@@ -371,6 +371,7 @@ impl Transaction {
         {
             self.flush().await?;
         }
+        let receipt = receipt.map(|receipt| receipt.sent(&self));
         let Self {
             inner,
             database,
