@@ -21,6 +21,7 @@ from benchmarks.counts import counts
 from benchmarks.databases import DATABASES
 from benchmarks.datacenters import datacenters
 from benchmarks.deployment import THREADS_MAX
+from benchmarks.distant_sites import distant_sites
 from benchmarks.encryption import encryption
 from benchmarks.faults import FAULTS, faults, overload, reconnect
 from benchmarks.federation import federation
@@ -304,6 +305,13 @@ def parse() -> argparse.Namespace:
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")
     part.add_argument("--runs", type=positive, default=3, help="of each latency and throughput measurement")
+    part = parts.add_parser("distant-sites", parents=[common], help="chat across five data centres, and cut them")
+    part.set_defaults(part=distant_sites, has_own_keys=True)
+    part.add_argument("--round-trip-millis", type=positive, default=200, help="between any two data centres")
+    part.add_argument("--pairs", type=positive, default=8, help="of a sender and a receiver")
+    part.add_argument("--rate", type=positive, default=100, help="messages/s, on each side of a partition")
+    part.add_argument("--runs", type=positive, default=3, help="of the latency while all links work")
+    part.add_argument("--partitions", type=positive, default=3, help="each as long as a run")
     part = parts.add_parser("federation", parents=[cli], help="look up addresses, chat across clusters and move")
     part.set_defaults(part=federation)
     workloads = ["chat", "lookups", "rooms"]

@@ -29,10 +29,10 @@ def frame(command: int, value: Figures | None = None) -> bytes:
     return bytes([command | JSON_BIT]) + (json.dumps(value).encode() if value else b"")
 
 
-def register(port: int, name: str) -> str:
+def register(port: int, name: str, password: str = "") -> str:
     """Returns the new account's ID."""
     with connect(port) as connection:
-        connection.request("POST", "/tim2", frame(REGISTER, {"name": name, "pwd": name}))
+        connection.request("POST", "/tim2", frame(REGISTER, {"name": name, "pwd": password or name}))
         ack = json.loads(connection.getresponse().read()[1:])
     if not ack["ok"]:
         sys.exit(f"registration failed: {ack}")

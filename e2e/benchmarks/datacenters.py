@@ -35,12 +35,13 @@ PAUSE_SECONDS = 6
 
 
 class Deployment:
-    """Two one-node clusters on SQLite."""
+    """One-node clusters on SQLite, from a manifest for each name."""
 
-    def __init__(self, program: Path, directory: Path) -> None:
+    def __init__(self, program: Path, directory: Path, manifests: dict[str, str]) -> None:
         self.program, self.directory, self.port = program, directory, free_port()
         self.nodes: dict[str, Figures] = {}
-        (directory / "bench.yaml").write_text("---".join(MANIFEST.replace("NAME", name) for name in NAMES))
+        self.names = list(manifests)
+        (directory / "bench.yaml").write_text("\n---\n".join(manifests.values()))
 
     def tim(self, arguments: str) -> str:
         environment = {**os.environ, "XDG_DATA_HOME": str(self.directory)}
@@ -48,7 +49,7 @@ class Deployment:
 
     def up(self) -> None:
         self.tim(f"up {self.directory / 'bench.yaml'} --detach --port {self.port}")
-        for name in NAMES:
+        for name in self.names:
             self.nodes[name] = json.loads(self.tim(f"status {name} -o json"))["nodes"][0]
 
     def bench(self, names: tuple[str, ...], arguments: str) -> Figures:
@@ -121,7 +122,7 @@ def backlog(deployment: Deployment, messages: int) -> None:
 def datacenters(options: argparse.Namespace, root: Path) -> None:
     print("\n| Workload | Result | Target |\n|---|---|---|")
     with tempfile.TemporaryDirectory(dir=root) as directory:
-        deployment = Deployment(options.tim, Path(directory))
+        deployment = Deployment(options.tim, Path(directory), {name: MANIFEST.replace("NAME", name) for name in NAMES})
         try:
             deployment.up()
             deployment.until_level()
