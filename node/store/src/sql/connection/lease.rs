@@ -30,6 +30,8 @@ pub(crate) struct Lease {
     /// When the pending request was sent.
     pending: Option<Instant>,
     remains: Remains,
+    /// The error with which PostgreSQL has aborted the transaction. It would answer `COMMIT` with a rollback, and report no error.
+    aborted: Option<DriverError>,
 }
 
 /// The server state that a lease leaves behind if it ends without its connection.
@@ -63,6 +65,7 @@ impl Lease {
             stage: Stage::Idle,
             pending: None,
             remains: Remains::default(),
+            aborted: None,
         }
     }
 
@@ -242,6 +245,9 @@ impl Lease {
         writes: Vec<Statement>,
         mut plain: String,
     ) -> Result<(), DriverError> {
+        if let Some(error) = self.aborted.take() {
+            return Err(error);
+        }
         if self.pool.connector().purpose == Purpose::Partition && self.remains.commit_sent.is_none() {
             self.pool.admit_commit().await?;
             self.remains.commit_sent = Some(Instant::now());
@@ -316,6 +322,13 @@ impl Lease {
             Err(Fault::Connection | Fault::Tls) => self.connection = None,
             _ => {}
         }
+        if let (Err(error), Some(connection)) = (&result, &self.connection)
+            && error.is_rejection()
+            && self.stage == Stage::Open
+            && matches!(connection.driver, Driver::Postgres(_))
+        {
+            self.aborted.get_or_insert_with(|| error.clone());
+        }
         result
     }
 
@@ -361,6 +374,35 @@ impl Drop for Lease {
                 runtime.spawn(abandoned.rollback());
             }
             _ => self.pool.release(None, &remains),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tim_test_support::database::{Kind, Server};
+
+    use super::*;
+    use crate::connection::Limits;
+    use crate::dsn::{Dsn, Target};
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn commit_fails_after_an_ignored_error_on_postgresql() {
+        let running = Server::start(Kind::Postgres).unwrap();
+        let dsn: Dsn = running.dsn(&running.create_database().unwrap()).parse().unwrap();
+        let Target::Server(server) = dsn.target else {
+            panic!("no server");
+        };
+        let limits = Limits {
+            connect: Duration::from_secs(50),
+            ..Limits::default()
+        };
+        let pool = Pool::new(&server, limits, Purpose::Partition, None);
+        for (text, succeeds) in [("SELECT 1 / 0", false), ("SELECT 1", true)] {
+            let mut lease = pool.begin(Isolation::Session).await.unwrap();
+            assert_eq!(lease.run(text.to_owned(), None).await.is_ok(), succeeds);
+            assert_eq!(lease.commit().await.is_ok(), succeeds, "{text}");
         }
     }
 }
