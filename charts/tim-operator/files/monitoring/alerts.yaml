@@ -513,6 +513,15 @@ groups:
       description: The latest backup of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} failed or lacks data, or a scheduled one is overdue.
       runbook: docs/how-to/alerts.md#timbackupfailedoroverdue
 
+  - alert: TimDatabaseFillingUp
+    expr: min by (k8s_namespace_name, tim_cluster_name, tim_database_name) (tim_operator_database_until_full_seconds{job="tim-operator"} - 2 * tim_operator_database_split_time_seconds{job="tim-operator"}) / 86400 < 14
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A database will soon reach its capacity.
+      description: Database {{ $labels.tim_database_name }} of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has {{ $value | humanize }} days left to start moving data away.
+      runbook: docs/how-to/alerts.md#timdatabasefillingup
+
   - alert: TimOperatorReconcileErrors
     expr: max by (namespace) (tim_operator_backoff_object_count{job="tim-operator"}) > 0
     for: 15m

@@ -749,6 +749,25 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimBackupFailedOrOverdue", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
 
+- name: two databases are full in 15 days, and one of them takes a day to split
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_leader_ratio{job="tim-operator", namespace="ops", pod="a"}'
+    values: 1x20
+  - series: 'tim_operator_database_until_full_seconds{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d0"}'
+    values: 1296000x20
+  - series: 'tim_operator_database_split_time_seconds{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d0"}'
+    values: 86400x20
+  - series: 'tim_operator_database_until_full_seconds{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d1"}'
+    values: 1296000x20
+  - series: 'tim_operator_database_split_time_seconds{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d1"}'
+    values: 3600x20
+  promql_expr_test:
+  - expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+    eval_time: 16m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseFillingUp", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d0"}', value: 1}
+
 - name: one snapshot stays open, and another ends after 32 minutes
   interval: 1m
   input_series:
