@@ -22,9 +22,6 @@ use crate::transaction::{Transaction, summary};
 pub use clone::Ancestry;
 pub use scan::{ChangedConversation, ScanPosition, ScannedPage};
 
-/// How often a transaction tries to raise a mark that others raise too.
-const RAISE_ATTEMPTS: u32 = 16;
-
 /// What an administrator asks of an intact timeline.
 #[derive(Clone, Copy)]
 enum Change {
@@ -227,26 +224,12 @@ impl Transaction {
     async fn raise_mark(&mut self) -> Result<Mark, StoreError> {
         self.written.needs_no_receipt = true;
         self.check_timeline().await?;
-        let read = format!("SELECT mark {}", current_row(self.engine()));
-        let row = match self.engine() {
-            Engine::Postgres => format!("mark = ({read})"),
-            Engine::Sqlite | Engine::MySql => "id = 1".to_owned(),
-        };
-        let text = format!("UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE {row}");
-        for _ in 0..RAISE_ATTEMPTS {
-            if self
-                .run(summary("UPDATE", TABLE), &text, vec![now_ms().into()])
-                .await?
-                > 0
-            {
-                let mark: Option<u64> = self.first(summary("SELECT", TABLE), &read, Vec::new()).await?;
-                return mark.map(Mark).ok_or_else(|| self.database.damaged(TABLE));
-            }
-        }
-        Err(StoreError::Contention {
-            database: self.database.name().clone(),
-            attempts: RAISE_ATTEMPTS,
-        })
+        let text = "UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE id = 1";
+        self.run(summary("UPDATE", TABLE), text, vec![now_ms().into()])
+            .await?;
+        let text = format!("SELECT mark {}", current_row(self.engine()));
+        let mark: Option<u64> = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
+        mark.map(Mark).ok_or_else(|| self.database.damaged(TABLE))
     }
 
     /// Returns the database server's Unix time in milliseconds, or 0 if it has no clock of its own.

@@ -57,8 +57,7 @@ fn server_id(engine: Engine) -> &'static str {
 /// Returns the clause that selects the only row.
 ///
 /// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The mark only rises, so the
-/// current version comes first in a descending scan of the primary key. That is the mark, because an update would check all
-/// versions against a unique ID.
+/// current version comes first in a descending scan of `tim_timeline_mark`.
 pub(crate) fn current_row(engine: Engine) -> &'static str {
     match engine {
         Engine::Postgres => "FROM tim_timeline ORDER BY mark DESC LIMIT 1",
@@ -426,17 +425,6 @@ impl Transaction {
     }
 
     async fn insert_timeline(&self) -> Result<(), StoreError> {
-        if self.engine() == Engine::Postgres {
-            // Its primary key would admit a second row with another mark.
-            self.run_plain(
-                summary("LOCK", TABLE),
-                "LOCK TABLE tim_timeline IN SHARE ROW EXCLUSIVE MODE",
-            )
-            .await?;
-            if self.find_timeline().await?.is_some() {
-                return Ok(());
-            }
-        }
         let text = format!("SELECT {}", self.server_columns());
         let server = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
         let server: Server = server.unwrap_or_default();

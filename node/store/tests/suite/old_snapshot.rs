@@ -32,7 +32,7 @@ mod postgres {
 
     #[tokio::test]
     #[ignore = "needs a database server"]
-    async fn fence_checks_journal_reads_and_marks_cost_the_same_at_any_age() {
+    async fn fence_checks_and_journal_reads_cost_the_same_at_any_age() {
         let fresh = Fresh::new(Engine::Postgres).await;
         fresh.node().await;
         let _holder = hold_snapshot(&fresh).await;
@@ -50,7 +50,6 @@ mod postgres {
                 database.find_token(EPOCH, b"token", 0).await.unwrap();
                 database.read_journal(&mut reader).await.unwrap();
                 database.probe().await.unwrap();
-                database.raise_mark().await.unwrap();
             }
             costs.push(pages(&fresh).await - before);
         }

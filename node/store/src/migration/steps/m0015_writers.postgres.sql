@@ -5,12 +5,6 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     mark BIGINT NOT NULL
 );
 
-ALTER TABLE tim_timeline DROP CONSTRAINT tim_timeline_pkey, ADD PRIMARY KEY (mark);
-
-DROP INDEX IF EXISTS tim_timeline_mark;
-
-CREATE INDEX IF NOT EXISTS tim_timeline_id ON tim_timeline (id);
-
 CREATE TABLE IF NOT EXISTS tim_name_vote (
     slot INTEGER NOT NULL,
     account BYTEA NOT NULL,
