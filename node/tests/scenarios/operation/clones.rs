@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use super::inputs::keep_copy;
 use super::wrong_databases::{copy_of, file, send, until_refused};
 use crate::support::repartition::await_control_group;
 use crate::support::rewind::await_scanned;
@@ -20,6 +21,7 @@ async fn staging_copy_with_the_same_cluster_id_is_refused_also_after_a_restart()
         &copy,
         "UPDATE tim_timeline SET mark = (9 << 31) + 1, rewind_epoch = 9, rewind_cause = 1, repair_since_ms = 0",
     );
+    keep_copy(&cluster, &cluster.directory.path().join("dsn/d1"));
     cluster.point_dsn("d1", &copy);
     until_refused(
         &cluster,

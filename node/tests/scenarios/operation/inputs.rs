@@ -131,7 +131,7 @@ async fn wrong_value_is_listed_while_the_previous_one_serves() {
 }
 
 /// Does what the operator does with a file that has worked.
-fn keep_copy(cluster: &TestCluster, file: &Path) {
+pub(super) fn keep_copy(cluster: &TestCluster, file: &Path) {
     let copies = cluster.nodes[0].directory.join("copies");
     std::fs::create_dir_all(&copies).unwrap();
     std::fs::copy(file, copies.join(copy_name(file))).unwrap();
