@@ -13,6 +13,7 @@ mod privacy;
 mod push;
 mod replicated;
 mod report;
+mod vote;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -169,7 +170,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 42] = [
+const TABLES: [&str; 43] = [
     "binding",
     "bootstrap",
     "fence",
@@ -212,6 +213,7 @@ const TABLES: [&str; 42] = [
     "segment_account",
     "segment_progress",
     "job",
+    "name_vote",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {
