@@ -446,6 +446,11 @@ spec:
                 items:
                   description: A database that holds partitions.
                   properties:
+                    capacity:
+                      description: In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.
+                      maxLength: 16
+                      pattern: ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$
+                      type: string
                     dsnSecretRef:
                       description: |-
                         Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
@@ -471,6 +476,14 @@ spec:
                       minLength: 1
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    spare:
+                      description: In Balanced mode, keeps the database empty until another one nears its `capacity`.
+                      type: boolean
+                    weight:
+                      description: In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties it.
+                      maximum: 100.0
+                      minimum: 0.0
+                      type: integer
                   required:
                   - dsnSecretRef
                   - name
@@ -982,8 +995,68 @@ spec:
               partitioning:
                 description: Assignment of slots to databases.
                 properties:
+                  balance:
+                    description: When the plans of Balanced mode run. By default, they run at once.
+                    properties:
+                      approval:
+                        default: Automatic
+                        description: With Manual, a plan waits until `approvedPlan` names it.
+                        enum:
+                        - Automatic
+                        - Manual
+                        type: string
+                      approvedPlan:
+                        description: The `status.balance.plan.id` of the plan that may run. It approves no other plan.
+                        maxLength: 13
+                        pattern: ^plan-[0-9a-f]{8}$
+                        type: string
+                      maintenanceWindows:
+                        description: Periods in which a step may begin. If empty, at any time.
+                        items:
+                          description: A recurring period, in UTC.
+                          properties:
+                            days:
+                              description: Days on which the window opens, in UTC. If empty, every day.
+                              items:
+                                description: A day of the week.
+                                enum:
+                                - Monday
+                                - Tuesday
+                                - Wednesday
+                                - Thursday
+                                - Friday
+                                - Saturday
+                                - Sunday
+                                type: string
+                              maxItems: 7
+                              type: array
+                            durationMinutes:
+                              description: Length of the window, in minutes.
+                              maximum: 10080.0
+                              minimum: 1.0
+                              type: integer
+                            start:
+                              description: Opening time in UTC, as HH:MM.
+                              maxLength: 5
+                              pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                              type: string
+                          required:
+                          - durationMinutes
+                          - start
+                          type: object
+                        maxItems: 16
+                        type: array
+                      spareThresholdPercent:
+                        description: A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults to 80.
+                        maximum: 100.0
+                        minimum: 1.0
+                        type: integer
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual'
+                      rule: '!has(self.approvedPlan) || self.approval == ''Manual'''
                   defaults:
-                    description: Settings of the TimRepartitions that the operator creates in Declarative mode.
+                    description: Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode.
                     properties:
                       cutover:
                         default: Automatic
@@ -994,7 +1067,9 @@ spec:
                         type: string
                       rollbackWindowSeconds:
                         default: 0
-                        description: Seconds after each cutover during which the step can be rolled back. The next step waits for the window.
+                        description: |-
+                          Seconds after each cutover during which the step can be rolled back. The next step waits for the window,
+                          in Balanced mode for at most 300 seconds.
                         maximum: 604800.0
                         minimum: 0.0
                         type: integer
@@ -1038,16 +1113,22 @@ spec:
                     description: |-
                       With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
                       LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
+                      With Balanced, it derives the layout from the databases' weights and measured data; that needs nodes of 0.6.0 or later.
                     enum:
                     - Manual
                     - Declarative
+                    - Balanced
                     type: string
                 type: object
                 x-kubernetes-validations:
                 - message: 'TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map'
                   rule: '!has(self.mode) || self.mode != ''Declarative'' || has(self.layout) && size(self.layout) > 0'
-                - message: 'TIM-C102 partitioning.defaults has no effect without mode: Declarative'
-                  rule: '!has(self.defaults) || has(self.mode) && self.mode == ''Declarative'''
+                - message: 'TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced'
+                  rule: '!has(self.defaults) || has(self.mode) && self.mode != ''Manual'''
+                - message: 'TIM-C102 partitioning.balance has no effect without mode: Balanced'
+                  rule: '!has(self.balance) || has(self.mode) && self.mode == ''Balanced'''
+                - message: 'TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data'
+                  rule: '!has(self.mode) || self.mode != ''Balanced'' || !has(self.layout) || size(self.layout) == 0'
               pod:
                 default:
                   terminationGracePeriodSeconds: 360
@@ -1416,6 +1497,12 @@ spec:
               rule: has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)
             - message: 'TIM-C108 partitioning.layout: every range must name one of spec.databases'
               rule: '!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))'
+            - message: 'TIM-C102 databases: weight, capacity and spare have no effect without partitioning.mode: Balanced'
+              rule: '!has(self.databases) || self.databases.all(d, !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == ''Balanced'''
+            - message: 'TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare'
+              rule: '!(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == ''Balanced'') || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))'
+            - message: 'TIM-C102 databases: a spare never comes into use unless another database has a capacity'
+              rule: '!has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))'
             - message: 'TIM-C102 listeners: border has no effect without dataCenter or federation'
               rule: has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')
             - message: 'TIM-C102 listeners: directory has no effect without federation'
@@ -1463,6 +1550,145 @@ spec:
                     description: Next scheduled time.
                     format: date-time
                     type: string
+                type: object
+              balance:
+                description: The databases' shares, and the plan that corrects them. Set only in Balanced mode.
+                properties:
+                  databases:
+                    description: Estimates for each database. They are refreshed when one has changed by 5 %.
+                    items:
+                      description: Estimates for one database. Its load is its bytes plus four weeks of its writes.
+                      properties:
+                        bytes:
+                          description: Size of its live rows and their index entries.
+                          minimum: 0.0
+                          type: integer
+                        daysUntilFull:
+                          description: Days until `bytes` reaches its `capacity`, at most 3650. Unset without a capacity or without growth.
+                          minimum: 0.0
+                          type: integer
+                        name:
+                          description: Name of the database.
+                          type: string
+                        percent:
+                          description: Its share of the load, in percent.
+                          type: number
+                        plannedPercent:
+                          description: Its share after the plan.
+                          type: number
+                        splitSeconds:
+                          description: Seconds that it would take to move half of its data.
+                          minimum: 0.0
+                          type: integer
+                        targetPercent:
+                          description: The share that its weight gives it.
+                          type: number
+                      required:
+                      - bytes
+                      - name
+                      - percent
+                      - splitSeconds
+                      - targetPercent
+                      type: object
+                    type: array
+                  message:
+                    description: The reason for the state.
+                    maxLength: 512
+                    type: string
+                  plan:
+                    description: The proposed or running plan.
+                    properties:
+                      bytes:
+                        description: Estimated bytes that all moves copy.
+                        minimum: 0.0
+                        type: integer
+                      id:
+                        description: Identifies this plan for `approvedPlan`.
+                        type: string
+                      layout:
+                        description: The resulting partition map.
+                        items:
+                          description: A range of slots, by its lower bound, and the database that holds it.
+                          properties:
+                            database:
+                              description: Name of a database in `spec.databases`.
+                              maxLength: 40
+                              minLength: 1
+                              type: string
+                            from:
+                              description: First slot of the range.
+                              maximum: 1048575.0
+                              minimum: 0.0
+                              type: integer
+                          required:
+                          - database
+                          - from
+                          type: object
+                        type: array
+                      moves:
+                        description: The steps that copy data, in order.
+                        items:
+                          description: A step that copies data.
+                          properties:
+                            bytes:
+                              description: Estimated size.
+                              minimum: 0.0
+                              type: integer
+                            from:
+                              description: First slot that moves.
+                              minimum: 0.0
+                              type: integer
+                            source:
+                              description: Source database.
+                              type: string
+                            target:
+                              description: Target database.
+                              type: string
+                            until:
+                              description: First slot after those that move.
+                              minimum: 0.0
+                              type: integer
+                          required:
+                          - bytes
+                          - from
+                          - source
+                          - target
+                          - until
+                          type: object
+                        type: array
+                      seconds:
+                        description: Estimated duration of all moves, without waits for windows, approvals and standbys.
+                        minimum: 0.0
+                        type: integer
+                      started:
+                        description: Whether the plan has begun. Measurements then no longer change it.
+                        type: boolean
+                      weightsHash:
+                        description: Hash of the weights that the plan is for.
+                        type: string
+                    required:
+                    - bytes
+                    - id
+                    - layout
+                    - moves
+                    - seconds
+                    - started
+                    - weightsHash
+                    type: object
+                  state:
+                    description: What the balancer is doing.
+                    enum:
+                    - Measuring
+                    - Balanced
+                    - Uneven
+                    - AwaitingApproval
+                    - Waiting
+                    - Moving
+                    - Halted
+                    type: string
+                required:
+                - message
+                - state
                 type: object
               certificates:
                 description: Expiry and renewal of node certificates.
@@ -1571,7 +1797,7 @@ spec:
                 - id
                 type: object
               layoutPlan:
-                description: Remaining steps towards `spec.partitioning.layout`. Set only in Declarative mode.
+                description: Remaining steps towards the layout. Unset in Manual mode.
                 properties:
                   firstStep:
                     default: 0
