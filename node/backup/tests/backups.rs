@@ -696,7 +696,16 @@ async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
         assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
     }
     assert_eq!(code(jobs.start("b").await), "TIM-S153");
-    assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Absent));
+    until(&jobs, "a", |_| {
+        // A temporary file has a `#` in its name.
+        files(&config.directory)
+            .iter()
+            .any(|file| !file.to_string_lossy().contains('#'))
+    })
+    .await;
+    assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Deleting));
+    assert!(matches!(ended(&jobs, "a").await, Status::Absent));
+    assert!(files(&config.directory).is_empty());
     jobs.configure(&Backup {
         incremental: true,
         ..config
