@@ -111,7 +111,8 @@ impl Databases {
         })
     }
 
-    /// Returns an account's cached list, which may have changed since its stamp. Waits for a login that is about to read it.
+    /// Returns an account's cached list, unless it is short. It may have changed since its stamp.
+    /// Waits for a login that is about to read it.
     #[crate::boxed]
     pub async fn recent_inbox_list(&self, account: &AccountId) -> Option<(Arc<InboxList>, Stamp)> {
         let loading = self.lists.loading.lock().get(account).cloned();
@@ -119,7 +120,8 @@ impl Databases {
             let _ = tokio::time::timeout(LOAD_WAIT_MAX, loading.cancelled()).await;
         }
         let (list, stamp) = self.lists.lists.get(account)?;
-        Some((list, stamp?))
+        let is_long = list.ids().len() >= SHARED_CONVERSATIONS_MIN;
+        is_long.then_some((list, stamp?))
     }
 
     /// Reads an account's conversations, and caches them. See [`tim_store::Database::inbox_list`].
