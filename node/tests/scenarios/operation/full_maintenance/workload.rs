@@ -8,7 +8,9 @@ use crate::support::{TestCluster, load, operator, replace_file};
 use std::time::Duration;
 use tim_chat_checker::{Chat, Plan};
 use tim_core::placement::SLOT_COUNT;
-use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
+use tim_proto::control::v1::{
+    Repartition, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
+};
 use tim_wire::structs::business;
 use tokio::time::Instant;
 
@@ -46,6 +48,14 @@ pub(super) async fn start_chat(cluster: &TestCluster, name: &str) -> Chat {
     let mut chat = Box::pin(Chat::start(&plan, server)).await.unwrap();
     chat.until_all_chat(3).await.unwrap();
     chat
+}
+
+/// MariaDB does not show its replicas' progress, so there the source keeps its rows for five minutes after the cutover.
+fn is_complete(split: &Repartition) -> bool {
+    let detail = split.cause.as_ref().map_or("", |cause| cause.detail.as_str());
+    split.phase() == RepartitionPhase::Succeeded
+        || (split.phase() == RepartitionPhase::Cleaning
+            && detail.contains("does not show how far its standbys are"))
 }
 
 pub(super) struct Workload {
@@ -123,9 +133,11 @@ impl Workload {
         };
         let reply = control.update_repartition(approval).await.unwrap();
         assert_eq!(reply.into_inner().cause, None);
-        let ends = [RepartitionPhase::Succeeded, RepartitionPhase::Failed];
-        let split = until(&mut control, SPLIT, |split| ends.contains(&split.phase())).await;
-        assert_eq!(split.phase(), RepartitionPhase::Succeeded, "{split:?}");
+        let split = until(&mut control, SPLIT, |split| {
+            is_complete(split) || split.phase() == RepartitionPhase::Failed
+        })
+        .await;
+        assert!(is_complete(&split), "{split:?}");
         self.chat.until_all_chat(3).await.unwrap();
         self.check_reads().await;
         self.assert_no_rewind().await;
