@@ -1,0 +1,54 @@
+# A balanced layout on three PostgreSQL clusters, of which one is a spare. Needs the CloudNativePG operator.
+# It writes each cluster's DSN to the key `uri` of the Secret NAME-app. See docs/how-to/balance.md.
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata:
+  name: chat-d0
+spec:
+  instances: 3
+  storage: {size: 100Gi}
+  postgresql:
+    synchronous: {method: any, number: 1} # Each commit waits for a standby.
+---
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata:
+  name: chat-d1
+spec:
+  instances: 3
+  storage: {size: 100Gi}
+  postgresql:
+    synchronous: {method: any, number: 1}
+---
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata:
+  name: chat-d2
+spec:
+  instances: 3
+  storage: {size: 100Gi}
+  postgresql:
+    synchronous: {method: any, number: 1}
+---
+apiVersion: timcluster.io/v1alpha1
+kind: TimCluster
+metadata:
+  name: chat
+spec:
+  replicas: 3
+  databases:
+  - name: d0
+    dsnSecretRef: {name: chat-d0-app, key: uri}
+    capacity: 70Gi # The rest of the volume is for the write-ahead log and dead rows.
+  - name: d1
+    dsnSecretRef: {name: chat-d1-app, key: uri}
+    capacity: 70Gi
+  - name: d2
+    dsnSecretRef: {name: chat-d2-app, key: uri}
+    capacity: 70Gi
+    spare: true
+  partitioning:
+    mode: Balanced
+    balance:
+      maintenanceWindows:
+      - {start: "01:00", durationMinutes: 240}
