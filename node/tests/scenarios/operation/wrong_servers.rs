@@ -124,12 +124,20 @@ async fn restarted_node_avoids_the_former_primary() {
     set_dsn(&cluster, "d0", &both(&first, &second, &name));
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
+    eventually("the writers are listed", async || {
+        first.sql_in(&name, "SELECT count(*) FROM tim_writer").unwrap() == "2"
+    })
+    .await;
     // The clean shutdown sends every commit to the standby.
     first
         .restart_with(&["-c", "default_transaction_read_only=on"])
         .unwrap();
     second.sql("SELECT pg_promote()").unwrap();
-    let epoch = await_scanned(&cluster, 0).await;
+    eventually("the new server is proven", async || {
+        (0..2).any(|index| cluster.log(index).contains("has every acknowledged commit"))
+    })
+    .await;
+    cluster.ready(0).await;
     send(&cluster, 0, &bob, "one").await;
 
     first
@@ -151,7 +159,7 @@ async fn restarted_node_avoids_the_former_primary() {
         cluster.ready(index).await;
     }
     assert_eq!(send(&cluster, 1, &bob, "three").await, ["three", "two", "one"]);
-    assert_eq!(cluster.status(1).await["rewind"]["epoch"], epoch);
+    assert!(cluster.status(1).await["rewind"].is_null());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
