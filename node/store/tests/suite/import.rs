@@ -15,6 +15,7 @@ use crate::journal;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, state_of};
 
 on_every_engine!(
+    export_finds_the_newest_request_and_counts_application_messages,
     import_appends_once_and_ends_tenures,
     imported_messages_are_found_compared_and_retained_by_time
 );
@@ -282,4 +283,32 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
     let trimmed = database.trimmed_up_to(EPOCH, &pair.id).await.unwrap();
     assert_eq!(trimmed, Seq(70), "the newest message stays");
     assert_eq!(run(vec![direct(68)], Late::Refuse).await, [Verdict::Expired]);
+}
+
+async fn export_finds_the_newest_request_and_counts_application_messages(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let (request, application) = (EntryKind::FriendRequest, EntryKind::Application);
+    let kinds = [
+        application,
+        request,
+        request,
+        application,
+        EntryKind::Message,
+        application,
+    ];
+    let changes = Vec::from_iter((1..).zip(kinds).map(|(id, kind)| message(id, kind, None)));
+    import(&database, &[of(pair.id, changes)], true).await;
+    let newest = database
+        .newest_friend_request(EPOCH, &pair.id)
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(newest.key, key(3));
+    let gap = Gap {
+        conversation: pair.id,
+        after: newest.seq,
+        until: Seq(u64::MAX),
+    };
+    assert_eq!(database.count_outside_history(EPOCH, &gap).await.unwrap(), 2);
 }
