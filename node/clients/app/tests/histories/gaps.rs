@@ -40,11 +40,14 @@ pub(crate) async fn long_backlog(ports: &[u16]) {
         delivered += usize::from(matches!(event.unwrap(), Event::Message { .. }));
     }
     assert_eq!(delivered, 19);
-    // Without a connection, the timeline shows the store.
+    // Without a connection, only a stored message can be looked up.
     bob.messenger.suspend().await;
     bob.show(vec![world.devices[0].direct()]).await;
     let view = &bob.views[2];
-    assert!(view.screen().items.iter().all(|item| item.mid > Some(mids[1])));
+    for mid in mids {
+        let stored = view.timeline.look_up(mid).await;
+        assert!(stored.is_err(), "{stored:?}");
+    }
     bob.messenger.resume().await;
     bob.online().await;
     while view.timeline.load_older().await.unwrap() {}
