@@ -36,6 +36,7 @@ from benchmarks.node import fresh_site
 from benchmarks.private_contacts import private_contacts
 from benchmarks.push import push
 from benchmarks.repartition import repartition
+from benchmarks.soak import soak
 from benchmarks.streams import streams
 from benchmarks.support import Figures, free_port, rate, run, spread
 from benchmarks.syncs import syncs
@@ -288,19 +289,23 @@ def parse() -> argparse.Namespace:
     part.add_argument("--pairs", type=positive, default=500, help="that saturate a PostgreSQL source")
     part.add_argument("--source-percent", type=positive, default=25, help="of a core, for that source")
     part.add_argument("--seconds", type=positive, default=180, help="for which they go on after the split has begun")
-    part = parts.add_parser("aged", parents=[cli], help="split, back up and delete in a year of history")
+    old = argparse.ArgumentParser(add_help=False, parents=[cli])
+    old.add_argument("--node", type=program, required=True, help="the tim-node to measure")
+    old.add_argument("--messages", type=positive, default=10_000_000, help="in the history")
+    old.add_argument("--cache", type=Path, default=Path.home() / ".cache/timcluster/aged", help="keeps the history")
+    old.add_argument("--database-delay", type=float, default=2, metavar="MILLIS", help="per round trip (default: 2)")
+    old.add_argument("--sessions", type=positive, default=256, help="of the app, a multiple of 32")
+    old.add_argument("--rate", type=positive, default=100, help="messages/s of the app")
+    part = parts.add_parser("aged", parents=[old], help="split, back up and delete in a year of history")
     part.set_defaults(part=aged, has_own_keys=True)
-    part.add_argument("--node", type=program, required=True, help="the tim-node to measure")
-    part.add_argument("--messages", type=positive, default=10_000_000, help="in the history")
-    part.add_argument("--cache", type=Path, default=Path.home() / ".cache/timcluster/aged", help="keeps the history")
-    part.add_argument("--database-delay", type=float, default=2, metavar="MILLIS", help="per round trip (default: 2)")
     part.add_argument("--alone", nargs="*", choices=JOBS, default=list(JOBS), help="jobs to run without clients")
     part.add_argument("--beside", nargs="*", choices=JOBS_BESIDE, default=JOBS_BESIDE, help="jobs to run beside the app")
-    part.add_argument("--sessions", type=positive, default=256, help="of the app, a multiple of 32")
-    part.add_argument("--rate", type=positive, default=100, help="messages/s of the app")
     part.add_argument("--seconds", type=positive, default=5, help="of each phase of the app's traffic")
     part.add_argument("--highest-rate", type=positive, metavar="RATE", help="compare with an empty database, from RATE")
     part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
+    part = parts.add_parser("soak", parents=[old], help="check that memory and latency stay level for an hour")
+    part.set_defaults(part=soak, has_own_keys=True)
+    part.add_argument("--minutes", type=positive, default=60)
     part = parts.add_parser("datacenters", parents=[common], help="replicate between two data centres")
     part.set_defaults(part=datacenters)
     part.add_argument("--messages", nargs="+", type=positive, default=[100_000, 1_000_000], help="sizes of the backlog")

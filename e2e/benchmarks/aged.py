@@ -86,14 +86,23 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
     row(name, f"{seconds:.1f}", spread(p99), times(statistics.median(p99), usual_p99), failed, remark)
 
 
+def written_bytes(site: AgedSite) -> list[int]:
+    """Returns the size of the first database and the position in its WAL."""
+    text = "SELECT pg_database_size(current_database()), pg_current_wal_lsn() - '0/0'"
+    return [int(cell) for cell in site.databases[0].sql(text).split("|")]
+
+
 def all_beside(site: AgedSite, seconds_alone: dict[str, float]) -> None:
     options = site.options
     header(f"Beside {options.rate} messages/s", "Seconds", "Delivery p99, ms", "Ratio (target 2×)", "Errors", "Remarks")
     site.evict()
+    sizes: list[list[int]] = []
+    step = Step("No job", options.rate, f"{options.seconds}s", lambda: sizes.append(written_bytes(site)))
     # The first phase warms the caches.
-    phases = run_app(site.server, "--clients app", [Step("No job", options.rate, f"{options.seconds}s")] * 4)[1:]
-    usual = [phase.p99() for phase in phases]
-    row("No job", "", spread(usual), "", "", "")
+    phases = run_app(site.server, "--clients app", [step] * 4)[1:]
+    usual, stored = [phase.p99() for phase in phases], sum(phase.figures["stored"] for phase in phases)
+    disk, wal = ((after - before) / stored for before, after in zip(sizes[1], written_bytes(site), strict=True))
+    row("No job", "", spread(usual), "", "", f"{disk:,.0f} bytes of disk and {wal:,.0f} of WAL per message")
     for name in (name for name in JOBS if name in options.beside):
         with site.server.case(), JOBS[name].prepared(site) as work:
             beside(site, name, work, seconds_alone.get(name, options.seconds), statistics.median(usual))

@@ -141,27 +141,28 @@ def copy(site: AgedSite) -> Iterator[Work]:
         yield lambda: "".join(pipe(table, target) for table in tables)
 
 
+def split_in_half(site: AgedSite) -> str:
+    """Returns the duration of each phase."""
+    starts = {"starting": time.monotonic()}
+
+    def has_ended() -> bool:
+        status = site.nodes[0].status()
+        if status["repartition"]:
+            starts.setdefault(status["repartition"]["phase"], time.monotonic())
+        return not status["repartition"] and (len(starts) > 1 or len(status["partitions"]["ranges"]) > 1)
+
+    site.tim(f"split {NAME} --at {HALF} --to d1 --yes")
+    wait("the split", has_ended)
+    ends = [*starts.values(), time.monotonic()][1:]
+    phases = (f"{phase} {end - starts[phase]:.1f} s" for phase, end in zip(starts, ends, strict=True))
+    return ", ".join(phases)
+
+
 @contextmanager
 def split(site: AgedSite) -> Iterator[Work]:
     moving = f"tim_message WHERE (slot >= {HALF}) IS TRUE"
     before = site.databases[0].count(moving)
-
-    def work() -> str:
-        starts = {"starting": time.monotonic()}
-
-        def has_ended() -> bool:
-            status = site.nodes[0].status()
-            if status["repartition"]:
-                starts.setdefault(status["repartition"]["phase"], time.monotonic())
-            return not status["repartition"] and (len(starts) > 1 or len(status["partitions"]["ranges"]) > 1)
-
-        site.tim(f"split {NAME} --at {HALF} --to d1 --yes")
-        wait("the split", has_ended)
-        ends = [*starts.values(), time.monotonic()][1:]
-        phases = (f"{phase} {end - starts[phase]:.1f} s" for phase, end in zip(starts, ends, strict=True))
-        return f"{before:,} messages: {', '.join(phases)}"
-
-    yield work
+    yield lambda: f"{before:,} messages: {split_in_half(site)}"
     if site.databases[0].count(moving) or site.databases[1].count(moving) < before:
         sys.exit(f"the split did not move all messages:\n{site.tim(f'repartition status {NAME}')}")
 
@@ -177,14 +178,20 @@ def rotation(site: AgedSite) -> Iterator[Work]:
     yield work
 
 
-@contextmanager
-def retention(site: AgedSite) -> Iterator[Work]:
-    """Expires the oldest tenth of the year. The setting needs a restart, so the scan can begin before it is timed."""
+def expiring_a_tenth(site: AgedSite, interval_seconds: int) -> Figures:
+    """Returns the configuration under which the oldest tenth of the year has expired."""
     oldest = min(int(each.sql("SELECT min(timestamp_ns) FROM tim_message").strip() or 2**63) for each in site.databases)
     seconds = round(time.time() - oldest / 1e9 - YEAR_SECONDS / 10)
-    periods = {"direct_seconds": seconds, "room_seconds": seconds, "clock_grace_seconds": 0, "interval_seconds": 5}
+    periods = {"direct_seconds": seconds, "room_seconds": seconds, "clock_grace_seconds": 0}
+    return {"storage": {"retention": periods | {"interval_seconds": interval_seconds}}}
+
+
+@contextmanager
+def retention(site: AgedSite) -> Iterator[Work]:
+    """The setting needs a restart, so the scan can begin before it is timed."""
+    config = expiring_a_tenth(site, interval_seconds=5)
     restarted = time.monotonic()
-    site.restart({"storage": {"retention": periods}})
+    site.restart(config)
     node = site.nodes[0]
 
     def work() -> str:

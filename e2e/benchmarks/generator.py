@@ -19,7 +19,7 @@ from .seed import Accounts
 from .servers import Server
 from .support import Figures
 
-RUN_SECONDS_MAX = 3_600
+RUN_SECONDS_MAX = 24 * 3_600
 LOG_CHARACTERS_MAX = 400
 
 Action = Callable[[], object]
