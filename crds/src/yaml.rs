@@ -1,5 +1,7 @@
 //! Generates the CustomResourceDefinitions that are committed under `crds/yaml`.
 
+mod compact;
+
 use std::{collections::BTreeMap, sync::OnceLock};
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -51,7 +53,7 @@ pub fn all() -> Result<Vec<File>, Error> {
             let group = &definition.spec.group;
             let text = format!(
                 "# Generated from crds/src by `cargo generate`\n{}",
-                serde_yaml::to_string(definition)?
+                compact::to_string(&serde_yaml::to_value(definition)?)?
             );
             Ok(File {
                 name: format!("{group}_{plural}.yaml"),

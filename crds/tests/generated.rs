@@ -29,6 +29,15 @@ fn committed_files_are_current() -> anyhow::Result<()> {
 }
 
 #[test]
+fn files_parse_as_their_definitions() -> anyhow::Result<()> {
+    for (file, definition) in tim_crds::yaml::all()?.iter().zip(tim_crds::yaml::definitions()?) {
+        let parsed: serde_json::Value = serde_yaml::from_str(&file.text)?;
+        assert_eq!(parsed, serde_json::to_value(definition)?, "{}", file.name);
+    }
+    Ok(())
+}
+
+#[test]
 #[ignore = "writes the files instead of checking them"]
 fn write_files() -> anyhow::Result<()> {
     fs::create_dir_all(folder())?;
