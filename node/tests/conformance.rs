@@ -7,12 +7,11 @@
 //! cargo test --test conformance -- --include-ignored sqlite-3    # filter by name
 //! ```
 //!
-//! What needs a configuration of its own is among the scenarios: that who sends no ping is out (8.4) in `sessions.rs`, that friends are not
-//! told who has gone, where that is switched off (14), in `webhooks.rs`, the limits (18) in `hostility`, and what administrators do (19)
-//! in `administration`.
+//! Rules that need their own configuration are tested by scenarios: the ping timeout in `sessions.rs`, disabled offline
+//! presence in `webhooks.rs`, the limits in `hostility`, and the admin APIs in `administration`.
 //!
-//! A test is called by deployment, encoding, section of the specification and the statement. On three nodes who acts and
-//! who is acted upon are on different ones. Each test makes accounts of its own, so they share their clusters.
+//! A test's name consists of the deployment, the encoding, the topic and the statement. With three nodes, sender and
+//! recipient use different ones. Each test creates its own accounts, so the tests share their clusters.
 
 #![allow(
     clippy::unwrap_used,
@@ -72,7 +71,7 @@ fn main() -> ExitCode {
                 let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
                 let name = format!(
                     "{}::{prefix}{encoding_name} {} {}",
-                    deployment.title, statement.section, statement.says
+                    deployment.title, statement.topic, statement.says
                 );
                 let trial = Trial::test(name, move || {
                     runtime.block_on(async {

@@ -1,4 +1,4 @@
-//! Sections 8 and 17: registration, tokens, logins and account IDs.
+//! Registration, tokens, logins and account IDs (`docs/clients/README.md#login-and-sessions`).
 
 use super::stage::{DEVICES_MAX, Stage};
 use super::statements;
@@ -11,26 +11,27 @@ use tim_wire::frame::client_frame;
 use tim_wire::{Command, TimAck, TimAuth, Token, WireStruct};
 
 statements!(
-    "8.1" "registration returns the account ID" => a_new_account,
-    "8.1" "a taken name gets 4101" => a_name_that_is_taken,
-    "8.1" "an empty name or password gets 4104" => empty_credentials,
-    "8.1" "a password may be longer than 72 bytes" => a_long_password,
-    "8.1" "the same name in another domain is another account" => domains,
-    "8.2" "a token is returned as a number and as text" => a_token_has_two_forms,
-    "8.2" "a token request with a wrong password gets 4102" => a_token_for_a_wrong_password,
-    "8.2" "an expired token gets 4115" => a_token_expires [waits],
-    "8.3" "a login returns the account, server and connection IDs" => a_login,
-    "8.3" "a second login on a socket is acknowledged and changes nothing" => a_second_login,
-    "8.3" "a wrong password gets 4105 and the socket stays open" => a_wrong_password,
-    "8.3" "a token logs in once, as a number, digits or text, with or without its name" => tokens_log_in,
-    "8.3" "an unknown token gets 4115" => no_token,
-    "8.3" "a token with another name gets 4115" => token_with_another_name,
-    "8.3" "malformed credentials get 4104" => unreadable_credentials,
-    "8.4" "a connection without a login is closed silently after a timeout" => no_login [waits],
-    "8.5" "a login beyond the session limit is refused for an interval, then evicts the oldest with ack 20" => too_many_devices [waits],
-    "8.6" "a blocked account gets ack 20 and is closed, and its logins get 4105" => a_blocked_account,
-    "8.7" "frames sent before the login has finished are held and handled in order" => pipelined_login,
-    "17" "IDs derive from name and domain" => derived_ids,
+    "accounts":
+    "registration returns the account ID" => a_new_account,
+    "a taken name gets 4101" => a_name_that_is_taken,
+    "an empty name or password gets 4104" => empty_credentials,
+    "a password may be longer than 72 bytes" => a_long_password,
+    "the same name in another domain is another account" => domains,
+    "a token is returned as a number and as text" => a_token_has_two_forms,
+    "a token request with a wrong password gets 4102" => a_token_for_a_wrong_password,
+    "an expired token gets 4115" => a_token_expires [waits],
+    "a login returns the account, server and connection IDs" => a_login,
+    "a second login on a socket is acknowledged and changes nothing" => a_second_login,
+    "a wrong password gets 4105 and the socket stays open" => a_wrong_password,
+    "a token logs in once, as a number, digits or text, with or without its name" => tokens_log_in,
+    "an unknown token gets 4115" => no_token,
+    "a token with another name gets 4115" => token_with_another_name,
+    "malformed credentials get 4104" => unreadable_credentials,
+    "a connection without a login is closed silently after a timeout" => no_login [waits],
+    "a login beyond the session limit is refused for an interval, then evicts the oldest with ack 20" => too_many_devices [waits],
+    "a blocked account gets ack 20 and is closed, and its logins get 4105" => a_blocked_account,
+    "frames sent before the login has finished are held and handled in order" => pipelined_login,
+    "IDs derive from name and domain" => derived_ids,
 );
 
 async fn post(stage: &Stage, command: Command, auth: &TimAuth) -> TimAck {

@@ -1,4 +1,4 @@
-//! Sections 9 and 11: confirmations, offline messages and history.
+//! Confirmations, offline messages and history (`docs/clients/README.md#message-states`).
 
 use super::stage::{SHARED_CLASSES, Stage};
 use super::statements;
@@ -9,24 +9,25 @@ use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Tid, TimMessage, TimMessageList, TimReq, WireStruct};
 
 statements!(
-    "8.7" "a pipelined query sees the preceding change" => pipelined_requests,
-    "9" "messages need a confirmation, but the sender's echo does not" => confirmed_messages,
-    "9" "notices, revocations, burns and application messages need a confirmation" => confirmed_notices,
-    "9" "an unconfirmed message is sent again after 10 s, with a new sync ID and the same ID" => redelivery [waits],
-    "9" "messages of one sender arrive in the order sent" => the_order_sent,
-    "9" "each device of an account gets every message" => every_device,
-    "11.1" "without offline messages the end marker comes at once" => nothing_waits,
-    "11.1" "offline messages come in batches of ten, oldest first, each after the previous is confirmed" => batches,
-    "11.1" "a message revoked while offline is replaced by a notice with its mid" => a_notice_waits,
-    "11.1" "an unconfirmed batch is delivered again at the next login" => an_unconfirmed_batch,
-    "11.1" "devices that share a cursor get offline messages once, and other devices get them too" => a_shared_cursor,
-    "11.2" "history is inclusive, newest first, and limited by count" => history_by_number,
-    "11.2" "a page of history has at most a hundred messages" => history_has_pages,
-    "11.2" "history goes back from a time" => history_by_time,
-    "11.2" "history needs no friendship" => history_without_friendship,
-    "11.2" "an empty history is an empty list" => an_empty_history,
-    "11.2" "a history request needs type, conversation, mid and count" => history_needs_its_fields,
-    "11.2" "messages in history are as stored" => history_as_stored,
+    "delivery":
+    "a pipelined query sees the preceding change" => pipelined_requests,
+    "messages need a confirmation, but the sender's echo does not" => confirmed_messages,
+    "notices, revocations, burns and application messages need a confirmation" => confirmed_notices,
+    "an unconfirmed message is sent again after 10 s, with a new sync ID and the same ID" => redelivery [waits],
+    "messages of one sender arrive in the order sent" => the_order_sent,
+    "each device of an account gets every message" => every_device,
+    "without offline messages the end marker comes at once" => nothing_waits,
+    "offline messages come in batches of ten, oldest first, each after the previous is confirmed" => batches,
+    "a message revoked while offline is replaced by a notice with its mid" => a_notice_waits,
+    "an unconfirmed batch is delivered again at the next login" => an_unconfirmed_batch,
+    "devices that share a cursor get offline messages once, and other devices get them too" => a_shared_cursor,
+    "history is inclusive, newest first, and limited by count" => history_by_number,
+    "a page of history has at most a hundred messages" => history_has_pages,
+    "history goes back from a time" => history_by_time,
+    "history needs no friendship" => history_without_friendship,
+    "an empty history is an empty list" => an_empty_history,
+    "a history request needs type, conversation, mid and count" => history_needs_its_fields,
+    "messages in history are as stored" => history_as_stored,
 );
 
 /// Covers clients that pipeline their requests.

@@ -1,4 +1,4 @@
-//! Sections 1 to 6: transport, frames, commands, encodings.
+//! Transport, frames, commands and encodings (`docs/clients/frames.md#frame-layout`).
 
 use super::stage::Stage;
 use super::statements;
@@ -13,27 +13,28 @@ use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct};
 
 statements!(
-    "1" "the path / works like /tim" => the_root_is_taken,
-    "1" "another path gets 404" => another_path,
-    "1" "a WebSocket text message is handled like a binary one" => text_messages,
-    "1" "a fragmented WebSocket message is reassembled" => fragments,
-    "1" "a WebSocket ping gets a pong" => pings_of_the_websocket,
-    "1" "the server sends only binary, unfragmented messages" => whole_messages,
-    "1" "an ack on /tim2 never carries the JSON bit" => acks_over_http,
-    "1" "another command or an empty body on /tim2 gets an empty response" => other_commands_over_http,
-    "2" "a ping is echoed by one byte" => a_ping_is_echoed,
-    "2" "a connection may send both encodings and receives that of its login" => encodings_mix,
-    "2" "a confirmation may have the JSON bit and more bytes" => confirmations_of_both_kinds,
-    "2" "bytes after the end of a struct are ignored" => trailing_bytes,
-    "3" "an unknown command gets 4104 with its number" => unknown_commands,
-    "3" "register, token and logout on a logged-in WebSocket get 4104" => commands_of_the_other_channel,
-    "3" "before the login a ping is ignored and any other command closes" => before_the_login,
-    "4" "unknown and mistyped fields are skipped" => unknown_fields,
-    "6" "names in JSON match in any case, and null is unset" => json_names,
-    "6" "a lone UTF-16 surrogate is read as U+FFFD" => half_characters,
-    "7" "a message with malformed JSON gets 4113" => broken_json,
-    "7" "the refusal of a text that is not UTF-8 names its message or request" => broken_text,
-    "1" "the upgrade accepts any origin, and /tim2 any method" => any_origin,
+    "frames":
+    "the path / works like /tim" => the_root_is_taken,
+    "another path gets 404" => another_path,
+    "a WebSocket text message is handled like a binary one" => text_messages,
+    "a fragmented WebSocket message is reassembled" => fragments,
+    "a WebSocket ping gets a pong" => pings_of_the_websocket,
+    "the server sends only binary, unfragmented messages" => whole_messages,
+    "an ack on /tim2 never carries the JSON bit" => acks_over_http,
+    "another command or an empty body on /tim2 gets an empty response" => other_commands_over_http,
+    "a ping is echoed by one byte" => a_ping_is_echoed,
+    "a connection may send both encodings and receives that of its login" => encodings_mix,
+    "a confirmation may have the JSON bit and more bytes" => confirmations_of_both_kinds,
+    "bytes after the end of a struct are ignored" => trailing_bytes,
+    "an unknown command gets 4104 with its number" => unknown_commands,
+    "register, token and logout on a logged-in WebSocket get 4104" => commands_of_the_other_channel,
+    "before the login a ping is ignored and any other command closes" => before_the_login,
+    "unknown and mistyped fields are skipped" => unknown_fields,
+    "names in JSON match in any case, and null is unset" => json_names,
+    "a lone UTF-16 surrogate is read as U+FFFD" => half_characters,
+    "a message with malformed JSON gets 4113" => broken_json,
+    "the refusal of a text that is not UTF-8 names its message or request" => broken_text,
+    "the upgrade accepts any origin, and /tim2 any method" => any_origin,
 );
 
 async fn the_root_is_taken(stage: &Stage) {

@@ -1,4 +1,4 @@
-//! Section 10: messages between two accounts.
+//! Messages between two accounts (`docs/clients/README.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;
@@ -9,23 +9,24 @@ use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage};
 
 statements!(
-    "10.1" "a reserved msType or odType gets 4104" => reserved_numbers,
-    "10.1" "application messages are delivered offline but are not in history" => operations_of_applications,
-    "10.2" "the server sets sender, time and mid, and keeps the client's ID" => filled_in,
-    "10.2" "application fields pass unchanged" => passed_through,
-    "10.2" "a client's toList and isOffline are dropped" => dropped_fields,
-    "10.2" "a business notice from a client gets 4104" => foreign_notices,
-    "10.3" "a message to a non-friend gets 4105" => non_friends,
-    "10.3" "a message to an unknown account gets 4106" => unknown_accounts,
-    "10.3" "a stream message to oneself gets 4105" => oneself,
-    "10.3" "the end of a friendship applies at once" => the_end_of_a_friendship,
-    "10.5" "a revocation gets an ack and reaches both accounts" => revoked,
-    "10.5" "once the friendship has ended, only the author can erase a message" => erased_without_friendship,
-    "10.5" "a revocation without a mid, repeated, or of the peer's message is refused" => refused_revocations,
-    "10.6" "only the recipient can burn a message" => burnt,
-    "10.7" "a stream message reaches only online devices, and has no echo, mid or history" => stream_messages,
-    "10.7" "msType and odType 0 with binary data is a stream message" => stream_messages_of_atim,
-    "10.8" "system messages reach online and offline accounts, and are not in history" => the_system,
+    "messages":
+    "a reserved msType or odType gets 4104" => reserved_numbers,
+    "application messages are delivered offline but are not in history" => operations_of_applications,
+    "the server sets sender, time and mid, and keeps the client's ID" => filled_in,
+    "application fields pass unchanged" => passed_through,
+    "a client's toList and isOffline are dropped" => dropped_fields,
+    "a business notice from a client gets 4104" => foreign_notices,
+    "a message to a non-friend gets 4105" => non_friends,
+    "a message to an unknown account gets 4106" => unknown_accounts,
+    "a stream message to oneself gets 4105" => oneself,
+    "the end of a friendship applies at once" => the_end_of_a_friendship,
+    "a revocation gets an ack and reaches both accounts" => revoked,
+    "once the friendship has ended, only the author can erase a message" => erased_without_friendship,
+    "a revocation without a mid, repeated, or of the peer's message is refused" => refused_revocations,
+    "only the recipient can burn a message" => burnt,
+    "a stream message reaches only online devices, and has no echo, mid or history" => stream_messages,
+    "msType and odType 0 with binary data is a stream message" => stream_messages_of_atim,
+    "system messages reach online and offline accounts, and are not in history" => the_system,
 );
 
 fn said(to: &str, text: &str) -> TimMessage {

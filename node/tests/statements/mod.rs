@@ -1,4 +1,4 @@
-//! The statements of the protocol specification, each with its check.
+//! Statements about the client protocol of `docs/clients/README.md`, each with its check.
 
 mod accounts;
 mod delivery;
@@ -18,8 +18,8 @@ use stage::Stage;
 
 #[derive(Clone, Copy)]
 pub struct Statement {
-    /// The section of the specification.
-    pub section: &'static str,
+    /// The part of the protocol, by which tests can be filtered.
+    pub topic: &'static str,
     /// The statement, which is part of the test's name.
     pub says: &'static str,
     /// The check spends seconds waiting for a timer of the node.
@@ -28,11 +28,11 @@ pub struct Statement {
     pub check: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
 }
 
-/// Defines `STATEMENTS` from rows of section, statement and check function, optionally followed by `[waits]`.
+/// Defines `STATEMENTS` from a topic and rows of statement and check function, optionally followed by `[waits]`.
 macro_rules! statements {
-    ($($section:literal $says:literal => $check:ident $([$flag:ident])?),+ $(,)?) => {
+    ($topic:literal: $($says:literal => $check:ident $([$flag:ident])?),+ $(,)?) => {
         pub(super) const STATEMENTS: &[super::Statement] = &[$(super::Statement {
-            section: $section,
+            topic: $topic,
             says: $says,
             waits: matches!(stringify!($($flag)?).as_bytes(), b"waits"),
             check: |stage| Box::pin($check(stage)),

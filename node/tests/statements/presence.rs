@@ -1,4 +1,4 @@
-//! Section 14: presence.
+//! Presence (`docs/clients/README.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;
@@ -6,11 +6,12 @@ use std::time::Duration;
 use tim_wire::{Command, Tid, TimPresence};
 
 statements!(
-    "14" "a presence reaches its named recipients, who need not be friends" => named_ones,
-    "14" "a presence without a known recipient gets 4106" => nobody_named,
-    "14" "an offline account misses a presence" => missed,
-    "14" "a broadcast presence reaches only friends" => all_friends,
-    "14" "friends are notified when the last session ends" => the_last_session [waits],
+    "presence":
+    "a presence reaches its named recipients, who need not be friends" => named_ones,
+    "a presence without a known recipient gets 4106" => nobody_named,
+    "an offline account misses a presence" => missed,
+    "a broadcast presence reaches only friends" => all_friends,
+    "friends are notified when the last session ends" => the_last_session [waits],
 );
 
 fn at_the_sea() -> TimPresence {

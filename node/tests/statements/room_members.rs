@@ -1,4 +1,4 @@
-//! Joining and leaving rooms, removals and bans: section 12.
+//! Joining and leaving rooms, removals and bans (`docs/clients/README.md#rooms`).
 
 use super::room_requests::{asks, data_of, done, list, manage, refused, request, room_of_two};
 use super::stage::Stage;
@@ -9,21 +9,22 @@ use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, TimMessage, TimReq};
 
 statements!(
-    "12.9" "an open room is joined at once" => joining_an_open_room,
-    "12.9" "an application to a private room reaches its leaders, and one of them accepts it" => applying,
-    "12.9" "a repeated application gets 4101 until a leader has rejected it" => applying_again,
-    "12.9" "joining gets 4101 for a member, 4110 if banned, and 4104 for an unknown room" => not_joining,
-    "12" "room notices are delivered offline" => notices_wait,
-    "12.11" "a rejected applicant is notified; rejecting gets 4109 without an application and 4103 for a member" => refusing,
-    "12.12" "an added account is notified, and adding needs permission" => pulling,
-    "12.12" "adding to a cancelled room gets 4108" => pulling_into_a_cancelled_room,
-    "12.13" "a removed manager returns as an ordinary member" => a_lost_role,
-    "12.13" "leaders remove a member, who is notified" => kicking,
-    "12.13" "a former member gets no later message, and one that joins gets no earlier one" => former_members,
-    "12.14" "blocking a room leaves it and prevents being added" => blocking,
-    "12.15" "a banned member is removed silently and cannot return" => banning,
-    "12.16" "a member can leave, but the founder cannot" => leaving,
-    "12.19" "blocked rooms and banned members are listed" => lists_of_blocks,
+    "room_members":
+    "an open room is joined at once" => joining_an_open_room,
+    "an application to a private room reaches its leaders, and one of them accepts it" => applying,
+    "a repeated application gets 4101 until a leader has rejected it" => applying_again,
+    "joining gets 4101 for a member, 4110 if banned, and 4104 for an unknown room" => not_joining,
+    "room notices are delivered offline" => notices_wait,
+    "a rejected applicant is notified; rejecting gets 4109 without an application and 4103 for a member" => refusing,
+    "an added account is notified, and adding needs permission" => pulling,
+    "adding to a cancelled room gets 4108" => pulling_into_a_cancelled_room,
+    "a removed manager returns as an ordinary member" => a_lost_role,
+    "leaders remove a member, who is notified" => kicking,
+    "a former member gets no later message, and one that joins gets no earlier one" => former_members,
+    "blocking a room leaves it and prevents being added" => blocking,
+    "a banned member is removed silently and cannot return" => banning,
+    "a member can leave, but the founder cannot" => leaving,
+    "blocked rooms and banned members are listed" => lists_of_blocks,
 );
 
 async fn joining_an_open_room(stage: &Stage) {

@@ -1,4 +1,4 @@
-//! Messages, notices and history in rooms: sections 9 to 11.
+//! Messages, notices and history in rooms (`docs/clients/README.md#rooms`).
 
 use super::room_requests::{asks, done, room_of_two, unknown_room};
 use super::stage::Stage;
@@ -9,15 +9,16 @@ use tim_wire::structs::{business, message_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimReq};
 
 statements!(
-    "10.1" "in rooms a burn, a notice or a reserved operation gets 4104" => operations_in_rooms,
-    "10.4" "a room message reaches every member, including the sender, and needs a confirmation" => to_every_member,
-    "10.4" "a non-member's message gets 4105" => no_member,
-    "10.4" "an offline member gets the room's messages in order" => offline_member,
-    "10.5" "a revocation in a room gets an ack and reaches all members" => revoked,
-    "10.7" "a stream message to a room reaches its online members" => streamed,
-    "10.3" "a private message within a room needs both to be members" => private_within,
-    "9" "room notices need a confirmation" => confirmed_notices,
-    "11.2" "members read a room's history by mid and by time" => room_history,
+    "room_messages":
+    "in rooms a burn, a notice or a reserved operation gets 4104" => operations_in_rooms,
+    "a room message reaches every member, including the sender, and needs a confirmation" => to_every_member,
+    "a non-member's message gets 4105" => no_member,
+    "an offline member gets the room's messages in order" => offline_member,
+    "a revocation in a room gets an ack and reaches all members" => revoked,
+    "a stream message to a room reaches its online members" => streamed,
+    "a private message within a room needs both to be members" => private_within,
+    "room notices need a confirmation" => confirmed_notices,
+    "members read a room's history by mid and by time" => room_history,
 );
 
 async fn operations_in_rooms(stage: &Stage) {

@@ -1,4 +1,5 @@
-//! Creating, listing, changing and cancelling rooms, and the acks of failed operations: sections 12 and 13.
+//! Creating, listing, changing and cancelling rooms, and the acks of failed operations
+//! (`docs/clients/README.md#rooms`).
 
 use super::room_requests::{asks, change, data_of, done, list, manage, refused, room_of_two, unknown_room};
 use super::stage::Stage;
@@ -9,14 +10,15 @@ use tim_wire::structs::{business, node_kind};
 use tim_wire::{Command, TimReq, TimRoomBean};
 
 statements!(
-    "12.2" "an account's rooms are listed, and an empty list gets no response" => own_rooms,
-    "12.3" "only members can list the members" => members,
-    "12.8" "creating a room needs topic and type, and returns its ID" => new_room,
-    "12" "a failed room operation gets an ack that names it, and most get a second, bare one" => failed_operations,
-    "12.17" "the founder can cancel a room that has no other members" => cancelling,
-    "13.5" "only members see a private room's details" => room_data,
-    "13.7" "leaders change a room's details, and only the founder its managers" => changing_room_data,
-    "13.7" "the founder can hand a room over and leave it" => handing_over,
+    "rooms":
+    "an account's rooms are listed, and an empty list gets no response" => own_rooms,
+    "only members can list the members" => members,
+    "creating a room needs topic and type, and returns its ID" => new_room,
+    "a failed room operation gets an ack that names it, and most get a second, bare one" => failed_operations,
+    "the founder can cancel a room that has no other members" => cancelling,
+    "only members see a private room's details" => room_data,
+    "leaders change a room's details, and only the founder its managers" => changing_room_data,
+    "the founder can hand a room over and leave it" => handing_over,
 );
 
 async fn own_rooms(stage: &Stage) {

@@ -1,4 +1,4 @@
-//! Sections 12 and 13: friends, blocks, passwords, profiles.
+//! Friends, blocks, passwords and profiles (`docs/clients/README.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;
@@ -9,20 +9,21 @@ use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, TimNodes, TimReq, TimUserBean};
 
 statements!(
-    "12" "a request with a missing or unknown type gets 4104" => unknown_requests,
-    "12.1" "the roster lists friends, and an empty one gets no response" => the_roster,
-    "12.4" "a friend request is delivered, and the reverse request makes both friends" => becoming_friends,
-    "12.4" "a request to a friend gets 4117 and repeats the notice" => friends_already,
-    "12.4" "a friend request gets 4110 if blocked, 4106 if unknown, 4105 to oneself, 4104 without text" => refused_requests,
-    "12.6" "removing a friend ends the friendship on both sides, with a notice" => removing,
-    "12.6" "removing a blocker leaves its block in place" => removing_a_blocker,
-    "12.7" "blocking a friend ends the friendship silently, and a blocked non-friend is notified" => blocking,
-    "12" "roster notices are delivered offline" => notices_wait,
-    "12.18" "blocked accounts are listed" => the_blocked,
-    "12.21" "changing a password needs the old one" => passwords,
-    "13.4" "any account can read the profiles of existing accounts" => profiles,
-    "13.6" "a profile is changed field by field, by its owner" => changing_profiles,
-    "13" "an empty list, two profiles or an unknown type gets 4104" => empty_lists,
+    "roster":
+    "a request with a missing or unknown type gets 4104" => unknown_requests,
+    "the roster lists friends, and an empty one gets no response" => the_roster,
+    "a friend request is delivered, and the reverse request makes both friends" => becoming_friends,
+    "a request to a friend gets 4117 and repeats the notice" => friends_already,
+    "a friend request gets 4110 if blocked, 4106 if unknown, 4105 to oneself, 4104 without text" => refused_requests,
+    "removing a friend ends the friendship on both sides, with a notice" => removing,
+    "removing a blocker leaves its block in place" => removing_a_blocker,
+    "blocking a friend ends the friendship silently, and a blocked non-friend is notified" => blocking,
+    "roster notices are delivered offline" => notices_wait,
+    "blocked accounts are listed" => the_blocked,
+    "changing a password needs the old one" => passwords,
+    "any account can read the profiles of existing accounts" => profiles,
+    "a profile is changed field by field, by its owner" => changing_profiles,
+    "an empty list, two profiles or an unknown type gets 4104" => empty_lists,
 );
 
 async fn business_refusal(person: &mut Person, rtype: i32, node: &str) -> i32 {

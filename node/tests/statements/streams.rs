@@ -1,4 +1,4 @@
-//! Sections 15 and 16: big data, virtual rooms and streams.
+//! Big data, virtual rooms and streams (`docs/clients/README.md#big-data` and `#virtual-rooms`).
 
 use super::stage::Stage;
 use super::statements;
@@ -10,25 +10,26 @@ use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimReq};
 
 statements!(
-    "15" "big data reaches a friend, with or without a length prefix" => big_data,
-    "15" "big data may come in pieces" => pieces,
-    "15" "big data for an offline friend is dropped silently" => big_data_for_an_offline_friend,
-    "15" "big text may have a zero after its target, as timjs sends it" => texts_of_timjs,
-    "15" "a frame longer than its length prefix gets 4114" => too_long,
-    "15" "an overlong last piece gets 4114 and is read as a frame of its own" => overshooting,
-    "15" "a frame with an unterminated target gets 4114" => no_target,
-    "15" "a frame of fewer than six bytes is ignored" => too_short,
-    "15" "big data gets 4105 for a non-friend and 4106 for an unknown account" => non_friends,
-    "16" "virtual rooms are created, subscribed to, pushed to and removed" => a_room,
-    "16" "both push forms reach both subscription forms" => forms,
-    "16" "a push without permission gets 4105 with the room" => foreign_pushes,
-    "16" "a removal by a non-owner is acknowledged and has no effect" => foreign_removals,
-    "16" "an unknown subscription form gets 5101" => unknown_forms,
-    "16" "the permission to push is granted and withdrawn" => push_permission,
-    "16" "unsubscribing stops the frames of that room only" => unsubscribed,
-    "16" "a subscription ends with its connection" => ended_connections,
-    "16" "an idle virtual room is removed" => idle_rooms,
-    "16" "a request with missing fields gets 4104" => missing_fields,
+    "streams":
+    "big data reaches a friend, with or without a length prefix" => big_data,
+    "big data may come in pieces" => pieces,
+    "big data for an offline friend is dropped silently" => big_data_for_an_offline_friend,
+    "big text may have a zero after its target, as timjs sends it" => texts_of_timjs,
+    "a frame longer than its length prefix gets 4114" => too_long,
+    "an overlong last piece gets 4114 and is read as a frame of its own" => overshooting,
+    "a frame with an unterminated target gets 4114" => no_target,
+    "a frame of fewer than six bytes is ignored" => too_short,
+    "big data gets 4105 for a non-friend and 4106 for an unknown account" => non_friends,
+    "virtual rooms are created, subscribed to, pushed to and removed" => a_room,
+    "both push forms reach both subscription forms" => forms,
+    "a push without permission gets 4105 with the room" => foreign_pushes,
+    "a removal by a non-owner is acknowledged and has no effect" => foreign_removals,
+    "an unknown subscription form gets 5101" => unknown_forms,
+    "the permission to push is granted and withdrawn" => push_permission,
+    "unsubscribing stops the frames of that room only" => unsubscribed,
+    "a subscription ends with its connection" => ended_connections,
+    "an idle virtual room is removed" => idle_rooms,
+    "a request with missing fields gets 4104" => missing_fields,
 );
 
 async fn big_data(stage: &Stage) {

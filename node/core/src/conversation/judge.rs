@@ -477,7 +477,7 @@ impl Decider<'_> {
     }
 }
 
-/// Decides a friend request (wire specification, section 12, rtype 4).
+/// Decides a friend request (rtype 4 in `docs/clients/README.md#direct-messages-and-friends`).
 fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<Allowed, Refusal> {
     if sender == peer {
         return Err(Refusal::OwnAccount);
@@ -495,7 +495,7 @@ fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Res
     }
 }
 
-/// Decides a friend removal (section 12, rtype 6). It ends the friendship on both sides and lifts the sender's block;
+/// Decides a friend removal (rtype 6). It ends the friendship on both sides and lifts the sender's block;
 /// the peer's block stays. The peer gets no notice if it has blocked the sender, or if `is_silent` is set and the peer
 /// had not added the sender.
 fn remove_friend(
@@ -518,7 +518,7 @@ fn remove_friend(
     })
 }
 
-/// Decides a block (section 12, rtype 7). It ends the friendship on both sides. The peer gets a notice only if the
+/// Decides a block (rtype 7). It ends the friendship on both sides. The peer gets a notice only if the
 /// accounts had no relation before and `is_silent` is not set.
 fn block_account(
     relations: Relations,

@@ -130,7 +130,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Returns the error code that clients receive (wire specification, section 7).
+    /// Returns the error code that clients receive (`docs/clients/README.md#errors`).
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {

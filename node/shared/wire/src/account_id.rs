@@ -1,4 +1,4 @@
-//! Account and room ids: a 64-bit hash with a check byte, in base 58 (section 17).
+//! Account and room ids: a 64-bit hash with a check byte, in base 58.
 
 use crc::{CRC_8_SMBUS, CRC_64_XZ, Crc};
 use sha2::{Digest as _, Sha256};
@@ -11,7 +11,7 @@ pub const DEFAULT_SALT: &[u8] = b"#@*=+-<>?:|$&()%$#{]aQkLIPM79643028U'TRKF_}";
 /// Maximum length of any ID, in bytes.
 pub const NODE_LENGTH_MAX: usize = 64;
 
-/// The bytes that terminate an ID in big-data frames (section 15).
+/// The bytes that terminate an ID in big-data frames (`docs/clients/README.md#big-data`).
 const BIG_DATA_SEPARATORS: [u8; 2] = [b'|', 0x83];
 
 const DEFAULT_MASK_SEED: [u8; 8] = [0x10, 0, 0, 0, 0, 0, 0, 0];

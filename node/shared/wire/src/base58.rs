@@ -1,4 +1,4 @@
-//! Base 58 of a 64-bit number: plain digits, no padding, no checksum text (section 17).
+//! Base 58 of a 64-bit number: plain digits, no padding, no checksum text.
 
 const ALPHABET: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
 

@@ -1,4 +1,4 @@
-//! The commands: the low seven bits of every frame's first byte (section 3).
+//! The commands: the low seven bits of every frame's first byte (`docs/clients/frames.md#commands`).
 
 /// The command of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -94,7 +94,7 @@ impl Command {
         self as u8 as i8
     }
 
-    /// Whether the payload is raw bytes in the form of section 15 rather than a struct.
+    /// Whether the payload is raw bytes (`docs/clients/README.md#big-data`) rather than a struct.
     #[must_use]
     pub const fn is_big_data(self) -> bool {
         matches!(self, Self::BigString | Self::BigBinary | Self::BigBinaryStream)

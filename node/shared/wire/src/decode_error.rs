@@ -69,7 +69,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    /// Returns the code that upstream tim responds with: 4113 for malformed JSON, and 4104 otherwise (section 5).
+    /// Returns the code that upstream tim responds with: 4113 for malformed JSON, and 4104 otherwise.
     #[must_use]
     pub const fn wire_code(&self) -> ErrorCode {
         match self {

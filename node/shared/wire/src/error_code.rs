@@ -1,4 +1,4 @@
-//! The numeric error codes of the client protocol, with upstream tim's texts (section 7).
+//! The numeric error codes of the client protocol, with upstream tim's texts (`docs/clients/README.md#errors`).
 
 use crate::structs::TimError;
 

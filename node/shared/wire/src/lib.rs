@@ -10,7 +10,7 @@
 //!                                   WireStruct, in the connection's Encoding
 //! ```
 //!
-//! References such as "section 9" in comments are to the specification of the wire protocol.
+//! `docs/clients/frames.md` specifies the format, and `docs/clients/README.md` the behaviour.
 
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 

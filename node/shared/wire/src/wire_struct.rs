@@ -1,6 +1,6 @@
 //! One description per struct, from which both encodings follow.
 //!
-//! [`wire_struct!`] takes the table of the specification (number, name, type, required or optional) and
+//! [`wire_struct!`] takes a table of fields (number, name, type, required or optional) and
 //! makes the Rust struct with its thrift and JSON forms.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Decodes and encodes the bytes that were captured from upstream tim (section 22).
+//! Decodes and encodes the bytes that were captured from upstream tim.
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 

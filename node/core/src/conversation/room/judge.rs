@@ -1,4 +1,4 @@
-//! The permissions and effects of room operations (wire specification, sections 10, 12 and 13).
+//! The permissions and effects of room operations (`docs/clients/README.md#rooms`).
 
 mod membership;
 

@@ -1,4 +1,4 @@
-//! The vectors of section 17.
+//! Test vectors for account and room IDs.
 
 use proptest::prelude::*;
 

@@ -1,5 +1,5 @@
-//! Big-data frames (section 15): `[command] [length]? [target] [separator] [data]`. timjs sends the long form, which
-//! has the length. timgo and atim send the short form.
+//! Big-data frames (`docs/clients/README.md#big-data`): `[command] [length]? [target] [separator] [data]`. timjs sends
+//! the long form, which has the length. timgo and atim send the short form.
 //!
 //! The content determines the form. If bytes 1 to 4 equal the message's length, it is the long form. If they exceed the
 //! maximum length and the first of them is a text character, the target begins there. Otherwise they announce a frame

@@ -161,7 +161,7 @@ impl<T: WireStruct> Visitor<'_> for MemberName<T> {
     }
 
     fn visit_str<E>(self, name: &str) -> Result<Self::Value, E> {
-        // Any case is accepted: timjs writes `vNode` for `VNode` (section 6).
+        // Any case is accepted: timjs writes `vNode` for `VNode`.
         Ok(T::MEMBERS
             .iter()
             .position(|member| member.eq_ignore_ascii_case(name)))

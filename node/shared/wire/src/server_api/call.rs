@@ -1,4 +1,4 @@
-//! The methods and their arguments. Arguments are numbered from 1 in the order of section 19.2; methods whose arguments
+//! The methods and their arguments. Arguments are numbered from 1 in upstream tim's order; methods whose arguments
 //! have the same types share a struct.
 
 use std::fmt;
@@ -158,9 +158,9 @@ wire_struct! {
 /// and `many` have their arguments described by a struct.
 macro_rules! calls {
     (none: $($none:ident),*; one: $($one:ident($bean:ty)),*; many: $($many:ident($arguments:ty)),* $(;)?) => {
-        /// A call with its arguments. The methods are named as in section 19.2.
+        /// A call with its arguments. The methods are named as in upstream tim.
         #[derive(Debug, Clone, PartialEq)]
-        #[allow(missing_docs, reason = "the specification's names, listed beside their arguments")]
+        #[allow(missing_docs, reason = "upstream tim's names, listed beside their arguments")]
         #[allow(clippy::exhaustive_enums, reason = "released")]
         pub enum Call {
             $($none,)*

@@ -1,4 +1,4 @@
-//! The structs of the protocol, exactly as section 5 numbers and names them.
+//! The structs of the protocol, with upstream tim's field numbers and names (`docs/clients/frames.md#structs`).
 
 mod ack;
 mod auth;

@@ -24,7 +24,7 @@ wire_struct! {
 }
 
 pub mod node_kind {
-    //! `TimNodes.ntype` (section 13).
+    //! `TimNodes.ntype` (`docs/clients/frames.md#timnodes`).
 
     /// Friends.
     pub const ROSTER: i32 = 1;

@@ -24,7 +24,8 @@ wire_struct! {
 }
 
 pub mod business {
-    //! `TimReq.rtype` of command 41 and `TimMessage.bnType` of its notices (section 12).
+    //! `TimReq.rtype` of command 41 and `TimMessage.bnType` of its notices
+    //! (`docs/clients/README.md#direct-messages-and-friends` and `#rooms`).
 
     /// List the friends.
     pub const ROSTER: i32 = 1;
@@ -71,7 +72,7 @@ pub mod business {
 }
 
 pub mod virtual_room {
-    //! `TimReq.rtype` of command 22 (section 16).
+    //! `TimReq.rtype` of command 22 (`docs/clients/README.md#virtual-rooms`).
 
     /// Create a virtual room.
     pub const CREATE: i32 = 1;
