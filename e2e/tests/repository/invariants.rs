@@ -1,4 +1,4 @@
-//! The tests that `docs/architecture.md` names for its invariants.
+//! The tests that `docs/invariants.md` names for its invariants.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use regex::Regex;
@@ -57,12 +57,10 @@ fn every_invariant_names_existing_tests_and_one_that_is_not_ignored() {
     for directory in ["node", "operator"] {
         functions.read_directory(&root.join(directory));
     }
-    let page = std::fs::read_to_string(root.join("docs/architecture.md")).unwrap();
-    let (_, section) = page.split_once("\n## Invariants").unwrap();
-    let (section, _) = section.split_once("\n## ").unwrap();
+    let page = std::fs::read_to_string(root.join("docs/invariants.md")).unwrap();
     // An invariant begins a paragraph or a table row.
     let label = Regex::new(r"(?m)^(?:\*\*|\| )([A-Z][0-9]+)").unwrap();
-    let invariants = Vec::from_iter(label.captures_iter(section).zip(label.split(section).skip(1)));
+    let invariants = Vec::from_iter(label.captures_iter(&page).zip(label.split(&page).skip(1)));
     assert!(
         invariants.len() >= 29,
         "only {} invariants were found",
