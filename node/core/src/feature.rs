@@ -1,7 +1,7 @@
 //! The cluster's feature level: the formats that every node can read, and that may therefore be written.
 //!
 //! Code that writes a new format checks [`FeatureGate::enables`] first. [`upgrade`] decides when the level rises.
-//! `CONTRIBUTING.md` explains how to add a feature.
+//! `docs/contributing/recipes.md#add-a-format` explains how to add a feature.
 
 pub mod upgrade;
 

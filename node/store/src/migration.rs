@@ -7,7 +7,7 @@
 //! previous version keep working with the new schema, unless `tim_binding.schema_minimum` is raised.
 //!
 //! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs in
-//! [`online`]. `CONTRIBUTING.md` has the recipe for both kinds.
+//! [`online`]. `docs/contributing/recipes.md#change-the-schema` has the recipe for both kinds.
 
 mod account_rule;
 mod bind;

@@ -1,4 +1,4 @@
-//! How a feature declares and handles its operations. CONTRIBUTING.md explains how to add one.
+//! How a feature declares and handles its operations. `docs/contributing/recipes.md` explains how to add one.
 
 use crate::error::Error;
 use crate::fields::Fields;
