@@ -386,19 +386,47 @@ mod tests {
     use crate::connection::Limits;
     use crate::dsn::{Dsn, Target};
 
-    #[tokio::test]
-    #[ignore = "needs a database server"]
-    async fn commit_fails_after_an_ignored_error_on_postgresql() {
-        let running = Server::start(Kind::Postgres).unwrap();
+    const LIMITS: Limits = Limits {
+        connections: 4,
+        connect: Duration::from_secs(50),
+        statement: Duration::from_secs(200),
+    };
+
+    fn new_pool(running: &Server) -> Pool {
         let dsn: Dsn = running.dsn(&running.create_database().unwrap()).parse().unwrap();
         let Target::Server(server) = dsn.target else {
             panic!("no server");
         };
-        let limits = Limits {
-            connect: Duration::from_secs(50),
-            ..Limits::default()
-        };
-        let pool = Pool::new(&server, limits, Purpose::Partition, None);
+        Pool::new(&server, LIMITS, Purpose::Partition, None)
+    }
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn first_request_gets_a_statements_time_only_while_others_work_on_postgresql() {
+        let running = Server::start(Kind::Postgres).unwrap();
+        for other_works in [false, true] {
+            let pool = new_pool(&running);
+            let mut silent = pool.begin(Isolation::Session).await.unwrap();
+            let mut other = Some(pool.begin(Isolation::Session).await.unwrap());
+            tokio::time::pause();
+            let sent = Instant::now();
+            let release_other = async {
+                tokio::time::sleep(LIMITS.connect * 3 / 4).await;
+                other.take_if(|_| other_works).map(Lease::end_unlocked)
+            };
+            let request = silent.first_request("SELECT pg_sleep(100)".to_owned());
+            let (outcome, _) = tokio::join!(request, release_other);
+            assert_eq!(outcome.err().map(|error| error.fault), Some(Fault::Connection));
+            assert_eq!(sent.elapsed() >= LIMITS.statement, other_works);
+            tokio::time::resume();
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn commit_fails_after_an_ignored_error_on_postgresql() {
+        let running = Server::start(Kind::Postgres).unwrap();
+        let pool = new_pool(&running);
         for (text, succeeds) in [("SELECT 1 / 0", false), ("SELECT 1", true)] {
             let mut lease = pool.begin(Isolation::Session).await.unwrap();
             assert_eq!(lease.run(text.to_owned(), None).await.is_ok(), succeeds);
