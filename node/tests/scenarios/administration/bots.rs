@@ -219,6 +219,8 @@ async fn bot_is_an_ordinary_user_until_its_credential_ends() {
         assert!(it.api(method, &url, body).await.0 < 300, "{path}");
         assert_eq!(send(&it, 1, (&token, &bot), to(&bot)).await.0, 401, "{path}");
         if path == "/block" {
+            let issued_later = issue(&it, &bot, "later").await;
+            assert_eq!(send(&it, 1, (&issued_later, &bot), to(&bot)).await.0, 401);
             assert!(it.api("DELETE", &url, Value::Null).await.0 < 300);
             assert_eq!(send(&it, 1, (&token, &bot), to(&bot)).await.0, 401);
         }
