@@ -211,10 +211,12 @@ impl<P: Copy + Ord> Schedule<P> {
             }
             Outcome::Accepted { last, count, bytes } => {
                 let is_full = count >= self.batch;
-                let batch = match is_full {
-                    _ if bytes > REQUEST_BYTES => self.batch / 2,
-                    true => self.batch.saturating_mul(2),
-                    false => self.batch.max(BATCH_FIRST),
+                let batch = if bytes > REQUEST_BYTES {
+                    self.batch / 2
+                } else if is_full {
+                    self.batch.saturating_mul(2)
+                } else {
+                    self.batch.max(BATCH_FIRST)
                 };
                 self.batch = batch.min(self.batch_max).max(1);
                 self.head_advanced(Some(last));

@@ -124,31 +124,32 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-        #[test]
-        fn merge_ignores_order_and_repetition(a in any_pins(), b in any_pins(), c in any_pins()) {
-            prop_assert_eq!(merged(&a, &b), merged(&b, &a));
-            prop_assert_eq!(merged(&merged(&a, &b), &c), merged(&a, &merged(&b, &c)));
-            prop_assert_eq!(merged(&merged(&a, &b), &b), merged(&a, &b));
-        }
+            #[test]
+            fn merge_ignores_order_and_repetition(a in any_pins(), b in any_pins(), c in any_pins()) {
+                prop_assert_eq!(merged(&a, &b), merged(&b, &a));
+                prop_assert_eq!(merged(&merged(&a, &b), &c), merged(&a, &merged(&b, &c)));
+                prop_assert_eq!(merged(&merged(&a, &b), &b), merged(&a, &b));
+            }
 
-        #[test]
-        fn pins_are_a_bounded_set_whose_changes_win_at_any_time(changes in any_changes()) {
-            let (mut pins, mut expected) = (Pins::default(), BTreeSet::new());
-            for (change, now_ns) in changes {
-                let before = pins.clone();
-                let result = match change.pinned {
-                    _ if expected.contains(&change.mid) == change.pinned => Err(Refusal::Unchanged),
-                    true if expected.len() == MAX_PINS => Err(Refusal::TooManyPins),
-                    true => Ok(expected.insert(change.mid)),
-                    false => Ok(expected.remove(&change.mid)),
-                };
-                prop_assert_eq!(pins.change(change, now_ns), result.map(drop));
-                prop_assert!(pins.messages().eq(expected.iter().rev().copied()));
-                prop_assert_eq!(&merged(&before, &pins), &pins);
-                prop_assert!(pins.changes.len() <= MAX_PINS + MAX_REMOVED + 1);
+            #[test]
+            fn pins_are_a_bounded_set_whose_changes_win_at_any_time(changes in any_changes()) {
+                let (mut pins, mut expected) = (Pins::default(), BTreeSet::new());
+                for (change, now_ns) in changes {
+                    let before = pins.clone();
+                    let result = if expected.contains(&change.mid) == change.pinned {
+    Err(Refusal::Unchanged)
+    } else if !change.pinned {
+    Ok(expected.remove(&change.mid))
+    } else if expected.len() == MAX_PINS {
+    Err(Refusal::TooManyPins)
+    } else { Ok(expected.insert(change.mid)) };
+                    prop_assert_eq!(pins.change(change, now_ns), result.map(drop));
+                    prop_assert!(pins.messages().eq(expected.iter().rev().copied()));
+                    prop_assert_eq!(&merged(&before, &pins), &pins);
+                    prop_assert!(pins.changes.len() <= MAX_PINS + MAX_REMOVED + 1);
+                }
             }
         }
-    }
 }

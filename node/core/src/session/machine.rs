@@ -172,13 +172,15 @@ impl Session {
             Event::CommitsLost(conversation) => self.commits_lost(now, conversation, effects),
             Event::Rewound { check_after_ms } => self.rewound(now.plus_ms(check_after_ms)),
             Event::StopDelivery => self.stop(now, effects),
-            Event::ResumeDelivery => {
-                self.stopped = false;
-                self.offline_step(now, effects);
-                self.pump_all(now, effects);
-            }
+            Event::ResumeDelivery => self.resume_delivery(now, effects),
             Event::Timer => self.timer(now, effects),
         }
+    }
+
+    fn resume_delivery(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.stopped = false;
+        self.offline_step(now, effects);
+        self.pump_all(now, effects);
     }
 
     /// Returns when [`Event::Timer`] is due.

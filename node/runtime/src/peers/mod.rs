@@ -168,10 +168,13 @@ impl Peers {
     /// Queues a transient frame for sessions on another node. Returns whether there was room.
     pub fn relay(&self, node: &NodeName, to: Recipients, outgoing: Outgoing) -> bool {
         let queues = self.queues_for(node);
-        let queue = match outgoing.is_hint {
-            true if QUEUE_MAX - queues.deliveries.capacity() >= HINT_BACKLOG_MAX => return false,
-            true => &queues.hints,
-            false => &queues.deliveries,
+        if outgoing.is_hint && QUEUE_MAX - queues.deliveries.capacity() >= HINT_BACKLOG_MAX {
+            return false;
+        }
+        let queue = if outgoing.is_hint {
+            &queues.hints
+        } else {
+            &queues.deliveries
         };
         let bytes = outgoing.relayed.content_bytes() + to.account_bytes();
         if !queues.relayed.take(bytes) {

@@ -58,10 +58,10 @@ impl SendPath {
                 // The request that this accepts has listed the conversation for both.
                 is_listed = contact.is_none() && relations.waits(Side::of(&peer, &from.account));
             }
-            match is_silent {
-                false if is_listed => {}
-                true => list_direct(&self.runtime.databases, &from.account, &peer).await?,
-                false => list_both(&self.runtime.databases, &from.account, &peer).await?,
+            if is_silent {
+                list_direct(&self.runtime.databases, &from.account, &peer).await?;
+            } else if !is_listed {
+                list_both(&self.runtime.databases, &from.account, &peer).await?;
             }
         }
         if operation == Operation::BlockAccount

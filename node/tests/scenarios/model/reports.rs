@@ -14,10 +14,12 @@ impl Checker<'_> {
     pub(crate) fn report_after(&self, (marker, action): Step) -> Option<Step> {
         let user = marker / INTERVAL % USERS;
         let target = action.target().unwrap_or(marker);
-        let request = match self.model.sent.contains_key(&target) {
-            true => Request::Report(target),
-            false if action.target().is_some() => return None,
-            false => Request::ReportChat(self.model.chat_of(action)?),
+        let request = if self.model.sent.contains_key(&target) {
+            Request::Report(target)
+        } else if action.target().is_some() {
+            return None;
+        } else {
+            Request::ReportChat(self.model.chat_of(action)?)
         };
         // A report must not bring a device online that the history keeps offline.
         let is_due =

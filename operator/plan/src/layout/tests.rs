@@ -37,10 +37,14 @@ fn range_of(map: &Map, cell: u32) -> (&u32, &String) {
 /// so a cell that stays above one that leaves is copied twice.
 fn least_copied(map: &Map, layout: &Map) -> u32 {
     let leaves = |cell| range_of(map, cell).1 != range_of(layout, cell).1;
-    let copies = |cell| match leaves(cell) {
-        true => 1,
-        false if (*range_of(map, cell).0..cell).any(leaves) => 2,
-        false => 0,
+    let copies = |cell| {
+        if leaves(cell) {
+            1
+        } else if (*range_of(map, cell).0..cell).any(leaves) {
+            2
+        } else {
+            0
+        }
     };
     (0..CELLS).map(copies).sum()
 }

@@ -23,10 +23,14 @@ impl Combined {
         let states = |half: usize, relation: Relation| records.iter().any(|record| record[half] == relation);
         let stays = |half: usize| present[half] == Relation::Blocked && !records.contains(&END);
         let blocks = [0, 1].map(|half| states(half, Relation::Blocked) || stays(half));
-        let wanted = [0, 1].map(|half| match blocks[half] {
-            true => Relation::Blocked,
-            false if !blocks[1 - half] && states(half, Relation::Added) => Relation::Added,
-            false => Relation::None,
+        let wanted = [0, 1].map(|half| {
+            if blocks[half] {
+                Relation::Blocked
+            } else if !blocks[1 - half] && states(half, Relation::Added) {
+                Relation::Added
+            } else {
+                Relation::None
+            }
         });
         Self {
             records,
@@ -49,12 +53,16 @@ impl Combined {
         let is_stored = matches!(verdict, Verdict::Created | Verdict::Updated | Verdict::Unchanged);
         let is_blocked = self.wanted.contains(&Relation::Blocked);
         let states_block = self.records.as_flattened().contains(&Relation::Blocked);
-        let of_record = |record: &Halves| match record.contains(&Relation::Added) {
-            _ if !is_stored => verdict,
-            true if states_block => Verdict::Overridden,
-            true if is_blocked => Verdict::StillBlocked,
-            false if *record == END && self.wanted != END && !self.lifts_block() => Verdict::Overridden,
-            _ => verdict,
+        let of_record = |record: &Halves| {
+            let adds = record.contains(&Relation::Added);
+            let cannot_end = !adds && *record == END && self.wanted != END && !self.lifts_block();
+            if is_stored && (adds && states_block || cannot_end) {
+                Verdict::Overridden
+            } else if is_stored && adds && is_blocked {
+                Verdict::StillBlocked
+            } else {
+                verdict
+            }
         };
         self.records.iter().map(of_record).collect()
     }

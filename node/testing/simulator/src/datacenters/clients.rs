@@ -159,11 +159,13 @@ impl World {
         let pause = self.random.random_range(0..150 * MILLISECOND);
         self.after(pause, Step::Act);
         let site = self.random.random_range(0..self.sites.len());
-        let chat = match self.setup.messages_only {
-            true => 0,
+        let chat = if self.setup.messages_only {
+            0
+        } else if self.random.random() {
             // Each seed has one busy conversation.
-            false if self.random.random() => (self.options.seed % self.clients.n_chats()) as usize,
-            false => self.random.random_range(0..self.clients.chats.len()),
+            (self.options.seed % self.clients.n_chats()) as usize
+        } else {
+            self.random.random_range(0..self.clients.chats.len())
         };
         let (conversation, chat) = self.clients.chats[chat].clone();
         let mut submission = match chat {

@@ -99,16 +99,18 @@ async fn check_repeated_import(it: &Administered) {
         .cluster
         .admin_send(0, &it.admin, ("POST", "/import"), changed.as_bytes())
         .await;
-    let expected = records
-        .lines()
-        .zip(changed.lines())
-        .map(|(old, new)| match old == new {
-            true if old.contains("header") => "ignored",
+    let expected = records.lines().zip(changed.lines()).map(|(old, new)| {
+        if old != new {
+            "updated"
+        } else if old.contains("header") {
+            "ignored"
+        } else if old.contains("passwordHash") {
             // Alice has logged in.
-            true if old.contains("passwordHash") => "kept",
-            true => "unchanged",
-            false => "updated",
-        });
+            "kept"
+        } else {
+            "unchanged"
+        }
+    });
     assert_eq!(result["outcomes"], json!(Vec::from_iter(expected)), "{result}");
 }
 

@@ -72,10 +72,12 @@ impl Window {
 
     /// A batch preferably ends with a conversation. The node must see the records of one relation together.
     fn cuts_between(&self, last: &Line, line: &Line) -> bool {
-        let percent = match last.subject == line.subject {
-            false => 75,
-            true if line.kind == Kind::Message || last.part != line.part => 100,
-            true => 200,
+        let percent = if last.subject != line.subject {
+            75
+        } else if line.kind == Kind::Message || last.part != line.part {
+            100
+        } else {
+            200
         };
         last.conflict.is_some() != line.conflict.is_some()
             || self.open.0 + weight(line) > BATCH_WEIGHT_MAX * percent / 100

@@ -53,11 +53,11 @@ proptest! {
             let floor = it.log.iter().filter(counts).map(|entry| entry.timestamp_ns).max();
             let changes = Vec::from_iter(ids.iter().map(|id| message(*id, "me", (*id).into())));
             for (id, verdict) in ids.iter().zip(it.import(&changes)) {
-                let expected = match Some(i64::from(*id) * SECOND) > floor {
-                    true => Created,
-                    false if is_limited => Refused(Obstacle::LateForRetention),
-                    false => Refused(Obstacle::Late),
-                };
+                let expected = if Some(i64::from(*id) * SECOND) > floor {
+Created
+} else if is_limited {
+Refused(Obstacle::LateForRetention)
+} else { Refused(Obstacle::Late) };
                 prop_assert_eq!(verdict, expected);
             }
             let kind = [EntryKind::Message, EntryKind::FriendRequest][(chat >> run) as usize % 2];
