@@ -1,6 +1,6 @@
 //! The bulk import: checks a batch of records, then writes accounts, list entries and conversations.
 //!
-//! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/storage.md` has the design.
+//! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md` has the design.
 
 mod batch;
 mod directory;
