@@ -97,6 +97,35 @@ export interface RoomInvitation {
   timestamp: number;
 }
 
+/** The settings of the people directory that apply to this account. */
+export interface DirectorySettings {
+  /** Whether `searchPeople` and `searchRooms` work. */
+  enabled: boolean;
+  /** Whether other users' searches omit this account. */
+  unlisted: boolean;
+  /** Whether this account can write to one that is not its friend. */
+  nonFriendMessages: boolean;
+}
+
+export interface DirectoryOptions {
+  /** The `next` of the previous page for the same text. */
+  token?: string;
+  /** 1 to 50. Default: 20. */
+  limit?: number;
+}
+
+export interface Person {
+  account: string;
+  /** The display name. Its owner chooses it, and it is not unique. */
+  name: string;
+}
+
+export interface OpenRoom {
+  room: string;
+  topic: string;
+  members: number;
+}
+
 export interface Limits {
   /** 0 if the server stores no attachments. */
   attachmentBytesMax: number;
@@ -166,6 +195,9 @@ export interface Response {
   expiresAt?: Int64;
   mid?: number;
   ice?: IceServers;
+  directory?: DirectorySettings;
+  people?: Person[];
+  openRooms?: OpenRoom[];
   invitations?: { account: string; invitedBy?: string; timestamp: Int64 }[];
   /** With `allowPartial`: the list has skipped the conversations of a failed database. */
   partial?: boolean;

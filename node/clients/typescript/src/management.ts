@@ -5,8 +5,12 @@ import { iceOf, invitationsOf, linkPreviewOf, mentionFields } from "./compat.ts"
 import { Code, TimError } from "./errors.ts";
 import {
   type Device,
+  type DirectoryOptions,
+  type DirectorySettings,
   type IceServers,
   type Limits,
+  type OpenRoom,
+  type Person,
   type PushInfo,
   type RoomInvitation,
   required,
@@ -120,6 +124,31 @@ export class Management extends Messaging {
   /** Returns the room. */
   async joinByLink(token: string): Promise<string> {
     return required((await this.request("joinByLink", { token })).room, "room");
+  }
+
+  /** Also works where the people directory is off. A server before 0.6.0 rejects it. */
+  async directory(): Promise<DirectorySettings> {
+    return required((await this.request("directory")).directory, "directory");
+  }
+
+  /** Keeps this account out of other users' `searchPeople`, or lists it again. */
+  async setUnlisted(unlisted: boolean): Promise<DirectorySettings> {
+    return required((await this.request("setUnlisted", { unlisted })).directory, "directory");
+  }
+
+  /**
+   * Finds people by the start of any words of their display names. A blank text lists all. A page can be short or empty
+   * although it has `next`. Requests are rate limited, so wait for a pause in the user's typing.
+   */
+  async searchPeople(text = "", { token, limit }: DirectoryOptions = {}): Promise<{ people: Person[]; next?: string }> {
+    const page = await this.request("searchPeople", { text, token, limit });
+    return { people: page.people ?? [], next: page.token };
+  }
+
+  /** Like `searchPeople`, for the rooms that `joinRoom` enters without approval. It includes this account's. */
+  async searchRooms(text = "", { token, limit }: DirectoryOptions = {}): Promise<{ rooms: OpenRoom[]; next?: string }> {
+    const page = await this.request("searchRooms", { text, token, limit });
+    return { rooms: page.openRooms ?? [], next: page.token };
   }
 
   /** Returns the ID of the account with exactly this login name. `domain` defaults to this account's. */

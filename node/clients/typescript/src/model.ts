@@ -154,6 +154,8 @@ export interface Profile {
   photoTidAlbum?: string[];
   /** Set if the server vouches that the account is a bot. */
   readonly bot?: boolean;
+  /** Set if the account has been deleted. Its messages may remain. */
+  readonly deleted?: boolean;
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;
@@ -243,6 +245,7 @@ const Key = {
   Mentions: "tim.mentions",
   Forwarded: "tim.forwarded",
   Bot: "tim.bot",
+  Deleted: "tim.deleted",
   Incomplete: "tim.incomplete",
 } as const;
 const EVERYONE = "*";
@@ -351,8 +354,12 @@ export function toRoom(wire: Room): Room {
   return rule === "members" || rule === "leaders" ? { ...wire, extend, mentionEveryone: rule } : wire;
 }
 
-/** Only the mark in `extend` counts, which the server sets. */
-export const toProfile = (wire: Profile): Profile => (wire.extend?.[Key.Bot] === "1" ? { ...wire, bot: true } : wire);
+/** Only the flags in `extend` count, which the server sets. */
+export const toProfile = (wire: Profile): Profile => ({
+  ...wire,
+  ...(wire.extend?.[Key.Bot] === "1" && { bot: true }),
+  ...(wire.extend?.[Key.Deleted] === "1" && { deleted: true }),
+});
 
 export function toEdit(message: Message): Edit {
   const { conversation, from, mid, timestamp, timestampNs, text, data, extend, encrypted, unreadable } = message;

@@ -23,13 +23,14 @@ function delegate<Name extends keyof Client>(
 }
 
 export const contactCalls = (client: AppClient) =>
-  delegate(client, ["friends", "blocked", "findAccount"], ["addFriend", "removeFriend", "block"]);
+  delegate(client, ["friends", "blocked", "findAccount", "searchPeople"], ["addFriend", "removeFriend", "block"]);
 
 export const roomCalls = (client: AppClient, changed: (room: string) => void) =>
   delegate(
     client,
     [
       "rooms",
+      "searchRooms",
       "banned",
       "blockedRooms",
       "invitations",
@@ -59,7 +60,16 @@ export const roomCalls = (client: AppClient, changed: (room: string) => void) =>
 export const accountCalls = (client: AppClient, profileChanged: () => void) =>
   delegate(
     client,
-    ["changePassword", "createDeviceCredential", "devices", "removeDevice", "limits", "pushInfo"],
+    [
+      "changePassword",
+      "createDeviceCredential",
+      "devices",
+      "removeDevice",
+      "limits",
+      "pushInfo",
+      "directory",
+      "setUnlisted",
+    ],
     ["updateProfile"],
     profileChanged,
   );
