@@ -110,7 +110,7 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
 
   await go(tab, "Accounts");
   await tab.enter("#page [name=name]", "dave");
-  await tab.shows("#page [role=alert]", "No account has this ID or login name");
+  await tab.shows("#page", "No accounts match");
   await tab.enter("#page [name=name]", dave.name);
   await act(tab, "Set password", { password: "another" });
   await act(tab, "Log out");

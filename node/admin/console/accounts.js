@@ -5,8 +5,9 @@ import { accountStatus, PASSWORD, unban } from "./account.js";
 import { call } from "./api.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, card, hashOf, link } from "./dom.js";
+import { searchableList } from "./find.js";
 import { time } from "./format.js";
-import { domainCell, findAccount, linkTo, namedAccount, PAGE_SIZE, search, table } from "./lists.js";
+import { domainCell, linkTo, namedAccount, PAGE_SIZE, table } from "./lists.js";
 
 /** @type {(page: string, account: Account) => Record<string, Node | string>} */
 export const accountRow = (page, { account, displayName, domain, createdUnixMillis, blockedUntilUnixMillis }) => ({
@@ -15,12 +16,6 @@ export const accountRow = (page, { account, displayName, domain, createdUnixMill
   Created: time(createdUnixMillis),
   Status: accountStatus(blockedUntilUnixMillis),
 });
-
-/** @type {(page: string, domain?: string) => HTMLElement} */
-export const accountSearch = (page, domain) =>
-  search("Find", [{ name: "name", label: "Login name or ID" }, ...domainFields(domain)], async (values) =>
-    hashOf(page, values.name ? { id: await findAccount(values) } : values),
-  );
 
 async function bansView() {
   const list = await table(
@@ -56,20 +51,6 @@ export async function accountsView({ domain, state }) {
     next: ({ account }) => hashOf("accounts", { id: account }),
     done: "The account is created.",
   });
-  const list = await table(
-    "There are no accounts.",
-    async (after) => {
-      const { accounts, next } = await call("GET /accounts", { domain, after });
-      return [accounts, next];
-    },
-    (account) => accountRow("accounts", account),
-  );
-  return [
-    card(
-      "Accounts",
-      [link("#accounts?state=banned", "Banned accounts"), create],
-      accountSearch("accounts", domain),
-      list,
-    ),
-  ];
+  const list = await searchableList("accounts", domain, (account) => accountRow("accounts", account));
+  return [card("Accounts", [link("#accounts?state=banned", "Banned accounts"), create], ...list)];
 }

@@ -1,11 +1,10 @@
 // The list of bots.
 
 /** @import { View } from "./types.d.ts" */
-import { accountRow, accountSearch } from "./accounts.js";
-import { call } from "./api.js";
+import { accountRow } from "./accounts.js";
 import { action, domainFields } from "./dialogs.js";
 import { card, hashOf } from "./dom.js";
-import { table } from "./lists.js";
+import { searchableList } from "./find.js";
 
 /** @type {View} */
 export async function botsView({ domain }) {
@@ -22,13 +21,6 @@ export async function botsView({ domain }) {
     next: ({ account }) => hashOf("bots", { id: account }),
     done: "The bot is created.",
   });
-  const list = await table(
-    "There are no bots.",
-    async (after) => {
-      const { bots, next } = await call("GET /bots", { domain, after });
-      return [bots, next];
-    },
-    (bot) => accountRow("bots", bot),
-  );
-  return [card("Bots", [create], accountSearch("bots", domain), list)];
+  const list = await searchableList("bots", domain, (bot) => accountRow("bots", bot));
+  return [card("Bots", [create], ...list)];
 }

@@ -26,6 +26,24 @@ const STATUS_MS = 5000;
  * @property {string} done
  */
 
+/** Keeps a dialog open, and offers options. The next submission has the chosen one's value as `choice`. */
+export class ChoiceNeeded extends Error {
+  /** @param {string} question @param {[value: string, label: string][]} options */
+  constructor(question, options) {
+    super(question);
+    this.options = options;
+  }
+}
+
+/** @param {ChoiceNeeded} choice */
+function choiceView({ message, options }) {
+  const labels = options.map(([value, label]) => {
+    const radio = Object.assign(element("input", ""), { type: "radio", name: "choice", value, required: true });
+    return element("label", "", radio, isolated(label));
+  });
+  return element("fieldset", "", element("legend", "", message), ...labels);
+}
+
 /** @param {Field} field */
 export function fieldView({ label, hint, options, ...properties }) {
   const choices = options?.map(([value, text]) => new Option(text, String(value)));
@@ -91,18 +109,21 @@ function ask(label, route, change) {
   const { title, subject, warning, fields = [], secrets, next, done } = change;
   const cancel = button("Cancel", () => dialog.close());
   const confirm = element("button", warning ? "danger" : "primary", label);
-  const failure = element("div", "");
+  const [choice, failure] = [element("div", ""), element("div", "")];
   const { dialog, form } = openDialog(
     title,
     subject ? element("strong", "", isolated(subject)) : "",
     warning ? element("p", "", warning) : "",
     ...fields.map(fieldView),
+    choice,
     failure,
     actions(cancel, confirm),
   );
   // A second Enter must not confirm.
   if (warning && !form.querySelector("[required]")) cancel.focus();
   dialog.addEventListener("cancel", (event) => confirm.disabled && event.preventDefault());
+  // The options are the results of the other fields.
+  form.addEventListener("input", (event) => event.composedPath().includes(choice) || choice.replaceChildren());
   form.addEventListener("submit", async () => {
     confirm.disabled = cancel.disabled = true;
     failure.replaceChildren();
@@ -116,9 +137,10 @@ function ask(label, route, change) {
       if (next) history.pushState(null, "", next(result));
       dispatchEvent(new HashChangeEvent("hashchange"));
     } catch (error) {
-      failure.replaceChildren(errorNote(describe(error)));
+      if (error instanceof ChoiceNeeded) choice.replaceChildren(choiceView(error));
+      else failure.replaceChildren(errorNote(describe(error)));
       confirm.disabled = cancel.disabled = false;
-      confirm.focus();
+      (choice.querySelector("input") ?? confirm).focus();
     }
   });
 }

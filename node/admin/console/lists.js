@@ -1,7 +1,7 @@
 // Tables with paging and search, and the names of the accounts and rooms in them.
 
 /** @import { Field, Values } from "./dialogs.js" */
-import { ApiError, call, describe, isNotFound, permissions } from "./api.js";
+import { call, describe, isNotFound, permissions } from "./api.js";
 import { domainLabel, fieldView, valuesOf } from "./dialogs.js";
 import { actions, button, element, errorNote, hashOf, isolated, link } from "./dom.js";
 
@@ -37,10 +37,17 @@ export async function paged(container, empty, load, append) {
 }
 
 /**
- * The keys of a row are its headings. The first cell names the row, and `Actions` holds its buttons.
- * @type {<Item>(empty: string, load: Load<Item>, row: (item: Item) => Record<string, Node | string>) => Promise<HTMLElement>}
+ * The keys of a row are its headings. The first cell names the row, and `Actions` holds its buttons. `order` sorts
+ * the rows that are loaded.
+ * @template Item
+ * @param {string} empty
+ * @param {Load<Item>} load
+ * @param {(item: Item) => Record<string, Node | string>} row
+ * @param {(one: Item, other: Item) => number} [order]
  */
-export function table(empty, load, row) {
+export function table(empty, load, row, order = () => 0) {
+  /** @type {Item[]} */
+  const shown = [];
   const [head, body] = [element("tr", ""), element("tbody", "")];
   return paged(element("table", "list", element("thead", "", head), body), empty, load, (item) => {
     const cells = Object.entries(row(item)).map(([heading, content], index) => {
@@ -50,7 +57,9 @@ export function table(empty, load, row) {
       if (heading !== "Actions") cell.dataset.label = heading;
       return cell;
     });
-    body.append(element("tr", "", ...cells));
+    const place = shown.findLastIndex((other) => order(other, item) <= 0) + 1;
+    shown.splice(place, 0, item);
+    body.insertRow(place).append(...cells);
   });
 }
 
@@ -59,8 +68,8 @@ export const domainCell = (domain) =>
   permissions()?.tenant === null ? { [domainLabel()]: domain ? isolated(domain) : "(default)" } : {};
 
 /**
- * A form that opens the page that `find` returns. Its text stays out of the URL, and so out of the browser's history.
- * @type {(label: string, fields: Field[], find: (values: Values) => Promise<string>) => HTMLElement}
+ * A form that opens the page that `find` returns, if any. Its text stays out of the URL, and so out of the browser's history.
+ * @type {(label: string, fields: Field[], find: (values: Values) => Promise<string | undefined>) => HTMLElement}
  */
 export function search(label, fields, find) {
   const form = element("form", "search", ...fields.map(fieldView), element("button", "", label));
@@ -69,7 +78,8 @@ export function search(label, fields, find) {
     event.preventDefault();
     failure.replaceChildren();
     try {
-      location.hash = await find(valuesOf(form));
+      const hash = await find(valuesOf(form));
+      if (hash && form.isConnected) location.hash = hash;
     } catch (error) {
       failure.replaceChildren(errorNote(describe(error)));
     }
@@ -110,19 +120,3 @@ export function linkTo(page, { id, name, exists = true }) {
 
 /** @param {{ id: string, name: string }} target */
 export const subjectOf = ({ id, name }) => (name === id ? id : `${id} · ${name}`);
-
-/**
- * Resolves an ID or a login name. The ID comes first, because anyone can register another account's ID as a name.
- * @param {Values} values
- */
-export async function findAccount({ name = "", domain }) {
-  /** @param {unknown} error */
-  const unlessUnknown = (error) => {
-    if (!(error instanceof ApiError && [400, 404, 405].includes(error.status))) throw error;
-    return undefined;
-  };
-  if (await call("GET /accounts/{account}", { account: name }).catch(unlessUnknown)) return name;
-  const found = await call("GET /accounts", { name, domain }).catch(unlessUnknown);
-  if (!found) throw new Error("No account has this ID or login name. A name must match exactly, in its own domain.");
-  return found.account;
-}

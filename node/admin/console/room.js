@@ -6,8 +6,9 @@ import { DURATIONS } from "./account.js";
 import { call, permissions } from "./api.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, badge, card, element, fact } from "./dom.js";
+import { ACCOUNT_LABEL, findAccount } from "./find.js";
 import { integer, time } from "./format.js";
-import { findAccount, linkTo, namedAccount, PAGE_SIZE, subjectOf, table } from "./lists.js";
+import { linkTo, namedAccount, PAGE_SIZE, subjectOf, table } from "./lists.js";
 
 /** Changes that give an account access to messages need a higher role than their routes. */
 const mayGrantAccess = () => permissions()?.role === "admin";
@@ -112,7 +113,7 @@ export async function roomView({ id: room = "" }) {
   const add = action("Add member", "PUT /rooms/{room}/members/{account}", {
     ids: { room },
     title: "Add a member in the owner's name",
-    fields: [{ name: "name", label: "Login name or ID", required: true }, ...domainFields()],
+    fields: [{ name: "name", label: ACCOUNT_LABEL, required: true }, ...domainFields(details.domain)],
     parameters: async (values) => ({ account: await findAccount(values) }),
     done: "The account is added, or invited if it has to consent.",
   });

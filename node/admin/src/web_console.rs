@@ -27,7 +27,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const SVG: &str = "image/svg+xml";
 
 /// Path, content type and content.
-const FILES: [(&str, &str, &str); 19] = [
+const FILES: &[(&str, &str, &str)] = &[
     ("/console", HTML, include_str!("../console/index.html")),
     ("/console/style.css", CSS, include_str!("../console/style.css")),
     (
@@ -56,6 +56,7 @@ const FILES: [(&str, &str, &str); 19] = [
         SCRIPT,
         include_str!("../console/dialogs.js"),
     ),
+    ("/console/find.js", SCRIPT, include_str!("../console/find.js")),
     ("/console/format.js", SCRIPT, include_str!("../console/format.js")),
     ("/console/graphs.js", SCRIPT, include_str!("../console/graphs.js")),
     ("/console/lists.js", SCRIPT, include_str!("../console/lists.js")),
@@ -76,7 +77,7 @@ const FILES: [(&str, &str, &str); 19] = [
 pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // All URLs are relative, so the page also works behind a path prefix.
     let mut router = Router::new().route("/console/", get(|| async { Redirect::permanent("../console") }));
-    for (path, content_type, content) in FILES {
+    for &(path, content_type, content) in FILES {
         let file = move || async move { (HEADERS, [(header::CONTENT_TYPE, content_type)], content) };
         router = router.route(path, get(file));
     }

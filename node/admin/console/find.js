@@ -1,0 +1,137 @@
+// Finds accounts, bots and rooms by their shown name, their login name or their ID.
+
+/** @import { Values } from "./dialogs.js" */
+/** @import { Load } from "./lists.js" */
+/** @import { Account, Page, Room } from "./types.d.ts" */
+import { ApiError, call } from "./api.js";
+import { ChoiceNeeded, domainFields } from "./dialogs.js";
+import { element, hashOf } from "./dom.js";
+import { linkTo, namedAccount, search, subjectOf, table } from "./lists.js";
+
+/** @typedef {{ accounts: Account, bots: Account, rooms: Room }} Items */
+
+const ROWS = 200;
+/** A page can be short or empty although more follow. */
+const REQUESTS_MAX = 5;
+const CHOICES_MAX = 10;
+export const ACCOUNT_LABEL = "Name, login name or ID";
+
+const collator = new Intl.Collator(undefined, { numeric: true });
+
+/** @param {Account | Room} item */
+const targetOf = (item) =>
+  "room" in item
+    ? { id: item.room, name: item.topic || item.room }
+    : { id: item.account, name: item.displayName || item.account };
+
+/** @type {(one: Account | Room, other: Account | Room) => number} */
+const byName = (one, other) => collator.compare(targetOf(one).name, targetOf(other).name);
+
+/** @param {unknown} error */
+function unlessUnknown(error) {
+  if (!(error instanceof ApiError && [400, 404, 405].includes(error.status))) throw error;
+  return undefined;
+}
+
+/** @type {<Kind extends keyof Items>(kind: Kind, values: Values) => Load<Items[Kind]>} */
+const matches =
+  (kind, { name, domain }) =>
+  async (after) => {
+    const items = [];
+    for (let requests = 0; requests < REQUESTS_MAX && items.length < ROWS; requests++) {
+      const response = await call(`GET /${kind}`, { search: name, domain, after, limit: ROWS });
+      const page = /** @type {Page<typeof kind, Items[typeof kind]>} */ (/** @type {unknown} */ (response));
+      items.push(...page[kind]);
+      after = page.next ?? undefined;
+      if (!after) break;
+    }
+    return [items, after];
+  };
+
+/**
+ * Resolves an ID or a login name. The ID comes first, because anyone can register another account's ID as a name.
+ * @type {(kind: keyof Items, values: Values) => Promise<string | undefined>}
+ */
+async function exactMatch(kind, { name = "", domain }) {
+  const mayBeId = !/^\.{0,2}$/.test(name);
+  const route = kind === "rooms" ? "GET /rooms/{room}" : "GET /accounts/{account}";
+  if (mayBeId && (await call(route, { [kind === "rooms" ? "room" : "account"]: name }).catch(unlessUnknown)))
+    return name;
+  if (kind === "rooms") return undefined;
+  return (await call("GET /accounts", { name, domain }).catch(unlessUnknown))?.account;
+}
+
+/**
+ * `isCertain` means that the text is an ID, or a login name that is part of no other shown name.
+ * @template {keyof Items} Kind
+ * @param {Kind} kind
+ * @param {Values} values
+ */
+async function lookUp(kind, values) {
+  const exact = await exactMatch(kind, values);
+  if (exact === values.name) return { exact, isCertain: true, items: [] };
+  try {
+    const [items, next] = await matches(kind, values)();
+    return { exact, isCertain: Boolean(exact) && items.every((item) => targetOf(item).id === exact), items, next };
+  } catch (error) {
+    // A login name also works during an upgrade, before names can be searched.
+    if (!exact) throw error;
+    return { exact, isCertain: true, items: [] };
+  }
+}
+
+/**
+ * Returns the account that a dialog's field `name` means. Users choose their shown names, so the administrator confirms
+ * even a single match.
+ * @param {Values} values
+ */
+export async function findAccount(values) {
+  if (values.choice) return values.choice;
+  const { exact, isCertain, items, next } = await lookUp("accounts", values);
+  if (exact && isCertain) return exact;
+  const [bots] = await matches("bots", values)();
+  const options = new Map(exact ? [[exact, `Login name of ${subjectOf(await namedAccount(exact))}`]] : []);
+  for (const target of [...items, ...bots].sort(byName).map(targetOf)) {
+    if (target.id !== exact) options.set(target.id, subjectOf(target));
+  }
+  if (options.size === 0) throw new Error("No account matches. Enter the start of its name, its login name or its ID.");
+  const hasMore = next || options.size > CHOICES_MAX;
+  const question = hasMore ? "Choose the account, or type more of its name to see others" : "Choose the account";
+  throw new ChoiceNeeded(question, [...options].slice(0, CHOICES_MAX));
+}
+
+/**
+ * Returns a search form, and the list that its results replace.
+ * @template {keyof Items} Kind
+ * @param {Kind} kind
+ * @param {string | undefined} domain
+ * @param {(item: Items[Kind]) => Record<string, Node | string>} row
+ */
+export async function searchableList(kind, domain, row) {
+  const all = await table(`There are no ${kind}.`, matches(kind, { domain }), row, byName);
+  const list = element("div", "stack", all);
+  const fields = [{ name: "name", label: kind === "rooms" ? "Name or ID" : ACCOUNT_LABEL }, ...domainFields(domain)];
+  let searches = 0;
+  const form = search("Find", fields, async (values) => {
+    const own = ++searches;
+    if (!values.name) {
+      list.replaceChildren(all);
+      return hashOf(kind, values);
+    }
+    const { exact, isCertain, items, next } = await lookUp(kind, values);
+    if (isCertain) return own === searches ? hashOf(kind, { id: exact }) : undefined;
+    const none = `No ${kind} match. Enter the start of any word of the name.`;
+    const found = await table(
+      none,
+      async (after) => (after ? matches(kind, values)(after) : [items, next]),
+      row,
+      byName,
+    );
+    const owner = exact
+      ? [element("div", "", "This is the login name of", linkTo(kind, await namedAccount(exact)))]
+      : [];
+    if (own === searches) list.replaceChildren(...owner, found);
+    return undefined;
+  });
+  return [form, list];
+}
