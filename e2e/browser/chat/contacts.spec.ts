@@ -22,7 +22,7 @@ test("a request by name is declined, repeated and accepted, and a typo keeps the
   await alice.shows("#toast", "bob 哈 declined your friend request");
 
   await requestFriend(alice, "bob 哈");
-  await bob.at("#requests button").first().press("Enter");
+  await bob.at("#requests .buttons button").first().press("Enter");
   await alice.shows("#peer-state", "online");
   await expect(bob.at("#conversations a").first()).toBeFocused();
   await say(alice, "at last");

@@ -13,7 +13,7 @@ import { contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conver
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
-/** @import { Conversation, ConversationSummary, Events, Message, Notice } from "@timcluster/client" */
+/** @import { Conversation, ConversationSummary, DirectorySettings, Events, Message, Notice } from "@timcluster/client" */
 /** @import { Messenger, UnsentMessage } from "@timcluster/client/app" */
 /** @import { LoginArea } from "./shared/storage.js" */
 
@@ -51,6 +51,8 @@ export class Chat {
   hidden;
   /** Undefined until the user has a private contact or starts to add one. @type {PrivateChats | undefined} */
   private;
+  /** Undefined until it is loaded, and on an older server. @type {DirectorySettings | undefined} */
+  directory;
   /** Whether a call is ringing or in progress. */
   inCall = false;
   /** The keys of the last list. @type {Set<string>} */
@@ -181,6 +183,13 @@ export class Chat {
     } catch {}
   }
 
+  /** After a failure, the last settings stay until the next call. */
+  async loadDirectory() {
+    if (this.isAddress) return;
+    this.directory = await this.client.directory().catch(() => this.directory);
+    this.changed();
+  }
+
   async loadHidden() {
     const { client } = this;
     const [friends, blocked, rooms] = await Promise.all([client.friends(), client.blocked(), client.rooms()]);
@@ -284,6 +293,7 @@ export class Chat {
   }
 
   async #resync() {
+    void this.loadDirectory();
     try {
       await this.client.syncConversations();
       Object.assign(this, { synced: true, syncError: "" });

@@ -1,6 +1,7 @@
 // The logged-in page: the sidebar, the open conversation and its details.
 
 import { isLocal, isPrivate, keyOf, SYSTEM } from "./conversations/summaries.js";
+import { contactText } from "./contacts/contact_text.js";
 import { showMenu } from "./shared/dialogs.js";
 import { announce, byId, drawAvatar, element, find, input, keepFocus, setText, template, toast } from "./shared/dom.js";
 import { attempt } from "./shared/errors.js";
@@ -22,18 +23,11 @@ import { ThreadView } from "./thread/thread_view.js";
 const pageName = () => byId("page-name").textContent ?? "";
 
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
-function stateText(chat, { conversation, contact, members }) {
+function stateText(chat, { conversation, members }) {
   const { account } = conversation;
   if (isPrivate(conversation)) return chat.private?.stateText(conversation) ?? "";
   if (account === undefined) return members === undefined ? "" : members === 1 ? t`1 member` : t`${members} members`;
-  if (contact === "outgoing") return t`friend request sent`;
-  // A bot needs no connection to answer.
-  if (chat.people.profile(account)?.bot) return t`Bot`;
-  if (contact === "incoming") return t`wants to be your friend`;
-  if (contact === "none") return chat.synced ? t`not a friend` : "";
-  if (contact !== "friend") return "";
-  const status = chat.people.online.get(account);
-  return status === undefined ? t`offline` : status ? t`online · ${status}` : t`online`;
+  return contactText(chat, account);
 }
 
 /**
@@ -162,6 +156,7 @@ export function messengerView(chat, login, signal, network) {
     showMenu(
       byId("new"),
       [
+        ...(chat.directory?.enabled ? [{ label: t`Find people and rooms`, run: () => parts.showDirectory(chat) }] : []),
         { label: t`Add a friend`, run: () => parts.addFriend() },
         { label: t`Create a room`, run: () => parts.createRoom() },
         { label: t`Hidden chats`, run: () => attempt(parts.showHidden(chat)) },
@@ -179,6 +174,7 @@ export function messengerView(chat, login, signal, network) {
     ),
   );
   onClick("account", ({ showSettings }) => showSettings());
+  onClick("find", ({ showDirectory }) => showDirectory(chat, input("filter").value.trim()));
   onClick("search-all", ({ showSearch }) => showSearch(chat, undefined, input("filter").value.trim()));
   onClick("search", ({ showSearch }) => showSearch(chat, open?.conversation));
   onClick("all-pins", ({ showPins }) => open && showPins(chat, open.conversation));

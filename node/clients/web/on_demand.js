@@ -15,6 +15,9 @@ export const panels = () => loaded(import("./panels.js"));
 export const report = (...subject) =>
   loaded(import("./conversations/report_form.js")).then(({ showReport }) => showReport(...subject));
 
+/** @param {import("./chat.js").Chat} chat @param {string} account */
+export const openPerson = (chat, account) => panels().then(({ showPerson }) => showPerson(chat, account));
+
 export const privateForms = () => loaded(import("./encryption/private_forms.js"));
 
 /** @param {import("./chat.js").Chat} chat */

@@ -3,6 +3,8 @@
 export { callButton } from "./calls/call_button.js";
 export { DetailsView } from "./conversations/details_view.js";
 export { compareFingerprints, prepareDevice } from "./encryption/encryption_forms.js";
+export { showDirectory } from "./contacts/directory_view.js";
+export { showPerson } from "./contacts/person_card.js";
 export { forms } from "./contacts/forms.js";
 export { showForward, showHidden, showPins, showSearch } from "./conversations/pickers.js";
 export { shareLogin } from "./account/push_login.js";

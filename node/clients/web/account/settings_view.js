@@ -135,6 +135,8 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   function drawProfile() {
     drawAvatar(byId("my-avatar"), chat.people.subject(me));
     setText(byId("my-name"), chat.people.profile(me)?.name || name);
+    byId("listed-setting").hidden = !chat.directory?.enabled;
+    if (!input("listed").ariaBusy) input("listed").checked = !chat.directory?.unlisted;
   }
 
   chat.watchers.add(drawProfile);
@@ -155,6 +157,20 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
     const { status } = chat.people;
     savedWork(me).set(status ? { status } : undefined);
     setText(state, isSent ? t`Your status is set.` : t`Your status is set once you are online.`);
+  });
+  const listed = input("listed");
+  listed.addEventListener("click", async (event) => {
+    if (listed.ariaBusy) return event.preventDefault();
+    listed.ariaBusy = "true";
+    try {
+      chat.directory = await chat.messenger.account.setUnlisted(!listed.checked);
+      const hidden = t`Searches omit you. Your friends, your rooms and administrators still see you.`;
+      setText(state, chat.directory.unlisted ? hidden : t`Searches find you.`);
+    } catch (error) {
+      report(error);
+    }
+    listed.ariaBusy = null;
+    chat.changed();
   });
   themes.value = theme.get() ?? "";
   themes.addEventListener("change", () => {
@@ -195,6 +211,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
     input("status").value = chat.people.status;
     drawProfile();
     dialog.showModal();
+    void chat.loadDirectory();
     refresh().catch(report);
   };
 }

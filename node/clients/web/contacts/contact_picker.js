@@ -1,4 +1,4 @@
-// Chooses several friends in a form, and adds them to a room.
+// Chooses several people in a form, and adds them to a room.
 
 import "../shared/styles.js";
 import { botMark, drawAvatar, element, isComposing, keyedList, render, setText, toast } from "../shared/dom.js";
@@ -16,16 +16,24 @@ const CHOSEN_MAX = 50;
  * It follows the chat until `close`, so that names and pictures appear when they arrive.
  * @param {Chat} chat
  * @param {string} [room] Its members are not offered.
+ * @param {ReturnType<typeof import("./directory_search.js").peopleSearch>} [search] Offers people beside the friends.
  */
-export function contactPicker(chat, room) {
+export function contactPicker(chat, room, search) {
   const { client, people } = chat;
   /** @type {Set<string>} */
   const chosen = new Set();
   /** @type {string[]} */
   let friends = [];
-  const filter = element("input", { type: "search", placeholder: t`Search friends`, ariaLabel: t`Search friends` });
+  const present = new Set([chat.me]);
+  const label = search ? t`Search people` : t`Search friends`;
+  const filter = element("input", { type: "search", placeholder: label, ariaLabel: label });
   const [list, state] = [element("ul"), element("p", { className: "hint", role: "status" })];
-  const node = element("div", { className: "contacts", role: "group", ariaLabel: t`Friends`, hidden: true });
+  const node = element("div", {
+    className: "contacts",
+    role: "group",
+    ariaLabel: search ? t`People` : t`Friends`,
+    hidden: true,
+  });
   node.append(filter, list, state);
 
   /** @param {string} account */
@@ -49,20 +57,25 @@ export function contactPicker(chat, room) {
   const drawRows = keyedList(list, (/** @type {string} */ account) => account, row);
   function draw() {
     const wanted = filter.value.trim().toLowerCase();
-    const found = friends
+    const listed = new Set(search?.found.map(({ account }) => account));
+    const found = [...new Set([...friends, ...chosen, ...listed])]
+      .filter((account) => !present.has(account))
       .map((account) => ({ account, name: people.name(account) }))
-      .filter(({ name }) => name.toLowerCase().includes(wanted))
+      .filter(({ account, name }) => listed.has(account) || name.toLowerCase().includes(wanted))
       .sort((one, other) => one.name.localeCompare(other.name));
     drawRows(found.slice(0, ROWS_MAX).map(({ account }) => account));
-    const hint = found.length > ROWS_MAX ? t`Search to see more.` : found.length === 0 ? t`No friend found.` : "";
+    const none = search?.note(t`No person found.`) ?? t`No friend found.`;
+    const hasMore = found.length > ROWS_MAX || search?.canProceed;
+    const hint = search?.error ?? (hasMore ? t`Search to see more.` : found.length === 0 ? none : "");
     setText(state, `${t`Selected: ${chosen.size} of at most ${CHOSEN_MAX}.`} ${hint}`);
-    node.hidden = friends.length === 0;
+    node.hidden = !search && friends.every((account) => present.has(account));
   }
 
   async function load() {
     const [all, members] = await Promise.all([client.friends(), room === undefined ? [] : client.members(room)]);
-    const present = new Set([chat.me, ...members]);
-    friends = all.filter((account) => !present.has(account));
+    for (const account of members) present.add(account);
+    friends = all;
+    search?.start(filter.value);
     draw();
   }
 
@@ -84,7 +97,7 @@ export function contactPicker(chat, room) {
         if (error instanceof TimError && error.kind !== "rejected" && error.kind !== "encryption") break;
       }
     }
-    friends = friends.filter((account) => !added.includes(account));
+    for (const account of added) present.add(account);
     draw();
     if (added.length > 0) {
       const members = await chat.apply(client.members(target));
@@ -94,7 +107,10 @@ export function contactPicker(chat, room) {
     if (problems.length > 0) throw new Error(problems.join(" "));
   }
 
-  filter.addEventListener("input", draw);
+  filter.addEventListener("input", () => {
+    search?.start(filter.value);
+    draw();
+  });
   // It would submit the form.
   filter.addEventListener("keydown", (event) => event.key === "Enter" && !isComposing(event) && event.preventDefault());
   chat.watchers.add(draw);
@@ -103,5 +119,9 @@ export function contactPicker(chat, room) {
     node.hidden = false;
     setText(state, describe(error));
   });
-  return { node, chosen, addTo, close: () => chat.watchers.delete(draw) };
+  function close() {
+    search?.stop();
+    chat.watchers.delete(draw);
+  }
+  return { node, chosen, addTo, close };
 }

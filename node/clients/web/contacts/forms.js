@@ -1,13 +1,15 @@
 // The forms that start a conversation, add a member, or change a profile or room.
 
 import { showForm, showSheet } from "../shared/dialogs.js";
-import { button, copyLink, drawAvatar, element, setText, toast } from "../shared/dom.js";
+import { button, copyLink, drawAvatar, element, find, setText } from "../shared/dom.js";
 import { prepareDevice } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
+import { peopleSearch } from "./directory_search.js";
+import { enterRoom, foundPeople, foundRooms } from "./directory_view.js";
 import { confirmLink } from "./join_link.js";
-import { accountOf } from "./names.js";
+import { accountOf, UnknownName } from "./names.js";
 import { invitation } from "../shared/navigation.js";
 import { loaded } from "../on_demand.js";
 import { NAME_CHARACTERS_MAX } from "./people.js";
@@ -78,6 +80,40 @@ export function editProfile({ client, people, me }) {
 }
 
 /**
+ * Shows a form whose first field also searches the people directory, if it is on. Choosing a result submits the form with
+ * its ID as that field's value.
+ * @param {Chat} chat
+ * @param {{label: string, results: typeof foundPeople}} search
+ * @param {Parameters<typeof showForm>[0]} form
+ * @param {Parameters<typeof showForm>[1]} submit
+ */
+function showSearchForm(chat, { label, results }, form, submit) {
+  const [first, ...others] = form.fields;
+  if (!chat.directory?.enabled || !first || first.value) return showForm(form, submit);
+  /** @type {string | undefined} */
+  let chosen;
+  const { node, follow } = results(chat, (id) => {
+    chosen = id;
+    field.form?.requestSubmit();
+    chosen = undefined;
+  });
+  const fields = [{ ...first, label, optional: true }, ...others];
+  const closed = showForm({ ...form, fields, below: [node] }, async (value, show) => {
+    const target = chosen ?? value(first.name);
+    const hint = t`Choose one of the results.`;
+    if (!target) throw new Error(hint);
+    const mayBeName = !chosen && node.querySelector("li");
+    await submit((name) => (name === first.name ? target : value(name)), show).catch((cause) => {
+      const isUnknown = cause instanceof UnknownName || [Code.Invalid, Code.UnknownAccount].includes(cause.code);
+      throw mayBeName && isUnknown ? new Error(hint, { cause }) : cause;
+    });
+  });
+  const field = find(node.closest("form") ?? node, "input", HTMLInputElement);
+  follow(field);
+  return closed;
+}
+
+/**
  * @param {Chat} chat
  * @param {boolean} hasNetwork
  */
@@ -91,7 +127,7 @@ export function forms(chat, hasNetwork) {
   const withPicker = (room, show) =>
     attempt(
       loaded(import("./contact_picker.js")).then(({ contactPicker }) => {
-        const picker = contactPicker(chat, room);
+        const picker = contactPicker(chat, room, chat.directory?.enabled ? peopleSearch(chat) : undefined);
         return show(picker).finally(picker.close);
       }),
     );
@@ -100,7 +136,8 @@ export function forms(chat, hasNetwork) {
     /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
     addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
-      showForm({ title: t`Add a friend`, label: t`Send request`, fields, context: "friend" }, async (value, show) => {
+      const form = { title: t`Add a friend`, label: t`Send request`, fields, context: "friend" };
+      showSearchForm(chat, { label: t`Name or address`, results: foundPeople }, form, async (value, show) => {
         const remote = hasNetwork && isMeantAsAddress(value("account")) ? readAddress(value("account")) : undefined;
         // The address's session takes over.
         if (remote && !chat.isAddress) return location.assign(`#add=${encodeURIComponent(value("account"))}`);
@@ -127,7 +164,11 @@ export function forms(chat, hasNetwork) {
     createRoom() {
       const fields = [
         { name: "topic", label: t`Room name` },
-        { name: "open", label: t`Anyone with its ID can join`, checkbox: true },
+        {
+          name: "open",
+          label: chat.directory?.enabled ? t`Anyone can find and join it` : t`Anyone with its ID can join`,
+          checkbox: true,
+        },
         { name: "encrypted", label: t`End-to-end encrypted`, checkbox: true },
       ].slice(0, chat.isAddress ? 1 : 3);
       /** Kept if a later step fails, so that a retry creates no second room. @type {string | undefined} */
@@ -147,12 +188,10 @@ export function forms(chat, hasNetwork) {
     },
     joinRoom(id = "") {
       const fields = [{ name: "room", label: t`Room ID`, value: id }, textField];
-      showForm({ title: t`Join a room`, label: t`Join`, fields, context: "join" }, async (value, show) => {
-        const room = value("room");
-        await chat.apply(client.joinRoom(room, value("text")));
-        if (chat.summary({ room }).key) show({ room });
-        else toast(t`Request sent. The room appears once a manager accepts it.`);
-      });
+      const form = { title: t`Join a room`, label: t`Join`, fields, context: "join" };
+      showSearchForm(chat, { label: t`Room name or ID`, results: foundRooms }, form, (value, show) =>
+        enterRoom(chat, value("room"), show, value("text")),
+      );
     },
     joinByLink: (/** @type {string} */ token) => confirmLink(chat, token),
     /** @param {string} room */

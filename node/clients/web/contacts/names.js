@@ -9,6 +9,8 @@ import { Code } from "@timcluster/client";
 const ADDRESS = /^[1-9A-HJ-NP-Za-km-z]{9,11}$/;
 const FEATURE_LEVEL_TOO_LOW = "TIM-P111";
 
+export class UnknownName extends Error {}
+
 /**
  * An existing address wins, so that registering another account's address as a name does not impersonate it.
  * @param {Client} client
@@ -22,6 +24,6 @@ export async function accountOf(client, text) {
     if (error.code === Code.Disabled || error.timCode === FEATURE_LEVEL_TOO_LOW) return text;
     throw error;
   });
-  if (account === undefined && !mayBeAddress) throw new Error(t`There is no account with this name or address.`);
+  if (account === undefined && !mayBeAddress) throw new UnknownName(t`There is no account with this name or address.`);
   return account ?? text;
 }

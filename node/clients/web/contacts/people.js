@@ -1,6 +1,7 @@
 // Names, pictures and presence of accounts, and pictures of rooms.
 
 import { isShowable } from "../shared/dom.js";
+import { t } from "../shared/i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
 import { displayAddress, isNetworkId } from "@timcluster/client";
 import { isLocal } from "../conversations/summaries.js";
@@ -8,7 +9,7 @@ import { isLocal } from "../conversations/summaries.js";
 /** @import { Profile, Room } from "@timcluster/client" */
 /** @import { Messenger, StoredValue } from "@timcluster/client/app" */
 
-/** @typedef {Pick<Profile, "bot"> & Pick<Room, "mentionEveryone">} Flags */
+/** @typedef {Pick<Profile, "bot" | "deleted"> & Pick<Room, "mentionEveryone">} Flags */
 
 const SHORT_ADDRESS = 6;
 export const NAME_CHARACTERS_MAX = 64;
@@ -23,6 +24,10 @@ const lookOf = (name) =>
     .replace(/[\s\p{DI}]/gu, "")
     .replace(/(?<=.)#\w{6}$/, "")
     .toLowerCase();
+
+/** Removes the characters that could disturb the text around a name, and limits its length. @param {string} name */
+export const safeName = (name) =>
+  [...name.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()].slice(0, NAME_CHARACTERS_MAX).join("");
 
 /** Profiles or room details, made safe to show. Each is followed from when it is first shown. */
 class Cache {
@@ -53,6 +58,13 @@ class Cache {
     if (this.followed.has(id)) this.#source(id).refresh();
   }
 
+  /** @param {string} id @param {string} nickName */
+  noteName(id, nickName) {
+    const known = this.entries.get(id);
+    if (!known) this.#set(id, { nickName });
+    else if (known.name !== safeName(nickName)) this.refresh(id);
+  }
+
   /** @param {string} id @returns {Promise<void>} */
   #follow(id) {
     const source = this.#source(id);
@@ -67,11 +79,10 @@ class Cache {
   }
 
   /** @param {string} id @param {Profile & Room} details */
-  #set(id, { topic = "", nickName = topic, cover, bot, mentionEveryone }) {
-    const characters = [...nickName.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()];
-    const name = characters.slice(0, NAME_CHARACTERS_MAX).join("");
+  #set(id, { topic = "", name: fullName = topic, nickName, cover, bot, deleted, mentionEveryone }) {
+    const name = deleted ? "" : safeName(nickName || fullName);
     const known = this.entries.get(id);
-    this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, mentionEveryone });
+    this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, deleted, mentionEveryone });
     if (known?.cover !== cover) void this.#replacePicture(id, cover);
     this.#changed();
   }
@@ -136,6 +147,7 @@ export class People {
 
   /** Returns the display name, with part of the address if another known account has it too. @param {string} account */
   publicName(account) {
+    if (this.isDeleted(account)) return t`Deleted account`;
     const { name = "", look = "" } = this.#profiles.get(account) ?? {};
     const address = isNetworkId(account) ? displayAddress(account) : "";
     const [start, end] = [(address || account).slice(0, SHORT_ADDRESS), address.slice(-SHORT_ADDRESS)];
@@ -149,6 +161,16 @@ export class People {
     return this.#profiles.get(account);
   }
 
+  /** @param {string} account */
+  isDeleted(account) {
+    return Boolean(this.profile(account)?.deleted);
+  }
+
+  /** Shows the name from a search until the profile arrives, and refreshes a profile that differs. @param {string} account @param {string} name */
+  noteName(account, name) {
+    this.#profiles.noteName(account, name);
+  }
+
   /** Resolves once `name` has the profile, if there is one. @param {string} account */
   async load(account) {
     if (!this.#profiles.get(account)) await this.#profiles.followed.get(account);
@@ -156,8 +178,8 @@ export class People {
 
   /** Returns what `drawAvatar` needs. @param {string} account */
   subject(account) {
-    const { picture, bot } = this.profile(account) ?? {};
-    return { id: account, name: this.name(account), picture, bot };
+    const { picture, bot, deleted } = this.profile(account) ?? {};
+    return { id: account, name: this.name(account), picture, bot, symbol: deleted ? "close" : undefined };
   }
 
   /** Returns a room's topic and picture, once they have arrived. @param {string} room */

@@ -16,6 +16,7 @@ import {
   toast,
 } from "../shared/dom.js";
 import { compareFingerprints, encryptChat } from "../encryption/encryption_forms.js";
+import { contactActions, showPerson, toButton } from "../contacts/person_card.js";
 import { attempt } from "../shared/errors.js";
 import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
@@ -74,7 +75,7 @@ export class DetailsView {
       keyedList(
         byId(id),
         (/** @type {Person} */ { account }) => account,
-        () => personRow(chat),
+        ({ account }) => personRow(chat, account),
       );
     this.#drawPeople = {
       applicants: people("applicants"),
@@ -124,7 +125,7 @@ export class DetailsView {
     if (room !== undefined) this.#drawRoom(room, summary);
     const actions =
       room === undefined
-        ? [...this.#encryptionActions(account ?? "", summary), ...this.#contactActions(account ?? "", summary)]
+        ? [...this.#encryptionActions(account ?? "", summary), ...contactActions(this.#chat, account ?? "")]
         : this.#roomActions(room, summary);
     actions.splice(actions.findLastIndex(({ danger }) => !danger) + 1, 0, ...this.#listActions(summary));
     if (account !== this.#chat.me) actions.push(this.#reportAction(this.#conversation));
@@ -237,17 +238,6 @@ export class DetailsView {
     return { label: t`Compare fingerprints`, run };
   }
 
-  /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
-  #contactActions(account, { contact }) {
-    const [{ client }, name] = [this.#chat, this.#chat.people.name(account)];
-    const remove = () => client.removeFriend(account);
-    const block = this.#action(t`Block`, () => client.block(account), { question: t`Block ${name}?` });
-    if (contact === "self") return [];
-    if (contact === "blocked") return [this.#action(t`Unblock`, remove)];
-    if (contact === "friend") return [this.#action(t`Remove friend`, remove, { question: t`Remove ${name}?` }), block];
-    return [{ label: t`Add friend`, run: () => this.#forms.addFriend(account) }, block];
-  }
-
   /** @param {string} room @param {ConversationSummary} summary @returns {Action[]} */
   #roomActions(room, { moderator, encrypted }) {
     const [{ client, me, isAddress }, { founder, gtype, members }] = [this.#chat, this.#room];
@@ -296,7 +286,10 @@ export class DetailsView {
           actions.unshift(this.#action(t`Admit`, () => chat.client.encryption.admit(room, [account])));
         }
         if (encrypted && !chat.isAddress && account !== chat.me) actions.unshift(this.#compareAction(account));
-        if (account !== chat.me) actions.push(this.#reportAction({ account }));
+        if (account !== chat.me) {
+          actions.unshift({ label: t`View profile`, run: () => showPerson(chat, account) });
+          actions.push(this.#reportAction({ account }));
+        }
         return { account, note: problem || (["", t`Manager`, t`Owner`][rank(account)] ?? ""), actions };
       }),
     );
@@ -358,9 +351,6 @@ export class DetailsView {
   }
 }
 
-/** @param {Action} action */
-const toButton = ({ label, run, danger }) => ({ key: label, label, run, className: danger ? "danger" : "" });
-
 /** @param {Chat} chat @param {Switch} first */
 function switchRow(chat, first) {
   let current = first;
@@ -380,16 +370,18 @@ function switchRow(chat, first) {
   return { node: element("label", { className: "switch" }, first.label, box), update };
 }
 
-/** @param {Chat} chat */
-function personRow(chat) {
-  const [avatar, name, detail] = [element("span"), element("strong"), element("span", { dir: "auto" })];
+/** @param {Chat} chat @param {string} account */
+function personRow(chat, account) {
+  const name =
+    account === chat.me ? element("strong") : button("", () => showPerson(chat, account), { className: "person-name" });
+  const [avatar, detail] = [element("span"), element("span", { dir: "auto" })];
   const [mark, controls] = [element("span"), element("span", { className: "buttons" })];
   /** @type {Action[]} */
   let current = [];
   const more = button(icon("more"), () => showMenu(more, current), { className: "icon" });
 
   /** @param {Person} person */
-  function update({ account, note, actions, inline }) {
+  function update({ note, actions, inline }) {
     const shown = chat.people.name(account);
     current = actions;
     const subject = chat.people.subject(account);

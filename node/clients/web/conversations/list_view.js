@@ -15,7 +15,7 @@ import {
 } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { excerpt, listTime } from "../shared/format.js";
-import { report } from "../on_demand.js";
+import { openPerson, report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { hashOf, selected } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
@@ -36,7 +36,7 @@ export function listView(chat) {
   const drawRequests = keyedList(byId("requests"), key, (summary) => requestRow(chat, summary));
   const drawConversations = keyedList(byId("conversations"), key, (summary) => conversationRow(chat, summary));
   let rows = ROWS_PER_PAGE;
-  arrowKeys(byId("sidebar"), "#filter, #conversations a, #search-all");
+  arrowKeys(byId("sidebar"), "#filter, #conversations a, #find, #search-all");
   input("filter").addEventListener("input", () => chat.changed());
   byId("more-conversations").addEventListener("click", () => {
     rows += ROWS_PER_PAGE;
@@ -49,6 +49,7 @@ export function listView(chat) {
     const found = filter ? all.filter((each) => chat.subject(each).name.toLowerCase().includes(filter)) : all;
     const requests = found.filter(isRequest);
     const others = found.filter((each) => !isRequest(each));
+    byId("find").hidden = !chat.directory?.enabled;
     byId("search-all").hidden = !filter;
     drawRequests(requests.slice(0, rows));
     drawConversations(others.slice(0, rows));
@@ -128,7 +129,10 @@ function conversationRow(chat, { conversation }) {
 /** @param {Chat} chat @param {ConversationSummary} summary */
 function requestRow(chat, { conversation: { account, room = "" } }) {
   const { client } = chat;
-  const [avatar, name] = [element("span"), element("span", { className: "name" })];
+  const avatar = element("span");
+  const name = account
+    ? button("", () => attempt(openPerson(chat, account)), { className: "name person-name" })
+    : element("span", { className: "name" });
   const greeting = element("span", { className: "preview", dir: "auto" });
   const accept = () => (account ? client.addFriend(account) : client.acceptInvitation(room));
   const decline = () => (account ? client.removeFriend(account) : client.declineInvitation(room));

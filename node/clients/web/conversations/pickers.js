@@ -28,25 +28,18 @@ const RESULTS_PER_PAGE = 30;
 /** A search continues by itself for this many requests, each of which scans for up to half a second. */
 const REQUESTS_MAX = 10;
 
-/**
- * Shows a list that follows the chat, so that names and pictures appear when they arrive.
- * @param {Chat} chat
- * @param {string} title
- * @param {() => Choice[]} choices
- * @param {{above?: Node[], below?: Node[]}} [content]
- */
-function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
-  const list = element("ul", { className: "choices" });
-  const dialog = showSheet(title, ...above, list, ...below);
-  const drawRows = keyedList(
-    list,
+/** @param {() => void} [chosen] Runs before the choice does. */
+export function choiceList(chosen) {
+  const node = element("ul", { className: "choices" });
+  const draw = keyedList(
+    node,
     (/** @type {Choice} */ { key }) => key,
     (first) => {
       /** @param {string} className */
       const part = (className) => element("span", { className });
       const [avatar, name, time, preview] = [part(""), part("name"), part("time"), part("preview")];
       const row = button(avatar, () => {
-        dialog.close();
+        chosen?.();
         first.run();
       });
       row.append(name, time, preview);
@@ -60,7 +53,20 @@ function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
       return { node: element("li", {}, row), update };
     },
   );
-  const draw = () => drawRows(choices());
+  return { node, draw };
+}
+
+/**
+ * Shows a list that follows the chat, so that names and pictures appear when they arrive.
+ * @param {Chat} chat
+ * @param {string} title
+ * @param {() => Choice[]} choices
+ * @param {{above?: Node[], below?: Node[]}} [content]
+ */
+function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
+  const list = choiceList(() => dialog.close());
+  const dialog = showSheet(title, ...above, list.node, ...below);
+  const draw = () => list.draw(choices());
   chat.watchers.add(draw);
   dialog.addEventListener("close", () => chat.watchers.delete(draw));
   arrowKeys(dialog, "input, .choices button");

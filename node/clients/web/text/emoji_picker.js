@@ -9,7 +9,7 @@ import { loaded } from "../on_demand.js";
 /** In the order of the data. */
 const GROUPS = [
   ["😀", t`Smileys`],
-  ["👋", t`People`],
+  ["👋", t`People and body`],
   ["🐻", t`Nature`],
   ["🍎", t`Food`],
   ["🚗", t`Travel`],

@@ -10,7 +10,7 @@ import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
 import { EVERYONE } from "../text/mentions.js";
-import { panels, report } from "../on_demand.js";
+import { openPerson, panels, report } from "../on_demand.js";
 import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -64,6 +64,10 @@ export function messageView(host, first) {
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
   const [author, divider, forwarded, controls] = [part("author"), part("divider"), part("forwarded"), part("controls")];
+  const showAuthor = () => attempt(openPerson(chat, item.from));
+  // A keyboard reaches the person through the message's menu.
+  const authorButton = showsSender && button("", showAuthor, { className: "person-name", tabIndex: -1 });
+  if (showsSender) avatar.addEventListener("click", showAuthor);
   const size = { isExpanded: item.mid > 0 && thread.expanded.has(item.mid) };
   const text = textView(size, () => {
     thread.expanded[size.isExpanded ? "add" : "delete"](item.mid);
@@ -98,7 +102,8 @@ export function messageView(host, first) {
     setText(day, startsDay ? dayLabel(item.timestamp) : "");
     if (showsSender) drawAvatar(avatar, chat.people.subject(item.from));
     author.className = showsSender && startsRun ? `author ${colourOf(item.from)}` : "unseen";
-    setText(author, name);
+    if (authorButton) setText(authorButton, name);
+    render(author, (authorButton && startsRun) || name, () => [authorButton && startsRun ? authorButton : name]);
     drawQuote(host, item, quote);
     drawMedia(host, item, media);
     const erased = item.queued ? t`Deleting…` : t`This message was deleted.`;
@@ -290,6 +295,9 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
       label: isPinned ? t`Unpin` : t`Pin`,
       run: () => attempt(chat.messenger.timeline(conversation).pin(mid, !isPinned), "pin"),
     });
+  }
+  if (account === undefined && !isMine) {
+    actions.push({ label: t`View profile`, run: () => attempt(openPerson(chat, item.from)) });
   }
   const removals = item.reactions.flatMap(({ account: author, text }) => {
     if (!text || account !== undefined || !moderator || chat.isAddress) return [];

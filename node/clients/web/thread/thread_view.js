@@ -55,6 +55,7 @@ function restriction(chat, summary) {
   }
   if (account === undefined) return undefined;
   if (isPrivate(conversation)) return { text: chat.private ? (chat.private.restriction(conversation) ?? "") : "…" };
+  if (chat.people.isDeleted(account)) return { text: t`This account was deleted.` };
   if (identities.get(account)?.trust === "changed") {
     const review = {
       label: t`Review`,
@@ -65,7 +66,7 @@ function restriction(chat, summary) {
   const remove = () => attempt(chat.apply(chat.client.removeFriend(account)));
   if (contact === "blocked")
     return { text: t`You have blocked this account.`, actions: [{ label: t`Unblock`, run: remove }] };
-  if (about.nonFriendMessages) return undefined;
+  if (chat.directory?.nonFriendMessages ?? about.nonFriendMessages) return undefined;
   const add = () => attempt(chat.apply(chat.client.addFriend(account)), "friend");
   if (contact === "outgoing") return { text: t`Your friend request is pending. You can write once it is accepted.` };
   if (contact === "incoming") return { text: t`Wants to be your friend`, actions: [{ label: t`Accept`, run: add }] };
