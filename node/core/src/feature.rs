@@ -76,6 +76,8 @@ pub enum Feature {
     ListRows,
     /// Data centres vote on new accounts, and block an ID that was created for two names.
     NameVotes,
+    /// An import stores a member's mute and the time of a message's edit.
+    ImportedViews,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
     Jobs,
 }
@@ -112,9 +114,12 @@ impl Feature {
             | Self::Reports
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
-            Self::Continuity | Self::TokenSuffixes | Self::ListRows | Self::NameVotes | Self::Jobs => {
-                FeatureLevel(5)
-            }
+            Self::Continuity
+            | Self::TokenSuffixes
+            | Self::ListRows
+            | Self::NameVotes
+            | Self::ImportedViews
+            | Self::Jobs => FeatureLevel(5),
         }
     }
 }

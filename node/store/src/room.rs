@@ -100,6 +100,17 @@ impl Database {
             member.registers.map(|all| all.muted).unwrap_or_default(),
         );
         let sealed = match member.registers {
+            _ if member.imported_mute_ms != 0 => {
+                let older = (
+                    secret,
+                    member.applied,
+                    member.registers,
+                    mute,
+                    member.is_mute_locked,
+                );
+                let newer = (member.invited_at, &member.pins, member.imported_mute_ms);
+                self.encrypt(member_place(&keys), &(older, newer))?
+            }
             _ if member.invited_at != Seq(0) || member.pins != Pins::default() => {
                 let older = (
                     secret,
@@ -165,6 +176,7 @@ impl Database {
             is_mute_locked: fields.added().map_err(undecodable)?,
             invited_at: fields.added().map_err(undecodable)?,
             pins: fields.added().map_err(undecodable)?,
+            imported_mute_ms: fields.added().map_err(undecodable)?,
         })
     }
 

@@ -2,10 +2,13 @@
 //!
 //! `[version 1] [length of the addresses, 2 bytes BE] [addresses: MessageStamp as thrift] [MessageBody]`. The `mid`,
 //! timestamp and ID come from the entry. A delivery splices the two without decoding the body.
+//!
+//! The addresses of an imported message may end with `[time of its edit, 8 bytes BE]`, which their length includes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ContentHash, Mid};
+use tim_wire::thrift::{Kind, Reader};
 use tim_wire::{DecodeError, Encoding, MessageBody, MessageStamp, Tid, TimMessage, WireStruct};
 
 /// The format version that this build writes. Other versions are rejected when read.
@@ -67,13 +70,7 @@ impl Envelope {
         let hash = xxhash_rust::xxh3::xxh3_128_with_seed(body.as_bytes(), seed);
         let hash = ContentHash(hash.to_be_bytes());
         let addresses = stamp.encode_payload(Encoding::Thrift);
-        let mut bytes = BytesMut::with_capacity(HEADER_BYTES + addresses.len() + body.as_bytes().len());
-        bytes.put_u8(VERSION);
-        // The addresses fit: they consist of validated IDs of at most 64 bytes, and a login's bounded description.
-        bytes.put_u16(u16::try_from(addresses.len()).unwrap_or(u16::MAX));
-        bytes.put_slice(&addresses);
-        bytes.put_slice(body.as_bytes());
-        (bytes.freeze(), hash)
+        (join(&addresses, body.as_bytes()), hash)
     }
 
     /// Encodes these addresses with other content.
@@ -82,24 +79,25 @@ impl Envelope {
         Self::sealed(message, &self.stamp, 0).0
     }
 
-    /// Dates the content of an imported message that was edited in its source. Such an edit has no entry. Deliveries and
-    /// history still show the entry's timestamp.
+    /// Adds the time at which an imported message was edited in its source. Such an edit has no entry.
     ///
     /// # Errors
     /// If the body is damaged.
-    pub fn with_edit_time(body: &Bytes, edited_ns: i64) -> Result<Bytes, EnvelopeError> {
-        let mut envelope = Self::open(body)?;
-        envelope.stamp.timestamp = Some(edited_ns);
-        Ok(envelope.with_content(envelope.clone().message()?))
+    pub fn with_edit_time(bytes: &Bytes, edited_ns: i64) -> Result<Bytes, EnvelopeError> {
+        let envelope = Self::open(bytes)?;
+        let mut addresses = envelope.stamp.encode_payload(Encoding::Thrift).to_vec();
+        addresses.put_i64(edited_ns);
+        Ok(join(&addresses, envelope.body.as_bytes()))
     }
 
-    /// Returns the time from [`Self::with_edit_time`]. It trusts only imported entries, as another cluster can encode others.
+    /// Returns the time from [`Self::with_edit_time`]. Trust it only in imported entries, as another cluster can encode others.
     #[must_use]
-    pub fn edit_time(entry: &Entry) -> Option<i64> {
-        if !entry.is_imported() {
-            return None;
-        }
-        Self::open(&entry.body).ok()?.stamp.timestamp
+    pub fn edit_time(bytes: &Bytes) -> Option<i64> {
+        let (addresses, _) = split(bytes).ok()?;
+        let mut reader = Reader::new(&addresses);
+        reader.skip(Kind::Struct).ok()?;
+        let time = addresses.get(reader.position()..)?.first_chunk::<8>()?;
+        Some(i64::from_be_bytes(*time))
     }
 
     /// Decodes a stored body.
@@ -107,15 +105,10 @@ impl Envelope {
     /// # Errors
     /// If it has another format version or is damaged.
     pub fn open(bytes: &Bytes) -> Result<Self, EnvelopeError> {
-        let header = bytes.first_chunk::<HEADER_BYTES>().ok_or(EnvelopeError::Form)?;
-        let length = usize::from(u16::from_be_bytes([header[1], header[2]]));
-        if header[0] != VERSION || bytes.len() < HEADER_BYTES + length {
-            return Err(EnvelopeError::Form);
-        }
-        let addresses = bytes.slice(HEADER_BYTES..HEADER_BYTES + length);
+        let (addresses, body) = split(bytes)?;
         Ok(Self {
             stamp: MessageStamp::decode_payload(&addresses, Encoding::Thrift)?,
-            body: MessageBody::from_bytes(bytes.slice(HEADER_BYTES + length..))?,
+            body: MessageBody::from_bytes(body)?,
         })
     }
 
@@ -227,6 +220,26 @@ impl Envelope {
         };
         Ok(self.body.payload(&stamp, encoding)?)
     }
+}
+
+fn join(addresses: &[u8], body: &[u8]) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(HEADER_BYTES + addresses.len() + body.len());
+    bytes.put_u8(VERSION);
+    // The addresses fit: they consist of validated IDs of at most 64 bytes, and a login's bounded description.
+    bytes.put_u16(u16::try_from(addresses.len()).unwrap_or(u16::MAX));
+    bytes.put_slice(addresses);
+    bytes.put_slice(body);
+    bytes.freeze()
+}
+
+/// Returns the addresses and the body.
+fn split(bytes: &Bytes) -> Result<(Bytes, Bytes), EnvelopeError> {
+    let header = bytes.first_chunk::<HEADER_BYTES>().ok_or(EnvelopeError::Form)?;
+    let end = HEADER_BYTES + usize::from(u16::from_be_bytes([header[1], header[2]]));
+    if header[0] != VERSION || bytes.len() < end {
+        return Err(EnvelopeError::Form);
+    }
+    Ok((bytes.slice(HEADER_BYTES..end), bytes.slice(end..)))
 }
 
 /// Returns the sender and recipient that `to` sees. The notice of joining an open room has neither, and a join request
@@ -388,6 +401,16 @@ mod tests {
         assert!(!is_within(EntryKind::Message, sealed(None)));
         assert!(!is_within(EntryKind::Application, sealed(Some("room"))));
         assert!(!is_within(EntryKind::Message, Bytes::new()), "it cannot be read");
+    }
+
+    #[test]
+    fn edit_time_follows_the_addresses_and_leaves_the_message_alone() {
+        let (plain, _) = Envelope::seal(message(), &Tid::of("alice"), Some(Tid::of("bob")), None);
+        let edited = Envelope::with_edit_time(&plain, 258).unwrap();
+        assert!(split(&edited).unwrap().0.ends_with(&[0, 0, 0, 0, 0, 0, 1, 2]));
+        assert_eq!([&plain, &edited].map(Envelope::edit_time), [None, Some(258)]);
+        let read = |bytes: &Bytes| Envelope::open(bytes).unwrap().message().unwrap();
+        assert_eq!(read(&edited), read(&plain));
     }
 
     #[test]

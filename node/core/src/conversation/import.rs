@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | The system account's | `windows` | The [`Runs`] of imported messages |
 //! | The system account's | `applied` | The relations or the room as last imported, and the time of the newest imported message |
-//! | A member's | `applied` | Its role as last imported, and the end of its last imported mute in milliseconds |
+//! | A member's | `applied` | Its role as last imported |
 //!
 //! A repeated import changes a state only while it is as last imported.
 

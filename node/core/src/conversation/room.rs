@@ -322,6 +322,8 @@ pub struct RoomMember {
     pub invited_at: Seq,
     /// The conversation's pinned messages. Only the row of [`AccountId::system`] has any.
     pub pins: Pins,
+    /// The end of the last mute that an import has set, in Unix milliseconds; 0 for none. A repeated import does not renew it.
+    pub imported_mute_ms: i64,
 }
 
 impl RoomMember {
@@ -336,6 +338,7 @@ impl RoomMember {
             registers: None,
             muted_until_ms: 0,
             is_mute_locked: false,
+            imported_mute_ms: 0,
             invited_at: Seq(0),
             pins: Pins::default(),
         }

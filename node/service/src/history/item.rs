@@ -30,10 +30,12 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
     let reactions = reactions(&annotated.annotations);
     Some(TimHistoryItem {
-        edited_at: edit
-            .as_ref()
-            .and_then(|edit| edit.timestamp)
-            .or_else(|| Envelope::edit_time(entry)),
+        edited_at: edit.as_ref().and_then(|edit| edit.timestamp).or_else(|| {
+            entry
+                .is_imported()
+                .then_some(&entry.body)
+                .and_then(Envelope::edit_time)
+        }),
         message: match edit {
             Some(edit) => merge_edit(original, edit),
             None => original,

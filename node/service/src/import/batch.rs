@@ -16,6 +16,7 @@ use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
 use tim_core::conversation::{MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -142,6 +143,11 @@ impl<'a> Batch<'a> {
 
     /// Checks the record of a line. An account gets its outcome at once, and the others in [`Self::finish`].
     pub(super) async fn add(&mut self, index: usize, record: Record) -> Result<(), Error> {
+        if matches!(&record, Record::Member(member) if member.muted_until.is_some())
+            || matches!(&record, Record::Message(message) if message.edited_at.is_some())
+        {
+            self.importer.access.require_feature(Feature::ImportedViews)?;
+        }
         let mut references = References::default();
         let line = (index, &mut references);
         let added = match record {

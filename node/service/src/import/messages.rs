@@ -257,7 +257,11 @@ fn quote(body: &Bytes, quoted: Mid) -> Bytes {
         let mut message = envelope.clone().message()?;
         let extend = message.extend.get_or_insert_default();
         extend.insert(REPLY_TO.to_owned(), quoted.to_string());
-        Ok(envelope.with_content(message))
+        let reply = envelope.with_content(message);
+        match Envelope::edit_time(body) {
+            Some(edited_ns) => Envelope::with_edit_time(&reply, edited_ns),
+            None => Ok(reply),
+        }
     });
     reply.unwrap_or_else(|_| body.clone())
 }
@@ -268,8 +272,6 @@ fn is_same(stored: &Bytes, wanted: &Bytes) -> bool {
         let mut message = Envelope::open(body).and_then(Envelope::message).ok()?;
         let extend = message.extend.get_or_insert_default();
         extend.retain(|key, _| ![ATTACHMENT_SIZE, BOT, REPLY_TO].contains(&key.as_str()));
-        // An export of version 2 has the same message without the time of its edit.
-        message.timestamp = None;
         Some(message)
     };
     stored == wanted || content(stored) == content(wanted)

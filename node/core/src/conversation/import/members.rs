@@ -33,8 +33,7 @@ impl Status {
     }
 
     fn is_mark_of(self, row: &RoomMember) -> bool {
-        row.applied
-            .is_some_and(|applied| applied.words == self.mark().words)
+        row.applied == Some(self.mark())
     }
 }
 

@@ -43,10 +43,8 @@ impl Resolved {
     /// Restricts an imported row. It lifts nothing, and does not repeat a mute that was lifted here.
     pub(super) fn apply(&self, row: &mut RoomMember) {
         let (until_ms, is_locked) = self.mute;
-        if let Some(mark) = &mut row.applied
-            && until_ms > mark.at_ns.max(row.muted_until_ms)
-        {
-            mark.at_ns = until_ms;
+        if until_ms > row.imported_mute_ms.max(row.muted_until_ms) {
+            row.imported_mute_ms = until_ms;
             row.muted_until_ms = until_ms;
             row.is_mute_locked |= is_locked;
         }

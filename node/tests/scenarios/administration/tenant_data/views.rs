@@ -166,6 +166,12 @@ async fn move_keeps_what_each_account_sees_and_has_not_received() {
         refusal["code"].is_string() && refusal.to_string().contains("mute"),
         "{refusal}"
     );
+    let mute = format!("/rooms/{room}/muted/{}", id("late"));
+    new.must("PUT", &mute, json!({"seconds": 0})).await;
+    new.import_all(&records).await;
+    let message = json!({"id": 2, "room": room, "text": "a repeat does not renew the mute"});
+    new.must("POST", &format!("/accounts/{}/messages", id("late")), message)
+        .await;
 }
 
 #[tim_macros::scenario]

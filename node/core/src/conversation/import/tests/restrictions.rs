@@ -63,4 +63,10 @@ fn repeat_does_not_renew_a_mute_that_was_lifted_here() {
         assert_eq!(std::mem::take(&mut row.muted_until_ms), stored_ms);
     }
     assert_eq!(it.import(&[member("me", Role::Manager)]), [Updated]);
+    assert_eq!(it.import(&[restricted("me", 60, &[])]), [Updated]);
+    assert_eq!(
+        it.found.members[&account("me")].muted_until_ms,
+        0,
+        "also after a change of role"
+    );
 }
