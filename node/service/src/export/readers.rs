@@ -41,11 +41,17 @@ impl Output<'_> {
     pub(super) async fn direct_readers(&mut self, one: &AccountId, other: &AccountId) -> Result<(), Error> {
         let databases = &self.service.runtime.databases;
         let conversation = placement::direct_conversation(one, other);
-        if one == other || self.party(other) == Party::Erased {
+        if self.party(other) == Party::Erased {
             return Ok(());
         }
         let state = databases.conversation_state(&conversation).await?;
-        if state.head == Seq(0) {
+        if state.head > Seq(0) {
+            self.count_pins(&conversation).await?;
+        }
+        if one == other || state.head == Seq(0) {
+            for account in BTreeSet::from([one, other]) {
+                self.count_preferences(&databases.history_reader(&conversation, account).await?.state);
+            }
             return Ok(());
         }
         let runs = databases.imported_runs(&conversation).await?;
@@ -87,6 +93,9 @@ impl Output<'_> {
     pub(super) async fn room_readers(&mut self, room: &Room, from: u64) -> Result<Option<u64>, Error> {
         let databases = &self.service.runtime.databases;
         let conversation = placement::room_conversation(&room.id);
+        if from == 0 {
+            self.count_pins(&conversation).await?;
+        }
         let mut rows = databases.all_room_members(&conversation).await?;
         let runs = Runs::of(rows.iter().find(|row| row.account == AccountId::system()));
         let hash = |row: &RoomMember| placement::hash(row.account.as_bytes());
@@ -124,6 +133,21 @@ impl Output<'_> {
             }
         }
         Ok(next)
+    }
+
+    #[crate::boxed]
+    async fn count_pins(&mut self, conversation: &ConversationId) -> Result<(), Error> {
+        let pins = self.service.runtime.databases.pins(conversation).await?;
+        self.warn_of(pins.len() as u64, "pins of messages, which are left out");
+        Ok(())
+    }
+
+    fn count_preferences(&mut self, state: &MemberState) {
+        if state.pinned.is_set || state.muted.is_set || state.hidden_ns > 0 {
+            self.warn(
+                "conversations that an account has pinned, muted or once hidden, whose setting is left out",
+            );
+        }
     }
 
     /// Returns the messages before and between a member's windows.
@@ -166,6 +190,7 @@ impl Output<'_> {
         let (databases, conversation) = (&self.service.runtime.databases, reader.conversation);
         let stored = databases.history_reader(&conversation, reader.account).await?;
         let (state, member) = (stored.state, stored.member);
+        self.count_preferences(&state);
         let joined = member.and_then(|row| Some(row.windows.as_slice().last()?.after));
         let start = reader
             .runs

@@ -189,3 +189,24 @@ async fn export_continues_within_the_members_of_a_room() {
     let distinct = std::collections::BTreeSet::from_iter(exported.iter().map(Value::to_string));
     assert_eq!((exported.len(), distinct.len()), (205, 205));
 }
+
+#[tim_macros::scenario]
+async fn export_counts_pins_and_list_preferences() {
+    let it = start(&["d0"]).await;
+    let (alice, bob) = it.cluster.friends("alice", "bob").await;
+    let number = it.cluster.login(0, "alice").await.says(&bob, "pinned").await;
+    let preferences = |one: &str, other: &str| format!("/accounts/{one}/conversations/{other}");
+    let changes = [
+        (
+            "PUT",
+            format!("/accounts/{alice}/pins/{bob}/{number}"),
+            Value::Null,
+        ),
+        ("PATCH", preferences(&alice, &bob), json!({"pinned": true})),
+        ("PATCH", preferences(&bob, &alice), json!({"muted": true})),
+    ];
+    for (count, (method, path, body)) in (1_u64..).zip(changes) {
+        it.must(method, &path, body).await;
+        assert_eq!(export(&it).await.1, count, "{path}");
+    }
+}
