@@ -130,7 +130,7 @@ impl Export<'_> {
             format_version,
             ..
         } = self.arguments;
-        let version = format_version.unwrap_or(newest);
+        let version = format_version.unwrap_or(2);
         if version > newest {
             return Err(self.stopped(format!("the node writes only format {newest}; upgrade it first")));
         }
@@ -157,7 +157,8 @@ impl Export<'_> {
         }
         if state.version.is_none() {
             self.terminal.message(
-                "warning: format 2 has no unread messages, mutes, hidden or cleared history, or edit times",
+                "warning: format 2 has no unread messages, mutes, hidden or cleared history, or edit times; \
+                 to keep them, pass --format-version 3",
             );
         }
         let progress = Progress::new(
