@@ -4,6 +4,7 @@ use super::Databases;
 use super::map::founding_map;
 use super::writers::MarkFiles;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_config::{NodeConfig, Partitioning};
 use tim_core::feature::FeatureLevel;
@@ -32,6 +33,9 @@ impl Databases {
             hold_feature_level: config.upgrade.hold_feature_level,
         };
         self.agreement.mark_files.get_or_init(|| MarkFiles::new(config));
+        self.health
+            .ready_when_read_only
+            .store(config.storage.ready_when_read_only, Ordering::Relaxed);
         self.declare(&config.storage);
     }
 

@@ -4,7 +4,7 @@ use crate::health::{Component, Effect, HealthRegistry};
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tim_catalogue::{Report, storage as causes};
 use tim_core::id::DatabaseName;
 use tim_core::time::Moment;
@@ -105,6 +105,8 @@ struct Failure {
 #[derive(Debug)]
 pub(super) struct DatabaseHealth {
     pub(super) registry: Arc<HealthRegistry>,
+    /// The value of `storage.ready_when_read_only`.
+    pub(super) ready_when_read_only: AtomicBool,
     failures: Mutex<HashMap<DatabaseName, Failure>>,
     /// The number of failures, so that no lock is taken while all databases are healthy.
     count: AtomicUsize,
@@ -116,6 +118,7 @@ impl DatabaseHealth {
     pub(super) fn new(registry: Arc<HealthRegistry>) -> Self {
         Self {
             registry,
+            ready_when_read_only: AtomicBool::new(false),
             failures: Mutex::default(),
             count: AtomicUsize::new(0),
             answers: RwLock::default(),
@@ -262,7 +265,8 @@ impl DatabaseHealth {
             .filter(continues)
             .map_or(now, |known| known.since);
         let effect = match evidence {
-            Evidence::OnlyWrites | Evidence::NoSpaceForMessages | Evidence::ReadOnlyMode => Effect::Told,
+            Evidence::OnlyWrites | Evidence::NoSpaceForMessages => Effect::Told,
+            Evidence::ReadOnlyMode if self.ready_when_read_only.load(Ordering::Relaxed) => Effect::Told,
             Evidence::Rejected if now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
             _ => Effect::Partial,
         };

@@ -24,6 +24,8 @@ pub struct Storage {
     pub retry_interval_millis: u64,
     /// Days after which a rewind counts as acknowledged, and what it has orphaned is deleted. With 0, only an administrator confirms it.
     pub rewind_grace_days: u32,
+    /// Keeps a node ready, and so open for logins and reads, while all its databases are in read-only mode. Reloaded when it changes.
+    pub ready_when_read_only: bool,
     /// Automatic message deletion.
     pub retention: Retention,
 }
@@ -38,6 +40,7 @@ impl Default for Storage {
             statement_timeout_millis: 5_000,
             retry_interval_millis: 2_000,
             rewind_grace_days: 7,
+            ready_when_read_only: false,
             retention: Retention::default(),
         }
     }

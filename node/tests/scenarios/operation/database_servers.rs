@@ -98,7 +98,7 @@ async fn mysql_is_probed_without_aborted_handshakes_and_reported_when_unwritable
         .sql(&format!("RENAME TABLE {second}.gone TO {second}.tim_message"))
         .unwrap();
     server.sql("SET GLOBAL read_only = ON").unwrap();
-    until_readyz(&cluster, 200, "TIM-S119").await;
+    until_readyz(&cluster, 503, "TIM-S119").await;
     server.sql("SET GLOBAL read_only = OFF").unwrap();
     cluster
         .until(0, "/readyz", "healed", |code, body| {

@@ -266,7 +266,9 @@ fn device_login(resource: &str) -> TimAuth {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
 async fn read_only_mode() {
-    let (primary, _standby, workload) = replicated().await;
+    let (primary, _standby, mut workload) = replicated().await;
+    workload.cluster.storage = "ready_when_read_only = true\n";
+    workload.cluster.write_configs();
     let cluster = &workload.cluster;
     cluster
         .try_login(0, &device_login("old"))
