@@ -218,6 +218,12 @@ impl Session {
         self.unconfirmed.entries() + self.held + self.ahead.entries()
     }
 
+    /// Returns how many of the entries in memory are prefetched.
+    #[must_use]
+    pub fn prefetched_entries(&self) -> usize {
+        self.ahead.entries()
+    }
+
     /// Returns the body bytes of the unacknowledged and prefetched entries and the waiting echoes. The client decides how long they are kept.
     #[must_use]
     pub fn retained_bytes(&self) -> usize {

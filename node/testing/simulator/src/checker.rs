@@ -23,7 +23,9 @@ use crate::event::{ClientSubmission, Member};
 use crate::options::SECOND;
 
 /// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind a gap.
-const MAX_IN_MEMORY: usize = 256 + 10 + 64 + 256;
+const MAX_IN_MEMORY: usize = 256 + 10 + 64;
+/// Most entries that it may prefetch besides.
+const MAX_PREFETCHED: usize = 256;
 
 /// A run stops after this many violations.
 const ENOUGH: usize = 5;
@@ -73,8 +75,10 @@ pub(crate) struct Probe {
     pub(crate) sessions: Vec<(SessionId, bool)>,
     /// Sessions that are still registered at any presence owner.
     pub(crate) registered: Vec<SessionId>,
-    /// Most entries that any session holds in memory.
+    /// Most entries that any session holds in memory, without the prefetched ones.
     pub(crate) in_memory: usize,
+    /// Most entries that any session has prefetched.
+    pub(crate) prefetched: usize,
 }
 
 #[derive(Debug)]
@@ -442,11 +446,14 @@ impl Checker {
     }
 
     pub(crate) fn probed(&mut self, now: u64, probe: &Probe, limits: DeviceLimits) {
-        if probe.in_memory > MAX_IN_MEMORY {
+        if probe.in_memory > MAX_IN_MEMORY || probe.prefetched > MAX_PREFETCHED {
             self.violate(
                 "I3",
                 now,
-                format!("{} entries in one session's memory", probe.in_memory),
+                format!(
+                    "{} entries in one session's memory, and {} prefetched",
+                    probe.in_memory, probe.prefetched
+                ),
             );
         }
         let settled = now.saturating_sub(probe.view_changed_at) > 12 * SECOND

@@ -55,7 +55,9 @@ impl World {
                 let found = matches!(lookup, Lookup::Found(entries)
                     if entries.iter().any(|entry| entry.session == *session));
                 probe.sessions.push((*session, found));
-                probe.in_memory = probe.in_memory.max(held.machine.entries_in_memory());
+                let prefetched = held.machine.prefetched_entries();
+                probe.prefetched = probe.prefetched.max(prefetched);
+                probe.in_memory = probe.in_memory.max(held.machine.entries_in_memory() - prefetched);
             }
             let owner = node.workers[0].shard.owner();
             probe
