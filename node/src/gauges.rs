@@ -309,6 +309,10 @@ fn formats(node: &Arc<Layers>) {
 
 fn rewind(node: &Arc<Layers>) {
     observe_u64_counter(
+        &names::DATABASE_CONTINUITY_ASSUMED,
+        one(node, |node| node.databases.assumed_changes()),
+    );
+    observe_u64_counter(
         &names::DATABASE_CONTINUITY_PROVEN,
         one(node, |node| node.databases.proven_changes()),
     );

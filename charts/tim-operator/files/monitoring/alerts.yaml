@@ -236,6 +236,19 @@ groups:
       description: A database of {{ $labels.namespace }}/{{ $labels.timcluster }} was restored or failed over {{ $value | humanizeDuration }} ago, and may have lost commits.
       runbook: docs/how-to/alerts.md#timdatabaserewound
 
+  - alert: TimDatabaseContinuityAssumed
+    # A starting node can count a change before its first scrape, which increase() alone would miss.
+    expr: |-
+      sum by (namespace, timcluster) (
+        (tim_database_continuity_assumed_total{job="tim-node"} unless tim_database_continuity_assumed_total{job="tim-node"} offset 1h)
+        or increase(tim_database_continuity_assumed_total{job="tim-node"}[1h])
+      ) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: Nodes cannot tell whether a failover has lost commits.
+      description: A database of {{ $labels.namespace }}/{{ $labels.timcluster }} changed its server while a node was down, whose last commits could not be checked.
+      runbook: docs/how-to/alerts.md#timdatabasecontinuityassumed
+
   - alert: TimRewindRepairStalled
     expr: min by (namespace, timcluster) (tim_rewind_repair_progress_ratio{job="tim-node"}) != 1
     for: 15m

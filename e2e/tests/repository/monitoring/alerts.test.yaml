@@ -334,6 +334,23 @@ tests:
     eval_time: 24h2m
     exp_samples: []
 
+- name: a new server is accepted without a proof
+  interval: 1m
+  input_series:
+  - series: 'tim_database_continuity_assumed_total{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
+    values: 0x64 1x5
+  - series: 'tim_database_continuity_assumed_total{job="tim-node", namespace="n", timcluster="new", pod="new-0"}'
+    values: 1x70
+  promql_expr_test:
+  - expr: *node
+    eval_time: 1m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseContinuityAssumed", namespace="n", timcluster="new"}', value: 1}
+  - expr: *node
+    eval_time: 68m
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseContinuityAssumed", namespace="n", timcluster="chat"}', value: 1}
+
 - name: a repair stalls, and a range is missing
   interval: 1m
   input_series:

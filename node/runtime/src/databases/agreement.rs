@@ -36,6 +36,7 @@ pub(super) struct Agreement {
     pub(super) dsn_files: Mutex<BTreeMap<DatabaseName, PathBuf>>,
     pub(super) mark_files: OnceLock<MarkFiles>,
     pub(super) proven_changes: AtomicU64,
+    pub(super) assumed_changes: AtomicU64,
     leaving: Mutex<BTreeSet<DatabaseName>>,
 }
 

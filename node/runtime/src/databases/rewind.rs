@@ -6,7 +6,7 @@ use super::forward::forward;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_catalogue::storage::REWOUND;
+use tim_catalogue::storage::{CONTINUITY_ASSUMED, REWOUND};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, DatabaseName, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
@@ -53,6 +53,11 @@ impl Databases {
     /// Returns how often this node has proven that a new server has every acknowledged commit.
     pub fn proven_changes(&self) -> u64 {
         self.agreement.proven_changes.load(Ordering::Relaxed)
+    }
+
+    /// Returns how often this node has accepted a new server without the receipts of some writer.
+    pub fn assumed_changes(&self) -> u64 {
+        self.agreement.assumed_changes.load(Ordering::Relaxed)
     }
 
     /// See [`tim_store::Store::trusts_absence`].
@@ -163,10 +168,21 @@ impl Databases {
         continuity: Continuity,
     ) -> Result<(), StoreError> {
         let (name, code) = (database.name(), REWOUND.code);
+        let unchecked = match &continuity {
+            Continuity::Unknown(nodes) => Vec::from_iter(nodes.iter().map(String::as_str)).join(", "),
+            Continuity::Proven | Continuity::Broken => String::new(),
+        };
+        let epoch = database.mark().epoch();
         match database.settle_with(self.is_in_map(name), claims).await? {
             None if continuity == Continuity::Proven => {
                 self.agreement.proven_changes.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(database = %name, host = database.host(), "the database's new server has every acknowledged commit");
+            }
+            // With a new epoch, a peer has declared the rewind first.
+            None if !unchecked.is_empty() && self.is_in_map(name) && database.mark().epoch() == epoch => {
+                self.agreement.assumed_changes.fetch_add(1, Ordering::Relaxed);
+                let cause = &CONTINUITY_ASSUMED;
+                tracing::warn!(code = cause.code, database = %name, nodes = %unchecked, remedy = cause.remedy, "{}", cause.what);
             }
             None => {
                 tracing::info!(database = %name, host = database.host(), "the database's server has been checked")
@@ -176,11 +192,8 @@ impl Databases {
                 tracing::warn!(code, database = %name, is_diverged, "the newer database has returned");
             }
             Some(rewind) => {
-                if let Continuity::Unknown(nodes) = continuity
-                    && !nodes.is_empty()
-                {
-                    let nodes = Vec::from_iter(nodes).join(", ");
-                    tracing::warn!(code, database = %name, %nodes, "cannot tell whether the database has the last commits of these nodes");
+                if !unchecked.is_empty() {
+                    tracing::warn!(code, database = %name, nodes = %unchecked, "cannot tell whether the database has the last commits of these nodes");
                 }
                 let cause = rewind.cause.name();
                 tracing::error!(code, database = %name, cause, intact_until_unix_ms = rewind.intact_ms, "{}", REWOUND.what);

@@ -473,6 +473,16 @@ causes! {
         severity: Retried,
     }
 
+    CONTINUITY_ASSUMED = "TIM-S177" {
+        name: "continuity_assumed",
+        reason: "ContinuityAssumed",
+        what: "Nodes cannot tell whether a database's new server has the last commits of a node.",
+        why: "That node has crashed or does not respond. The previous server had synchronous standbys, or the switchover was announced.",
+        meaning: "Nodes use the new server and declare no rewind. If it was lagging, that node's last commits are lost.",
+        remedy: "check that the promoted standby was synchronous or had caught up; if not, run UPDATE tim_timeline SET server = 'restored' on it",
+        severity: Stays,
+    }
+
     SEQUENCE_BEHIND = "TIM-S179" {
         name: "journal_sequence_behind",
         reason: "JournalSequenceBehind",

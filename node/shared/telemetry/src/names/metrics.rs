@@ -389,6 +389,11 @@ metrics! {
         attributes: [READ_CAUSE],
     }
 
+    DATABASE_CONTINUITY_ASSUMED: Counter = "tim.database.continuity.assumed" {
+        unit: "{change}",
+        description: "changes of a database's server that this node accepted although it could not check another node's last commits",
+    }
+
     DATABASE_CONTINUITY_PROVEN: Counter = "tim.database.continuity.proven" {
         unit: "{change}",
         description: "changes of a database's server for which this node proved that no acknowledged commit was lost",

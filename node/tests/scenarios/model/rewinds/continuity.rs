@@ -119,3 +119,24 @@ async fn proof_needs_no_node_that_died_minutes_ago() {
         Box::pin(check(Fate::DiesLongBefore, is_lost)).await;
     }
 }
+
+#[tim_macros::scenario]
+async fn verdict_that_rests_on_synchronous_standbys_is_reported() {
+    let mut cluster = Box::pin(TestCluster::start(2, &["d0"])).await;
+    let file = file(&cluster, 0);
+    Box::pin(commit(&mut cluster, Fate::Dies)).await;
+    virtual_time::settle();
+    sqlite::query(
+        &file,
+        "UPDATE tim_timeline SET server = 'standby', synchronous = 1",
+    );
+    await_settled(&file).await;
+    assert!(cluster.status(0).await["rewind"].is_null());
+    let log = cluster.log(0);
+    let names_the_node =
+        |line: &str| line.contains("TIM-S177") && line.contains(cluster.nodes[1].name.as_str());
+    assert!(log.lines().any(names_the_node), "{log}");
+    let metrics = cluster.metrics(0).await;
+    let is_counted = |line: &str| line.starts_with("tim_database_continuity_assumed") && line.ends_with(" 1");
+    assert!(metrics.lines().any(is_counted), "{metrics}");
+}
