@@ -4,7 +4,7 @@
 //! *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A peer that does not respond has no say.
 
 use super::Databases;
-use super::writers::MarkFiles;
+use super::volume::Volume;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ const JOIN_TIME: Duration = Duration::from_secs(2);
 pub(super) struct Agreement {
     peers: OnceLock<Peers>,
     pub(super) dsn_files: Mutex<BTreeMap<DatabaseName, PathBuf>>,
-    pub(super) mark_files: OnceLock<MarkFiles>,
+    pub(super) volume: OnceLock<Volume>,
     pub(super) proven_changes: AtomicU64,
     pub(super) assumed_changes: AtomicU64,
     leaving: Mutex<BTreeSet<DatabaseName>>,

@@ -2,7 +2,7 @@
 
 use super::Databases;
 use super::map::founding_map;
-use super::writers::MarkFiles;
+use super::volume::Volume;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Databases {
             partitioning: config.partitioning.clone(),
             hold_feature_level: config.upgrade.hold_feature_level,
         };
-        self.agreement.mark_files.get_or_init(|| MarkFiles::new(config));
+        self.agreement.volume.get_or_init(|| Volume::new(config));
         self.health
             .ready_when_read_only
             .store(config.storage.ready_when_read_only, Ordering::Relaxed);

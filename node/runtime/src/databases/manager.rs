@@ -204,14 +204,14 @@ impl Manager {
     }
 
     /// [`Self::refuse_clone`] for a node that starts with a changed DSN.
-    async fn refuse_clone_at_start(&self, candidate: &Database) -> Result<(), StoreError> {
-        let dsn = self
-            .fallback_dsn()
-            .filter(|_| !self.databases.is_open(&self.name));
+    async fn refuse_clone_at_start(&self, candidate: &Opened) -> Result<(), StoreError> {
+        let saved = || self.databases.agreement.volume.get()?.dsn(&candidate.database);
+        let dsn = self.fallback_dsn().or_else(saved);
+        let dsn = dsn.filter(|dsn| *dsn != candidate.dsn && !self.databases.is_open(&self.name));
         let Some(previous) = dsn.and_then(|dsn| self.handle(dsn, None).ok()) else {
             return Ok(());
         };
-        let checked = self.refuse_clone(&previous.database, candidate).await;
+        let checked = self.refuse_clone(&previous.database, &candidate.database).await;
         close_later(previous.database);
         checked
     }
@@ -235,7 +235,7 @@ impl Manager {
         if !*is_hidden {
             self.databases.store().insert(opened.database.clone());
         }
-        let prepared = match self.refuse_clone_at_start(&opened.database).await {
+        let prepared = match self.refuse_clone_at_start(&opened).await {
             Ok(()) => self.prepare(&opened.database).await,
             Err(error) => Err(error),
         };
@@ -331,7 +331,9 @@ impl Manager {
     /// handle.
     async fn monitor(&self, mut current: Opened) -> Option<Opened> {
         let mut candidate = None;
+        let mut saved = None;
         loop {
+            self.save_dsn(&current, &mut saved).await;
             self.databases.resize_pool(&current.database);
             let requested = self.databases.need_probe.notified();
             if Box::pin(self.probe(&current.database))
@@ -363,6 +365,18 @@ impl Manager {
                 }
                 None => {}
             }
+        }
+    }
+
+    /// Keeps the DSN in use for [`Self::refuse_clone_at_start`]. `saved` is the last one, with the generation of its key.
+    #[crate::boxed]
+    async fn save_dsn(&self, current: &Opened, saved: &mut Option<(String, u32)>) {
+        let wanted = Some((current.dsn.clone(), current.database.dsn_key_generation()));
+        if *saved != wanted
+            && let Some(volume) = self.databases.agreement.volume.get()
+        {
+            volume.save_dsn(&current.database, &current.dsn).await;
+            *saved = wanted;
         }
     }
 

@@ -64,6 +64,7 @@ mod tenants;
 pub mod token_record;
 mod tokens;
 mod undelivered;
+mod volume;
 mod waiting;
 mod writers;
 

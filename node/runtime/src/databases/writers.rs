@@ -4,10 +4,7 @@
 
 use super::Databases;
 use futures::future::join_all;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::Mark;
 use tim_core::rewind::continuity::{Writer, WriterState};
@@ -25,59 +22,20 @@ const SUSPICION: Duration = Duration::from_secs(75);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The files with the marks of this node's rows.
-#[derive(Debug)]
-pub(super) struct MarkFiles {
-    directory: PathBuf,
-    cluster: String,
-}
-
-impl MarkFiles {
-    pub(super) fn new(config: &NodeConfig) -> Self {
-        Self {
-            directory: config.node.data_directory.clone(),
-            cluster: config.node.cluster_id.clone(),
-        }
-    }
-
-    fn path(&self, name: &DatabaseName) -> PathBuf {
-        self.directory.join(format!("{name}.mark"))
-    }
-
-    fn read(&self, name: &DatabaseName) -> Option<Mark> {
-        let text = std::fs::read_to_string(self.path(name)).ok()?;
-        let (mark, cluster) = text.trim_end().split_once(' ')?;
-        mark.parse().ok().filter(|_| cluster == self.cluster).map(Mark)
-    }
-}
-
-fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let temporary = path.with_extension("mark.new");
-    let mut file = std::fs::File::create(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(temporary, path)
-}
-
 /// The suspected writers, each with the time at which this node first read that row.
 type Suspects = Vec<(Writer, Instant)>;
 
 impl Databases {
     /// Makes the node refuse a database that lacks the row of its previous process.
     pub(super) fn recall_writer(&self, name: &DatabaseName) {
-        if let Some(mark) = self.agreement.mark_files.get().and_then(|files| files.read(name)) {
+        if let Some(mark) = self.agreement.volume.get().and_then(|volume| volume.mark(name)) {
             self.store.expect_writer(name, mark);
         }
     }
 
     async fn save_writer(&self, name: &DatabaseName, mark: Option<Mark>) {
-        let (Some(files), Some(mark)) = (self.agreement.mark_files.get(), mark) else {
-            return;
-        };
-        let path = files.path(name);
-        let text = format!("{} {}\n", mark.0, files.cluster);
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || replace_file(&path, &text)).await {
-            tracing::warn!(database = %name, %error, "cannot save the database's mark; check node.data_directory");
+        if let (Some(volume), Some(mark)) = (self.agreement.volume.get(), mark) {
+            volume.save_mark(name, mark).await;
         }
     }
 

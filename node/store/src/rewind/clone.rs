@@ -1,9 +1,13 @@
 //! Recognises a copy that has run as another cluster, and gives a copy a cluster ID of its own.
 
+use std::sync::atomic::Ordering;
+
 use tim_core::rewind::{Mark, RESTORED};
 
 use crate::error::StoreError;
 use crate::fence::Access;
+use crate::schema::JOURNAL;
+use crate::seal::Place;
 use crate::sql::timeline::TABLE;
 use crate::store::Database;
 use crate::transaction::summary;
@@ -33,7 +37,35 @@ impl Ancestry {
     }
 }
 
+/// A saved DSN is in no table. No cell has this place, so neither can be decrypted as the other.
+fn dsn_place() -> Place<'static> {
+    Place {
+        table: &JOURNAL,
+        column: "saved DSN",
+        keys: &[],
+    }
+}
+
 impl Database {
+    /// Returns the generation of the storage key that [`Self::encrypt_dsn`] uses.
+    #[must_use]
+    pub fn dsn_key_generation(&self) -> u32 {
+        self.inner.active_key.load(Ordering::Relaxed)
+    }
+
+    /// Encrypts a DSN for a node's volume.
+    pub fn encrypt_dsn(&self, dsn: &str) -> Result<Vec<u8>, StoreError> {
+        self.encrypt(dsn_place(), &(self.inner.shared.cluster.as_str(), dsn))
+    }
+
+    /// Returns `None` unless this cluster has encrypted it with a key that is still loaded.
+    #[must_use]
+    pub fn decrypt_dsn(&self, encrypted: Vec<u8>) -> Option<String> {
+        let plain = self.keys().seal.open(dsn_place(), encrypted).ok()?;
+        let (cluster, dsn): (String, String) = postcard::from_bytes(&plain).ok()?;
+        (cluster == self.inner.shared.cluster.as_str()).then_some(dsn)
+    }
+
     /// Returns `None` unless the database is bound to this cluster ID and name. It adopts nothing, not even the feature level.
     #[tim_macros::boxed]
     pub async fn ancestry(&self) -> Result<Option<Ancestry>, StoreError> {

@@ -9,6 +9,8 @@ use crate::support::rewind::await_scanned;
 use crate::support::{TestCluster, sqlite, virtual_time};
 use std::path::Path;
 
+const RUN_AS_STAGING: &str =
+    "UPDATE tim_timeline SET mark = (9 << 31) + 1, rewind_epoch = 9, rewind_cause = 1, repair_since_ms = 0";
 const DECLARE_RESTORE: &str = "UPDATE tim_timeline SET server = 'restored'";
 
 #[tim_macros::scenario]
@@ -17,10 +19,7 @@ async fn staging_copy_with_the_same_cluster_id_is_refused_also_after_a_restart()
     Box::pin(await_control_group(&cluster)).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let copy = copy_of(&cluster, "d1");
-    sqlite::query(
-        &copy,
-        "UPDATE tim_timeline SET mark = (9 << 31) + 1, rewind_epoch = 9, rewind_cause = 1, repair_since_ms = 0",
-    );
+    sqlite::query(&copy, RUN_AS_STAGING);
     keep_copy(&cluster, &cluster.directory.path().join("dsn/d1"));
     cluster.point_dsn("d1", &copy);
     until_refused(
@@ -44,6 +43,33 @@ async fn staging_copy_with_the_same_cluster_id_is_refused_also_after_a_restart()
     assert_eq!(send(&cluster, 0, &bob, "meanwhile").await, ["meanwhile"]);
     assert!(cluster.status(0).await["rewind"].is_null());
     assert!(!cluster.log(0).contains("control group was replaced"));
+}
+
+#[tim_macros::scenario]
+async fn node_that_starts_without_the_operator_refuses_a_staging_copy() {
+    let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
+    Box::pin(await_control_group(&cluster)).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    cluster.terminate(0).await;
+    let copy = copy_of(&cluster, "d1");
+    sqlite::query(&copy, RUN_AS_STAGING);
+    sqlite::query(&copy, "UPDATE tim_bootstrap SET raft_id = raft_id + 1");
+    cluster.point_dsn("d1", &copy);
+    cluster.spawn(0);
+    cluster
+        .until_text(0, "/readyz", "that this cluster has never had")
+        .await;
+
+    cluster.point_dsn("d1", &file(&cluster, "d1"));
+    cluster
+        .until(0, "/readyz", "the original", |code, body| {
+            code == 200 && !body.contains("TIM-S")
+        })
+        .await;
+    assert_eq!(send(&cluster, 0, &bob, "after").await, ["after"]);
+    let log = cluster.log(0);
+    assert!(cluster.status(0).await["rewind"].is_null(), "{log}");
+    assert!(!log.contains("control group was replaced"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,0 +1,73 @@
+//! The files in which a node keeps, for its next start, what it knows of each database.
+//!
+//! The mark of its writer's row tells the last dump from an earlier one. The DSN tells the database from a staging copy.
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use tim_config::NodeConfig;
+use tim_core::id::DatabaseName;
+use tim_core::rewind::Mark;
+use tim_store::Database;
+
+const MARK: &str = "mark";
+const DSN: &str = "last-dsn";
+
+#[derive(Debug)]
+pub(super) struct Volume {
+    directory: PathBuf,
+    cluster: String,
+}
+
+impl Volume {
+    pub(super) fn new(config: &NodeConfig) -> Self {
+        Self {
+            directory: config.node.data_directory.clone(),
+            cluster: config.node.cluster_id.clone(),
+        }
+    }
+
+    pub(super) fn mark(&self, name: &DatabaseName) -> Option<Mark> {
+        let text = std::fs::read_to_string(self.path(name, MARK)).ok()?;
+        let (mark, cluster) = text.trim_end().split_once(' ')?;
+        mark.parse().ok().filter(|_| cluster == self.cluster).map(Mark)
+    }
+
+    pub(super) async fn save_mark(&self, name: &DatabaseName, mark: Mark) {
+        let text = format!("{} {}\n", mark.0, self.cluster);
+        self.save(name, MARK, text.into_bytes()).await;
+    }
+
+    /// Returns the DSN with which this node last used a database of this name.
+    pub(super) fn dsn(&self, database: &Database) -> Option<String> {
+        database.decrypt_dsn(std::fs::read(self.path(database.name(), DSN)).ok()?)
+    }
+
+    pub(super) async fn save_dsn(&self, database: &Database, dsn: &str) {
+        match database.encrypt_dsn(dsn) {
+            Ok(encrypted) => self.save(database.name(), DSN, encrypted).await,
+            Err(error) => {
+                tracing::warn!(database = %database.name(), %error, "cannot save the database's DSN")
+            }
+        }
+    }
+
+    fn path(&self, name: &DatabaseName, extension: &str) -> PathBuf {
+        self.directory.join(format!("{name}.{extension}"))
+    }
+
+    async fn save(&self, name: &DatabaseName, extension: &str, content: Vec<u8>) {
+        let path = self.path(name, extension);
+        let temporary = self.path(name, &format!("{extension}.new"));
+        let saving = tokio::task::spawn_blocking(move || replace_file(&path, &temporary, &content));
+        if let Ok(Err(error)) = saving.await {
+            tracing::warn!(database = %name, %error, "cannot save {name}.{extension}; check node.data_directory");
+        }
+    }
+}
+
+fn replace_file(path: &Path, temporary: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = std::fs::File::create(temporary)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    std::fs::rename(temporary, path)
+}
