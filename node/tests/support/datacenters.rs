@@ -35,6 +35,7 @@ pub struct Deployment {
     sites: Vec<Site>,
     /// By caller and callee.
     links: BTreeMap<(usize, usize), Proxy>,
+    majority_registration: bool,
 }
 
 impl std::ops::Index<usize> for Deployment {
@@ -129,6 +130,9 @@ impl Deployment {
             let (name, resync, key) = (NAMES[own], self.sites[own].resync, self.link_key_file(own));
             let mut text =
                 format!("[data_center]\nname = \"{name}\"\nresync = {resync}\nlink_key_file = {key:?}\n");
+            if self.majority_registration {
+                text += "majority_registration = true\n";
+            }
             for (index, site) in self.sites.iter().enumerate() {
                 let port = self
                     .links
@@ -300,6 +304,11 @@ impl Deployment {
         for index in self.running(site) {
             self[site].until(index, "/status", &what, &fits).await;
         }
+    }
+
+    pub fn enable_majority_registration(&mut self) {
+        self.majority_registration = true;
+        self.configure();
     }
 
     /// Waits until every running node creates accounts with a majority of this many data centres.

@@ -437,7 +437,7 @@ causes! {
         name: "registrar_unavailable",
         reason: "RegistrarUnavailable",
         what: "The data centres that must agree to a new account are unavailable.",
-        why: "No majority of the data centres is connected and active. With two data centres or below feature level 5, the registrar is needed instead: the lowest-numbered one that is not retired.",
+        why: "The registrar, which is the lowest-numbered data centre that is not retired, is unreachable or not active. With data_center.majority_registration, a majority is needed instead, and for a while all data centres after a rewind or some retirements.",
         meaning: "New accounts cannot be created here, and requests that name an account unknown here fail. Known accounts can log in and send messages.",
         remedy: "retry later; if a data centre is lost for good, mark it as retired in all others",
         severity: Retried,

@@ -18,6 +18,9 @@ pub struct DataCenter {
     /// Raise this after restoring a backup. The data centre is then unready until it has caught up with another one.
     /// Reloaded when it changes.
     pub resync: u64,
+    /// Lets a majority of three or more data centres create accounts, instead of the registrar. Set it in all of them. It needs
+    /// feature level 5, and is final once it has taken effect. Reloaded when it changes.
+    pub majority_registration: bool,
     /// File with the key that authenticates the data centres to each other (32 bytes, base64). With one key per line,
     /// the first is used and all are accepted. Reloaded when it changes.
     pub link_key_file: Inbound,
@@ -54,6 +57,7 @@ impl Default for DataCenter {
         Self {
             name: String::new(),
             resync: 0,
+            majority_registration: false,
             link_key_file: Inbound::from("/etc/tim/datacenter/link.key"),
             revocations: Revocations::default(),
             members: Vec::new(),

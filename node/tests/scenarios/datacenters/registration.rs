@@ -27,8 +27,13 @@ fn count(sites: &Deployment, site: usize, rows: &str) -> usize {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn majority_registers_each_name_once_without_the_registrar() {
-    let sites = Deployment::start(&[1, 1, 1]).await;
+    let mut sites = Deployment::start(&[1, 1, 1]).await;
+    // By default no handover begins, so the registrar still decides alone.
+    sites[EAST].advance(Duration::from_secs(15)).await;
+    sites.isolate(EAST);
     sites[EAST].register(0, "early").await;
+    sites.reconnect(EAST);
+    sites.enable_majority_registration();
     sites.until_voters(3).await;
 
     sites.isolate(EAST);
@@ -79,6 +84,7 @@ async fn majority_registers_each_name_once_without_the_registrar() {
 #[ignore = "slow"]
 async fn full_registration_continues_while_a_lost_data_center_is_replaced() {
     let mut sites = Deployment::start(&[1, 2, 1]).await;
+    sites.enable_majority_registration();
     sites.until_voters(3).await;
     sites[EAST].register(0, "alice").await;
     sites.kill(EAST);

@@ -59,23 +59,26 @@ impl BorderLink {
         if !names.is_empty() && names != *logged {
             tracing::info!(
                 data_centers = names.join(", "),
-                "the voters on new accounts change once these are reachable, active, at feature level 5 and list the same members"
+                "the voters on new accounts change once these are reachable, active and at feature level 5, set data_center.majority_registration and list the same members"
             );
         }
         *logged = names;
     }
 
+    /// Returns whether a majority creates accounts, or is meant to. An adopted electorate binds, whatever the configuration says.
+    pub(super) fn wants_majority(&self, record: &Record) -> bool {
+        let features = self.border.runtime.databases.store().features();
+        let is_chosen = self.config.load().majority_registration || !record.electorates.is_empty();
+        is_chosen && features.enables(Feature::NameVotes)
+    }
+
     /// Returns `None` while this data centre cannot vote.
     async fn wanted_electorate(&self) -> Option<Electorate> {
-        let has_level = self
-            .border
-            .runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::NameVotes);
-        let wanted = self.record.lock().await.as_ref().and_then(Record::electorate);
-        wanted.filter(|_| has_level && self.data_centers().admits_clients())
+        let known = self.record.lock().await;
+        let record = known.as_ref().filter(|record| self.wants_majority(record))?;
+        record
+            .electorate()
+            .filter(|_| self.data_centers().admits_clients())
     }
 
     /// A voter that does not respond has the standing of one that cannot vote.

@@ -149,6 +149,15 @@ impl Record {
         conflicts
             .first()
             .map(|conflict| mismatch(format!("data_center.members: {conflict}")))
+            .or_else(|| self.registration_conflict(config))
+    }
+
+    fn registration_conflict(&self, config: &DataCenter) -> Option<Report> {
+        let is_withdrawn = self.electorates.settled().is_some() && !config.majority_registration;
+        is_withdrawn.then(|| {
+            mismatch("a majority creates accounts, which cannot be undone".to_owned())
+                .with_remedy("set data_center.majority_registration = true")
+        })
     }
 
     /// Records the addresses of the other members that are not retired.
@@ -328,6 +337,18 @@ pub(super) mod tests {
             merged.adopt_addresses(&config);
             assert_eq!(peers(&merged, &config), [(2, "elsewhere:5084".to_owned())]);
         }
+    }
+
+    #[test]
+    fn withdrawn_majority_registration_is_reported() {
+        let mut config = config(&[("east", 1, false), ("west", 2, false), ("north", 3, false)]);
+        let mut record = record(&config);
+        let electorate = record.electorate().unwrap();
+        record.electorates.adopt(electorate.clone());
+        record.electorates.settle(electorate.generation);
+        assert!(record.adopt(&config).is_some());
+        config.majority_registration = true;
+        assert_eq!(record.adopt(&config), None);
     }
 
     #[test]

@@ -524,6 +524,7 @@ async fn full_released_registrar_decides_until_it_is_upgraded() {
     replace(&mut sites[EAST], 0, Build::Current).await;
     sites.reconnect(EAST);
     until_level(&sites[EAST], 0, NEWEST).await;
+    sites.enable_majority_registration();
     sites.until_voters(3).await;
     sites.kill(EAST);
     assert_eq!(register(&sites[WEST], "bob").await, Some(4101));
