@@ -73,6 +73,8 @@ pub struct Topology {
     pub joinable: Vec<DataCenterNumber>,
     /// The voters on new accounts.
     pub electorates: Electorates,
+    /// Whether [`Quorum::after_succession`] applies.
+    pub is_after_succession: bool,
 }
 
 impl Topology {
@@ -89,6 +91,7 @@ impl Topology {
             retired,
             joinable: Vec::new(),
             electorates: Electorates::default(),
+            is_after_succession: false,
         })
     }
 
@@ -109,7 +112,13 @@ impl Topology {
             .iter()
             .chain([&self.own])
             .filter(|member| !member.retired);
-        self.electorates
-            .quorum(self.own.number, live.map(|member| member.number).collect())
+        let quorum = self
+            .electorates
+            .quorum(self.own.number, live.map(|member| member.number).collect());
+        if self.is_after_succession {
+            quorum.after_succession()
+        } else {
+            quorum
+        }
     }
 }

@@ -6,6 +6,7 @@ use crate::support::datacenters::{Deployment, EAST, NORTH, SOUTH, WEST};
 use crate::support::person::code;
 use crate::support::{eventually, raw, sqlite};
 use std::time::Duration;
+use tim_core::feature::FeatureLevel;
 use tim_wire::{Command, Encoding};
 
 /// Returns the error code.
@@ -107,4 +108,30 @@ async fn full_registration_continues_while_a_lost_data_center_is_replaced() {
         assert_eq!(register(&sites, SOUTH, name, "other").await, Some(4101));
     }
     assert_eq!(register(&sites, SOUTH, "dave", "secret").await, None);
+}
+
+/// Returns three data centres. Only east and north have Alice's account, and west is cut off.
+async fn alice_unknown_in_west() -> Deployment {
+    let sites = Deployment::start(&[1, 1, 1]).await;
+    sites[WEST]
+        .until_text(0, "/status", &format!("\"active\":{}", FeatureLevel::SUPPORTED.0))
+        .await;
+    sites.isolate(WEST);
+    assert_eq!(register(&sites, NORTH, "alice", "first").await, None);
+    sites
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn successor_of_the_registrar_needs_all_members_before_its_first_handover() {
+    let mut sites = Box::pin(alice_unknown_in_west()).await;
+    sites.kill(EAST);
+    sites.enable_majority_registration();
+    sites.retire(EAST);
+    sites.until_peer(WEST, EAST, "Retired").await;
+    assert_eq!(register(&sites, WEST, "alice", "second").await, Some(5104));
+    sites.heal(WEST, NORTH);
+    sites.in_sync().await;
+    assert_eq!(register(&sites, WEST, "alice", "second").await, Some(4101));
+    assert_eq!(register(&sites, WEST, "bob", "secret").await, None);
 }

@@ -176,7 +176,12 @@ impl BorderLink {
                     let failed = || SyncError::Unavailable(waiting("cannot write the table tim_data_center"));
                     record = stored.ok_or_else(failed)?;
                 }
-                known.insert(record).topology(&config)
+                let is_first_retired = record.members.values().next().is_some_and(|first| first.retired);
+                let is_after_succession = is_first_retired && self.wants_majority(&record);
+                known.insert(record).topology(&config).map(|topology| Topology {
+                    is_after_succession,
+                    ..topology
+                })
             }
         };
         if let Some(topology) = topology.filter(|topology| *topology != *self.data_centers().topology()) {

@@ -93,6 +93,7 @@ impl Electorates {
             own,
             live,
             electorates: self.clone(),
+            is_unanimous: false,
         }
     }
 }
@@ -103,9 +104,22 @@ pub struct Quorum {
     own: DataCenterNumber,
     live: BTreeSet<DataCenterNumber>,
     electorates: Electorates,
+    /// Whether every live member must respond.
+    is_unanimous: bool,
 }
 
 impl Quorum {
+    /// Returns the quorum of a deployment whose first registrar is retired. Any member may be the only one that has its last
+    /// accounts, so the successor needs them all until its first handover.
+    #[must_use]
+    pub fn after_succession(self) -> Self {
+        let is_registrar = self.electorates.settled().is_none() && self.proposer() == self.own;
+        Self {
+            is_unanimous: is_registrar && self.live.len() > 1,
+            ..self
+        }
+    }
+
     /// Returns the data centre that runs this one's creations: the registrar until the first handover, and then itself.
     #[must_use]
     pub fn proposer(&self) -> DataCenterNumber {
@@ -116,25 +130,23 @@ impl Quorum {
     /// Returns false while the registrar decides alone.
     #[must_use]
     pub fn needs_votes(&self) -> bool {
-        !self.electorates.is_empty()
+        self.is_unanimous || !self.electorates.is_empty()
     }
 
     /// Returns the data centres whose responses count, including this one.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<DataCenterNumber> {
-        let adopted = self.electorates.adopted.iter();
-        let voters = adopted.flat_map(|electorate| electorate.voters.intersection(&self.live));
+        let voters = self.live.iter().filter(|_| self.needs_votes());
         voters.copied().chain([self.own, self.proposer()]).collect()
     }
 
-    /// Returns whether these data centres suffice. If an electorate's majority is retired, all its other members stand in.
+    /// Returns whether these data centres suffice. If an electorate's majority is retired, all live members stand in,
+    /// because a new one may be the only one that has its last accounts.
     #[must_use]
     pub fn is_met_by(&self, votes: &BTreeSet<DataCenterNumber>) -> bool {
-        let agrees = |electorate: &Electorate| {
-            let mut remaining = electorate.voters.intersection(&self.live);
-            electorate.has_majority(votes) || remaining.all(|voter| votes.contains(voter))
-        };
-        votes.contains(&self.proposer()) && self.electorates.adopted.iter().all(agrees)
+        let mut adopted = self.electorates.adopted.iter();
+        let has_majorities = !self.is_unanimous && adopted.all(|electorate| electorate.has_majority(votes));
+        votes.contains(&self.proposer()) && (has_majorities || self.live.is_subset(votes))
     }
 
     pub(super) fn generation(&self) -> u16 {
@@ -159,6 +171,21 @@ mod tests {
                 let (one, other) = voters.partition(|voter| (cut >> (voter.0 - 1)) & 1 == 1);
                 assert_ne!(electorate.has_majority(&one), electorate.has_majority(&other));
             }
+        }
+    }
+
+    #[test]
+    fn retired_registrar_or_majority_is_replaced_by_all_live_members() {
+        let numbers = |last: u8| BTreeSet::from_iter((3..=last).map(DataCenterNumber));
+        let mut settled = Electorates::default();
+        settled.adopt(electorate(3));
+        settled.settle(settled.generation());
+        for electorates in [Electorates::default(), settled] {
+            let quorum = electorates
+                .quorum(DataCenterNumber(3), numbers(5))
+                .after_succession();
+            assert_eq!(quorum.voters(), numbers(5));
+            assert!(quorum.is_met_by(&numbers(5)) && !quorum.is_met_by(&numbers(4)));
         }
     }
 

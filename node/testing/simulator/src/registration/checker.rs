@@ -8,9 +8,7 @@ use super::site::Name;
 
 struct Owner {
     claim: Claim,
-    /// The data centres that had voted for the account when it was created.
-    voters: BTreeSet<usize>,
-    /// Those that have stored it.
+    /// The data centres that have stored the account.
     holders: BTreeSet<usize>,
 }
 
@@ -23,28 +21,20 @@ pub(super) struct Checker {
 
 impl Checker {
     /// Records that a data centre has stored an account. Describes the violation, if that is one.
-    pub(super) fn stored(
-        &mut self,
-        site: usize,
-        name: Name,
-        claim: &Claim,
-        voters: BTreeSet<usize>,
-    ) -> Option<String> {
+    pub(super) fn stored(&mut self, site: usize, name: Name, claim: &Claim) -> Option<String> {
         let owners = self.owners.entry(name).or_default();
         if let Some(known) = owners.iter_mut().find(|owner| owner.claim == *claim) {
             known.holders.insert(site);
             return None;
         }
-        // Retirement gives up what only the retired data centres have decided or stored.
-        let survives = |owner: &&Owner| {
-            !owner.voters.is_subset(&self.retired) && !owner.holders.is_subset(&self.retired)
-        };
-        let first = owners.iter().find(survives);
+        // An account is lost, and its name free, once every data centre that has stored it is retired.
+        let first = owners
+            .iter()
+            .find(|owner| !owner.holders.is_subset(&self.retired));
         let violation =
-            first.map(|first| format!("{voters:?} gave out name {name}, and so had {:?}", first.voters));
+            first.map(|first| format!("{site} gave out name {name}, which {:?} have", first.holders));
         owners.push(Owner {
             claim: claim.clone(),
-            voters,
             holders: BTreeSet::from([site]),
         });
         violation

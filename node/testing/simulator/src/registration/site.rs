@@ -59,7 +59,12 @@ impl Site {
 
     pub(super) fn quorum(&self, own: usize) -> Quorum {
         let live = (0..self.members.len()).filter(|member| self.lists(*member));
-        self.electorates.quorum(number(own), live.map(number).collect())
+        let quorum = self.electorates.quorum(number(own), live.map(number).collect());
+        if self.lists(0) {
+            quorum
+        } else {
+            quorum.after_succession()
+        }
     }
 
     pub(super) fn standing(&self, now: u64) -> Standing {

@@ -1,6 +1,6 @@
 //! The event loop, and the I/O around the state machines. Times are in milliseconds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -46,8 +46,6 @@ pub(super) struct World {
     /// The links that drop everything, by sender and receiver.
     pub(super) cuts: BTreeSet<(usize, usize)>,
     pub(super) checker: Checker,
-    /// The data centres that have accepted each claim, for the checker.
-    accepted: BTreeMap<Vec<u8>, BTreeSet<usize>>,
     /// When faults end.
     calm: u64,
     queue: Queue<Event>,
@@ -70,7 +68,6 @@ impl World {
             now: 0,
             cuts: BTreeSet::new(),
             checker: Checker::default(),
-            accepted: BTreeMap::new(),
             queue: Queue::default(),
             trace: Trace::new(options.trace),
             report: Report::default(),
@@ -297,12 +294,6 @@ impl World {
             *vote = Vote::default();
         }
         let reply = vote.handle(&call.request);
-        if let (Reply::Accepted, Request::Accept(_, claim)) = (&reply, &call.request) {
-            self.accepted
-                .entry(claim.record.clone())
-                .or_default()
-                .insert(call.voter);
-        }
         Some(match reply {
             Reply::Promised(_) if self.has_bug(Mutation::IgnoredClaims) => Reply::Promised(None),
             reply => reply,
@@ -345,13 +336,7 @@ impl World {
         for peer in (0..site.members.len()).filter(|peer| *peer != at) {
             site.owed.entry(peer).or_default().push((name, self.now));
         }
-        // Before the first handover, retiring the registrar gives up its decisions, even if others have voted.
-        let voters = self
-            .accepted
-            .remove(&claim.record)
-            .filter(|_| site.electorates.settled().is_some());
-        let voters = voters.unwrap_or_else(|| BTreeSet::from([at]));
-        if let Some(what) = self.checker.stored(at, name, claim, voters) {
+        if let Some(what) = self.checker.stored(at, name, claim) {
             self.violate(what);
         }
     }
