@@ -118,6 +118,16 @@ impl Accounts {
                 "the data centre is catching up, or is below feature level 5",
             ));
         }
+        // A rewind may have lost this data centre's vote, which was the only one that two majorities shared.
+        if matches!(request, Request::Prepare(_))
+            && !databases.trusts_absence()
+            && databases.account_record(id).await?.is_none()
+        {
+            let fetched = self.exists_elsewhere(id).await;
+            fetched.map_err(|report| {
+                no_majority(&format!("a rewind is unconfirmed, and {}", report.observed()))
+            })?;
+        }
         databases.vote(id, request).await
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::support::datacenters::{Deployment, EAST, NORTH, SOUTH, WEST};
 use crate::support::person::code;
+use crate::support::rewind::{Snapshot, await_scanned};
 use crate::support::{eventually, raw, sqlite};
 use std::time::Duration;
 use tim_core::feature::FeatureLevel;
@@ -131,6 +132,30 @@ async fn successor_of_the_registrar_needs_all_members_before_its_first_handover(
     sites.until_peer(WEST, EAST, "Retired").await;
     assert_eq!(register(&sites, WEST, "alice", "second").await, Some(5104));
     sites.heal(WEST, NORTH);
+    sites.in_sync().await;
+    assert_eq!(register(&sites, WEST, "alice", "second").await, Some(4101));
+    assert_eq!(register(&sites, WEST, "bob", "secret").await, None);
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn voter_that_has_lost_commits_gives_no_name_away() {
+    let mut sites = Deployment::prepare(&[1, 1, 1]);
+    sites.enable_majority_registration();
+    sites.run_all().await;
+    sites.until_voters(3).await;
+    sites.isolate(NORTH);
+    let before = Snapshot::take(&sites[WEST].directory.path().join("data/d0.db")).await;
+    assert_eq!(register(&sites, WEST, "alice", "first").await, None);
+    assert_eq!(log_in(&sites, EAST, "alice", "first").await, None);
+    sites.isolate(EAST);
+    before.fail_over();
+    await_scanned(&sites[WEST], 0).await;
+    sites.heal(WEST, NORTH);
+    sites.until_peer(NORTH, WEST, "InSync").await;
+    assert_eq!(register(&sites, NORTH, "alice", "second").await, Some(5104));
+
+    sites.reconnect(EAST);
     sites.in_sync().await;
     assert_eq!(register(&sites, WEST, "alice", "second").await, Some(4101));
     assert_eq!(register(&sites, WEST, "bob", "secret").await, None);
