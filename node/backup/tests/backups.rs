@@ -174,6 +174,7 @@ impl Site {
             expires_ms: 0,
             state: AttachmentState::Stored { key, carriers },
             version: 0,
+            evidence_of: None,
             replication: tim_store::attachment::Replication::default(),
         };
         let (bytes, files, pending) = (u64::MAX, 10, 10);

@@ -76,6 +76,8 @@ pub enum Feature {
     ListRows,
     /// Data centres vote on new accounts, and block an ID that was created for two names.
     NameVotes,
+    /// Reports keep names, edits and a copy of the reported file.
+    ReportEvidence,
     /// An import stores a member's mute and the time of a message's edit.
     ImportedViews,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
@@ -115,6 +117,7 @@ impl Feature {
             | Self::TenantCodes
             | Self::Directory => FeatureLevel(4),
             Self::Continuity
+            | Self::ReportEvidence
             | Self::TokenSuffixes
             | Self::ListRows
             | Self::NameVotes

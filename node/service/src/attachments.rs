@@ -5,6 +5,7 @@
 mod copy;
 pub(crate) mod description;
 mod download;
+mod evidence;
 mod foreign;
 mod health;
 mod imported;
@@ -49,7 +50,7 @@ pub struct Attachments {
     downloads: Permits,
     pub(crate) ceiling: Arc<Ceiling>,
     copies: replicate::Copies,
-    /// The records, by owner and ID, that could not be swept after their message was erased.
+    /// The records, by owner and ID, that could not be swept after their message was erased, or whose report was resolved.
     unswept: CoalescingQueue<(AccountId, MessageKey), ()>,
     log: LogLimit,
     transferred: Counter,

@@ -24,6 +24,7 @@ use crate::erase::Removal;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::keys::RowKey;
+use crate::report::ReportId;
 use crate::seal::Place;
 use crate::sql::key_state::key_of;
 use crate::statement::Cell;
@@ -63,6 +64,9 @@ pub struct Attachment {
     /// Stored after the other fields, unless it is the default.
     #[serde(skip)]
     pub replication: Replication,
+    /// Set for the copy of a reported file, which no message carries. Stored after `replication`.
+    #[serde(skip)]
+    pub evidence_of: Option<ReportId>,
 }
 
 /// The stages of an attachment, in order.
@@ -310,6 +314,12 @@ impl Database {
 
     fn encrypt_attachment(&self, key: Key, attachment: &Attachment) -> Result<Vec<u8>, StoreError> {
         let keys = [&key.account, &key.attachment];
+        if attachment.evidence_of.is_some() {
+            return self.encrypt(
+                place(&keys),
+                &(attachment, attachment.replication, attachment.evidence_of),
+            );
+        }
         match attachment.replication == Replication::default() {
             true => self.encrypt(place(&keys), attachment),
             false => self.encrypt(place(&keys), &(attachment, attachment.replication)),
@@ -324,6 +334,7 @@ impl Database {
         Ok(Attachment {
             version,
             replication: fields.added().map_err(undecodable)?,
+            evidence_of: fields.added().map_err(undecodable)?,
             ..record
         })
     }

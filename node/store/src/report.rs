@@ -9,6 +9,7 @@ use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
 use crate::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::contents::Fields;
 use crate::entity::report::{Column, Entity};
 use crate::entity::{self, REPORT};
 use crate::erase::Removal;
@@ -20,11 +21,15 @@ use crate::replication::rows::place;
 use crate::store::Database;
 use crate::transaction::Transaction;
 
-pub use model::{AbuseReport, Evidence, Filed, Filing, Position, Query, ReportId, Resolution, Terms};
+pub use model::{
+    AbuseReport, Details, Evidence, Filed, Filing, Position, Query, ReportId, Resolution, Terms,
+};
 
 const DAY_MS: i64 = 86_400_000;
 /// Limits a query to a range, but keeps the planner from preferring the primary key to the query's own index.
 const IN_RANGE: &str = "slot + 0 >= ? AND slot + 0 < ?";
+/// The most reports that one transaction of an account's deletion rewrites.
+const DETACHED_AT_ONCE: usize = 50;
 
 /// A row of a list. A damaged one has only its position.
 pub type Listed = (Position, Option<Filed>);
@@ -74,7 +79,8 @@ impl Database {
         .await
     }
 
-    /// Sets or replaces a report's resolution, and returns the report. Safe to repeat.
+    /// Sets or replaces a report's resolution, and returns the report. A report about a deleted account expires at once. Safe to
+    /// repeat.
     pub async fn resolve_report(
         &self,
         epoch: Epoch,
@@ -89,6 +95,11 @@ impl Database {
             let mut filed = self.filed(&row)?;
             filed.resolution = Some(resolution.clone());
             row.resolved = Flag(true);
+            if filed.is_account_deleted {
+                // Zero also hides it from a node whose clock is behind.
+                row.expires_ms = 0;
+                filed.expires_ms = resolution.at_ms;
+            }
             row.sealed = self.seal_report(&row, &filed.report, Some(resolution))?;
             transaction.update(vec![row]).await?;
             Ok(Some(filed))
@@ -120,12 +131,19 @@ impl Database {
                 of_tenant = " AND tenant = ?";
                 values.push(self.keys().report_tenant(domain).to_vec().into());
             }
+            // `+ 0` keeps the planner from searching the whole queue for one account.
+            let (resolved, of_account) = if let Some(account) = &query.account {
+                values.push(self.keys().account(account).to_vec().into());
+                ("resolved + 0", " AND accused = ?")
+            } else {
+                transaction.order_by_index().await?;
+                ("resolved", "")
+            };
             let clauses = format!(
-                "resolved = ? AND created_ms >= ? AND (created_ms > ? OR report > ?) \
-                 AND expires_ms > ? AND {IN_RANGE}{of_tenant} ORDER BY created_ms, report LIMIT {}",
+                "{resolved} = ? AND created_ms >= ? AND (created_ms > ? OR report > ?) \
+                 AND expires_ms > ? AND {IN_RANGE}{of_tenant}{of_account} ORDER BY created_ms, report LIMIT {}",
                 query.limit
             );
-            transaction.order_by_index().await?;
             let rows: Vec<entity::Report> = transaction.find_where(&clauses, values).await?;
             let listed = rows.iter().map(|row| (position(row), self.filed(row).ok()));
             Ok((listed.collect(), until))
@@ -133,7 +151,35 @@ impl Database {
         .await
     }
 
-    /// Deletes the reports about an account between `from` and the end of its range, and returns that end. Safe to repeat.
+    /// Counts up to `query.limit` open reports of `query.domain` between `from` and the end of its range, and returns that end.
+    pub async fn count_open_reports_in_range(
+        &self,
+        epoch: Epoch,
+        from: Slot,
+        query: &Query,
+    ) -> Result<(usize, Slot), StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
+            let mut values: Vec<Value> = vec![query.now_ms.into(), (from.0 as i32).into(), (until.0 as i32).into()];
+            let mut of_tenant = "";
+            if let Some(domain) = &query.domain {
+                of_tenant = " AND tenant = ?";
+                values.push(self.keys().report_tenant(domain).to_vec().into());
+            }
+            let text = format!(
+                "SELECT created_ms FROM tim_report WHERE resolved = 0 AND expires_ms > ? AND {IN_RANGE}{of_tenant} \
+                 ORDER BY created_ms, report LIMIT {}",
+                query.limit
+            );
+            transaction.order_by_index().await?;
+            let rows = transaction.rows(REPORT.select(), &text, values).await?;
+            Ok((rows.len(), until))
+        })
+        .await
+    }
+
+    /// For a deleted account, detaches a page of the open reports about it between `from` and the end of its range, and returns
+    /// that end. The last page also deletes the resolved ones. Safe to repeat.
     pub async fn remove_reports_in_range(
         &self,
         epoch: Epoch,
@@ -164,11 +210,36 @@ impl Database {
             if !transaction.is_quiet(from) {
                 return Ok((Removal::Copying, until));
             }
+            let open = format!(
+                "accused = ? AND {IN_RANGE} AND resolved + 0 = 0 LIMIT {DETACHED_AT_ONCE}{}",
+                transaction.row_lock()
+            );
+            let open: Vec<entity::Report> = transaction.find_where(&open, values(until)).await?;
+            if !open.is_empty() {
+                let detached: Result<Vec<_>, _> =
+                    open.into_iter().map(|row| self.detached_report(row)).collect();
+                transaction.update(detached?).await?;
+                return Ok((Removal::Some, until));
+            }
             let text = format!("DELETE {rows}");
             transaction.run(REPORT.delete(), &text, values(until)).await?;
             Ok((Removal::Done, until))
         })
         .await
+    }
+
+    /// Replaces the keys that lead from an account ID to a report, so that the ID's next owner inherits nothing.
+    fn detached_report(&self, mut row: entity::Report) -> Result<entity::Report, StoreError> {
+        let filed = self.filed(&row);
+        row.accused = KeyedId(row.report.0);
+        row.digest = KeyedId(row.report.0);
+        match filed {
+            Ok(filed) => row.sealed = self.seal_report(&row, &filed.report, None)?,
+            // A damaged report must not hold up the deletion.
+            Err(StoreError::DamagedRow { .. }) => row.expires_ms = 0,
+            Err(error) => return Err(error),
+        }
+        Ok(row)
     }
 
     fn seal_report(
@@ -177,16 +248,26 @@ impl Database {
         report: &AbuseReport,
         resolution: Option<&Resolution>,
     ) -> Result<Sealed, StoreError> {
-        self.encrypt(place(&REPORT, &row_keys(row)), &(report, resolution))
+        let keys = row_keys(row);
+        if report.details == Details::default() {
+            self.encrypt(place(&REPORT, &keys), &(report, resolution))
+        } else {
+            self.encrypt(place(&REPORT, &keys), &(report, resolution, &report.details))
+        }
     }
 
     fn filed(&self, row: &entity::Report) -> Result<Filed, StoreError> {
-        let (report, resolution) = self.decrypt(place(&REPORT, &row_keys(row)), row.sealed.clone())?;
+        let plain = self.open_sealed(place(&REPORT, &row_keys(row)), row.sealed.clone())?;
+        let (mut fields, undecodable) = (Fields(&plain), |_| self.undecodable(&REPORT));
+        let mut report: AbuseReport = fields.required().map_err(undecodable)?;
+        let resolution = fields.required().map_err(undecodable)?;
+        report.details = fields.added().map_err(undecodable)?;
         let (Slot(slot), key) = (row.slot.0, row.report.0);
         Ok(Filed {
             id: ReportId { slot, key },
             created_ms: row.created_ms,
             expires_ms: row.expires_ms,
+            is_account_deleted: report.account.is_some() && row.accused.0 == key,
             report,
             resolution,
         })
@@ -214,7 +295,8 @@ impl Transaction {
             key: rand::random(),
         };
         let keys = self.database.keys();
-        let encoded = postcard::to_stdvec(report).map_err(|_| self.database.undecodable(&REPORT))?;
+        let mut encoded = postcard::to_stdvec(report).map_err(|_| self.database.undecodable(&REPORT))?;
+        encoded.extend(report.details.seen_text.as_deref().unwrap_or_default().bytes());
         let (reporter, digest) = (keys.account(&report.reporter), keys.report_digest(&encoded));
         // A report about a room gets a key that matches no account.
         let accused = report
@@ -253,7 +335,7 @@ impl Transaction {
         };
         self.announce_report((id.slot(), id.key), terms.now_ms, &event)
             .await?;
-        Ok(Filing::Stored)
+        Ok(Filing::Stored(id))
     }
 
     async fn check_earlier_reports(
@@ -263,19 +345,22 @@ impl Transaction {
     ) -> Result<Option<Filing>, StoreError> {
         let own = Entity::find()
             .select_only()
-            .column(Column::CreatedMs)
             .filter(Column::Slot.eq(new.slot))
             .filter(Column::Account.eq(new.account));
         // `+ 0` keeps the planner from searching the queue of all open reports.
         let equal = own
             .clone()
+            .column(Column::Report)
             .filter(Column::Digest.eq(new.digest))
             .filter(Expr::cust("resolved + 0 = 0"))
             .filter(Column::ExpiresMs.gt(terms.now_ms));
-        if !self.select::<i64, _>(equal).await?.is_empty() {
-            return Ok(Some(Filing::Repeated));
+        if let Some(key) = self.select::<RowKey, _>(equal).await?.pop() {
+            let Slot(slot) = new.slot.0;
+            return Ok(Some(Filing::Repeated(ReportId { slot, key })));
         }
-        let recent = own.filter(Column::CreatedMs.gt(terms.now_ms - DAY_MS));
+        let recent = own
+            .column(Column::CreatedMs)
+            .filter(Column::CreatedMs.gt(terms.now_ms - DAY_MS));
         let mut times: Vec<i64> = self.select(recent).await?;
         times.sort_unstable();
         let blocking = times.iter().nth_back(terms.per_day.saturating_sub(1) as usize);

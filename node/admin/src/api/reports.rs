@@ -3,20 +3,24 @@
 use super::OrProblem;
 use super::body::{Body, Params, Path};
 use crate::access::{Caller, Concerned, Operate};
+use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_catalogue::administration::NO_SUCH_REPORT;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_service::Service;
-use tim_store::report::{Evidence, Filed, Position, Query, ReportId, Resolution};
+use tim_store::report::{Details, Evidence, Filed, Position, Query, ReportId, Resolution};
 use utoipa::{IntoParams, ToSchema};
 
 const LIMIT_DEFAULT: usize = 50;
 const LIMIT_MAX: usize = 100;
+const COUNT_MAX: usize = 1_000;
 const NOTE_BYTES_MAX: usize = 2_000;
 
 /// Whether a report has a resolution.
@@ -36,6 +40,8 @@ pub(super) struct ReportFilter {
     state: Option<ReportState>,
     /// Only the reports from this domain. Empty selects the default domain.
     domain: Option<String>,
+    /// Only the reports about this account and its messages.
+    account: Option<String>,
     /// Page size, 1 to 100 (default 50).
     limit: Option<usize>,
     /// `next` of the previous page.
@@ -65,8 +71,14 @@ pub(super) struct Report {
     reporter: String,
     /// The reported account, or the message's author.
     account: Option<String>,
+    /// Its display name when it was reported.
+    account_name: Option<String>,
+    /// Whether it has been deleted since. The report is then deleted when it is resolved.
+    account_deleted: bool,
     /// The reported room, or the message's. Without it, a message is between `reporter` and `account`.
     room: Option<String>,
+    /// Its topic when it was reported.
+    room_topic: Option<String>,
     /// `spam`, `harassment`, `violence`, `sexual`, `illegal` or `other`.
     reason: String,
     /// The reporter's own words.
@@ -97,8 +109,14 @@ pub(super) struct ReportedMessage {
     encrypted: bool,
     /// If false, the text comes from the reporter, who may have made it up.
     verified: bool,
-    /// Whether it has a file. The report holds no copy of that.
+    /// Whether it has a file. `GET /reports/{report}/file` returns that.
     attachment: bool,
+    /// When it was last edited before the report, in Unix milliseconds.
+    edited_at_unix_millis: Option<i64>,
+    /// Whether it had been deleted when the report arrived.
+    deleted_before_report: bool,
+    /// The text that the reporter saw before the edit or the deletion. It is never verified.
+    seen_text: Option<String>,
 }
 
 /// Whether the administrator acted on a report.
@@ -134,8 +152,40 @@ pub(super) struct ReportResolution {
     at_unix_millis: i64,
 }
 
-impl From<Evidence> for ReportedMessage {
-    fn from(evidence: Evidence) -> Self {
+/// The size of the queue.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ReportCount {
+    /// Open reports, at most 1,000.
+    open: usize,
+    /// Whether there are more than that.
+    more: bool,
+}
+
+/// The present state of a reported message.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ReportedMessageState {
+    /// Whether it is still in its conversation. False for a report about an account or a room.
+    exists: bool,
+    /// Null unless the report is open and has a file that can be read.
+    file: Option<ReportedFile>,
+}
+
+/// The file of a reported message.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReportedFile {
+    /// The name that its sender gave it.
+    name: String,
+    /// As its sender declared it.
+    media_type: String,
+    /// In bytes.
+    size: u64,
+    /// Whether the report has its own copy. Otherwise the file is deleted with its message.
+    kept: bool,
+}
+
+impl ReportedMessage {
+    fn new(evidence: Evidence, details: &Details) -> Self {
         Self {
             mid: evidence.mid.0,
             sent_at_unix_millis: evidence.sent_ms,
@@ -144,6 +194,9 @@ impl From<Evidence> for ReportedMessage {
             encrypted: evidence.is_encrypted,
             verified: !evidence.is_encrypted,
             attachment: evidence.has_attachment,
+            edited_at_unix_millis: details.edited_ms,
+            deleted_before_report: details.was_deleted,
+            seen_text: details.seen_text.clone(),
         }
     }
 }
@@ -162,7 +215,12 @@ impl From<Filed> for Report {
             comment: report.comment,
             created_at_unix_millis: filed.created_ms,
             expires_at_unix_millis: filed.expires_ms,
-            message: report.message.map(ReportedMessage::from),
+            message: report
+                .message
+                .map(|message| ReportedMessage::new(message, &report.details)),
+            account_name: report.details.account_name,
+            account_deleted: filed.is_account_deleted,
+            room_topic: report.details.room_topic,
             resolution: filed.resolution.map(|resolution| ReportResolution {
                 outcome: match resolution.is_actioned {
                     true => ReportOutcome::Actioned,
@@ -217,7 +275,11 @@ pub(super) async fn list(
         .after
         .as_deref()
         .map_or(Some(Position::default()), Position::parse);
+    let account = filter
+        .account
+        .map(|account| operations::account("account", &account));
     let query = Query {
+        account: account.transpose()?,
         is_resolved: filter.state == Some(ReportState::Resolved),
         domain: caller
             .tenant()
@@ -243,6 +305,30 @@ pub(super) async fn list(
     }))
 }
 
+/// Counts the open reports in this data centre, or those of the token's tenant.
+#[utoipa::path(get, path = "/api/v1/reports/count", tag = "reports",
+    operation_id = "countReports", responses((status = 200, description = "The count.", body = ReportCount), OrProblem))]
+pub(super) async fn count(caller: Caller<Operate>) -> Result<Json<ReportCount>, Problem> {
+    let query = Query {
+        domain: caller.tenant().map(|tenant| tenant.as_str().to_owned()),
+        limit: COUNT_MAX + 1,
+        now_ms: clock::wall_ms(),
+        ..Query::default()
+    };
+    let databases = &caller.service.runtime.databases;
+    let work = async {
+        databases
+            .count_open_reports(&query)
+            .await
+            .map_err(Problem::database)
+    };
+    let open = caller.read("count_reports", work).await?;
+    Ok(Json(ReportCount {
+        open: open.min(COUNT_MAX),
+        more: open > COUNT_MAX,
+    }))
+}
+
 /// Returns a report.
 #[utoipa::path(get, path = "/api/v1/reports/{report}", tag = "reports",
     operation_id = "getReport", params(("report" = String, Path, description = "Report ID.")),
@@ -256,9 +342,63 @@ pub(super) async fn find(caller: Caller<Operate>, Path(id): Path<String>) -> Res
     Ok(Json(filed.into()))
 }
 
+/// Returns whether a reported message still exists, and describes its file.
+#[utoipa::path(get, path = "/api/v1/reports/{report}/message", tag = "reports",
+    operation_id = "getReportedMessage", params(("report" = String, Path, description = "Report ID.")),
+    responses((status = 200, description = "The message's state.", body = ReportedMessageState), OrProblem))]
+pub(super) async fn message(
+    caller: Caller<Operate>,
+    Path(id): Path<String>,
+) -> Result<Json<ReportedMessageState>, Problem> {
+    let service = &caller.service;
+    let work = async {
+        let filed = load(service, caller.tenant(), &id).await?;
+        let (entry, found) = join(service.reported_message(&filed), service.reported_file(&filed)).await;
+        Ok(ReportedMessageState {
+            exists: entry?.is_some(),
+            file: found?.map(|(download, kept)| ReportedFile {
+                name: download.name,
+                media_type: download.media_type,
+                size: download.size,
+                kept,
+            }),
+        })
+    };
+    Ok(Json(caller.read("read_reported_message", work).await?))
+}
+
+/// Downloads the file of an open report, even if its message has been deleted.
+#[utoipa::path(get, path = "/api/v1/reports/{report}/file", tag = "reports",
+    operation_id = "getReportedFile", params(("report" = String, Path, description = "Report ID.")),
+    responses((status = 200, description = "The content.", body = String, content_type = "application/octet-stream"), OrProblem))]
+pub(super) async fn file(caller: Caller<Operate>, Path(id): Path<String>) -> Result<Response, Problem> {
+    let (service, tenant) = (Arc::clone(&caller.service), caller.tenant().cloned());
+    let work = async move {
+        let filed = load(&service, tenant.as_ref(), &id).await?;
+        let (size, content) = service.read_reported_file(&filed).await?;
+        let headers = [
+            (header::CONTENT_TYPE, "application/octet-stream"),
+            (header::CONTENT_DISPOSITION, "attachment"),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (header::CACHE_CONTROL, "no-store"),
+        ];
+        let length = [(header::CONTENT_LENGTH, size.to_string())];
+        Ok((
+            filed,
+            (headers, length, axum::body::Body::from_stream(content)).into_response(),
+        ))
+    };
+    let name_it = |concerned: Concerned, (filed, _): &(Filed, Response)| subjects(concerned, filed);
+    let (_, response) = caller
+        .make("read_reported_file", Concerned::default(), work, name_it)
+        .await?;
+    Ok(response)
+}
+
 /// Resolves a report.
 ///
-/// It only records the decision, in place of any earlier one, and notifies no user. Ban or delete through the other routes.
+/// It records the decision in place of any earlier one, deletes the report's copy of a file, and notifies no user.
+/// Ban or delete through the other routes.
 #[utoipa::path(put, path = "/api/v1/reports/{report}/resolution", tag = "reports", request_body = ReportDecision,
     operation_id = "resolveReport", params(("report" = String, Path, description = "Report ID.")),
     responses((status = 200, description = "The resolved report.", body = Report), OrProblem))]

@@ -111,6 +111,9 @@ routes! {
     moderation::remove_reaction:        Operate, OwnTenant, NoBots;
     reports::list:                      Operate, OwnTenant, NoBots;
     reports::find:                      Operate, OwnTenant, NoBots;
+    reports::count:                     Operate, OwnTenant, NoBots;
+    reports::message:                   Operate, OwnTenant, NoBots;
+    reports::file:                      Operate, OwnTenant, NoBots;
     reports::resolve:                   Operate, OwnTenant, NoBots;
     invitations::list:                  Read,    OwnTenant, NoBots;
     invitations::accept:                Operate, OwnTenant, BotAccounts;

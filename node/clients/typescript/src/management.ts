@@ -30,6 +30,11 @@ export interface Report {
   comment?: string;
   /** The text of an encrypted message. Its first 16 KiB reach the server unencrypted, so ask the user first. */
   disclosedText?: string;
+  /**
+   * The text that the user saw, which the report keeps if the author has edited or deleted the message meanwhile.
+   * It is sent unencrypted, so pass "" for an encrypted message.
+   */
+  seenText?: string;
 }
 
 const DISCLOSED_BYTES_MAX = 16_384;
@@ -57,7 +62,8 @@ export class Management extends Messaging {
   async report(conversation: Conversation, report: Report): Promise<void> {
     const { reason, mid, comment } = report;
     const disclosedText = report.disclosedText && truncate(report.disclosedText, DISCLOSED_BYTES_MAX);
-    await this.request("report", { ...toTarget(conversation), reason, mid, comment, disclosedText });
+    const seenText = report.seenText && truncate(report.seenText, DISCLOSED_BYTES_MAX);
+    await this.request("report", { ...toTarget(conversation), reason, mid, comment, disclosedText, seenText });
   }
 
   /** Stops a member from sending to a room that this account leads. 0 seconds ends the mute. */

@@ -36,6 +36,9 @@ export function showReport(chat, conversation, message, isCurrent = () => true) 
     scope = t`This message is encrypted, so they can read it only if you include its text.`;
     if (message.text) fields.push({ name: "disclose", label: t`Include the text, unencrypted`, checkbox: true });
   }
+  // The author may edit or delete the message while the form is open.
+  const shownText = message?.text;
+  const seenText = message && (message.encrypted ? "" : (shownText ?? ""));
   const title = message ? t`Report this message` : t`Report ${chat.subject(chat.summary(conversation)).name}`;
   const content = [
     element("p", {}, t`Only the administrators see your report and who sent it.`, " ", scope),
@@ -44,13 +47,14 @@ export function showReport(chat, conversation, message, isCurrent = () => true) 
   return showForm({ title, label: t`Send report`, fields, content, danger: true }, async (value) => {
     if (!isCurrent()) return;
     const reason = /** @type {ReportReason} */ (value("reason"));
-    const disclosedText = value("disclose") ? message?.text : undefined;
+    const disclosedText = value("disclose") ? shownText : undefined;
     try {
       await chat.messenger.report(conversation, {
         reason,
         mid: message?.mid,
         comment: value("comment"),
         disclosedText,
+        seenText,
       });
     } catch (cause) {
       // Every rate limit has the same codes.

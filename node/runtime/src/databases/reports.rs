@@ -13,6 +13,7 @@ forward! {
     pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => read_slot(id.slot());
     pub fn resolve_report(id: ReportId, resolution: &Resolution) -> Option<Filed> => write_slot(id.slot());
     fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot) => read_slot(from);
+    fn count_open_reports_in_range(from: Slot, query: &Query) -> (usize, Slot) => read_slot(from);
     // It rarely writes, so its success does not show that the database accepts writes.
     fn remove_reports_in_range(from: Slot, accused: &AccountId) -> (Removal, Slot) => read_slot(from);
 }
@@ -39,14 +40,27 @@ impl Databases {
         Ok((rows.into_iter().filter_map(|(_, filed)| filed).collect(), next))
     }
 
-    /// Deletes the reports about an account and its messages.
+    /// Counts the open reports of `query.domain`, up to `query.limit`.
+    #[crate::boxed]
+    pub async fn count_open_reports(&self, query: &Query) -> Result<usize, Report> {
+        let (mut total, mut from) = (0, Slot(0));
+        while from.0 < SLOT_COUNT && total < query.limit {
+            let (count, until) = self.count_open_reports_in_range(from, query).await?;
+            total += count;
+            from = until;
+        }
+        Ok(total.min(query.limit))
+    }
+
+    /// Deletes the resolved reports about a deleted account, and detaches the open ones from its ID.
     #[crate::boxed]
     pub async fn remove_reports_about(&self, accused: &AccountId) -> Result<Removal, Report> {
         let mut from = Slot(0);
         while from.0 < SLOT_COUNT {
             match self.remove_reports_in_range(from, accused).await? {
                 (Removal::Copying, _) => return Ok(Removal::Copying),
-                (Removal::Done | Removal::Some, until) => from = until,
+                (Removal::Some, _) => {}
+                (Removal::Done, until) => from = until,
             }
         }
         Ok(Removal::Done)

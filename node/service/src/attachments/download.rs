@@ -47,7 +47,7 @@ enum Source {
 
 impl Download {
     /// Returns `None` unless the record's content may be served.
-    fn local(id: MessageKey, record: Attachment) -> Option<Self> {
+    pub(super) fn local(id: MessageKey, record: Attachment) -> Option<Self> {
         Some(Self {
             id,
             source: Source::Local(record.id, record.content_key()?),

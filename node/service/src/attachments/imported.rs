@@ -60,6 +60,7 @@ impl Attachments {
             expires_ms: self.deadline_ms(),
             state: AttachmentState::Reserved,
             version: 0,
+            evidence_of: None,
             replication: Replication::default(),
         };
         let space = self.ceiling.reserve_soon(&self.runtime, size).await?;

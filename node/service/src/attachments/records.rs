@@ -104,6 +104,7 @@ impl Attachments {
             expires_ms: self.deadline_ms(),
             state: AttachmentState::Reserved,
             version: 0,
+            evidence_of: None,
             replication: Replication::default(),
         };
         let (key, limit) = self.quota_of(owner).await?;

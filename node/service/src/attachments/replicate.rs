@@ -100,6 +100,7 @@ fn blank_record(file: SentFile, id: MessageKey) -> Attachment {
         expires_ms: 0,
         state: AttachmentState::Reserved,
         version: 0,
+        evidence_of: None,
         replication: Replication {
             copy_of: Some(carrier),
             ..Replication::default()

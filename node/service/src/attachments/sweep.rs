@@ -1,7 +1,7 @@
 //! Deletes attachments whose message is gone, and uploads that have expired.
 //!
 //! `is_garbage` is the only rule, for uploads and copies alike. A periodic scan applies it to every record, and the other tasks
-//! apply it sooner.
+//! apply it sooner. The exception is the copy of a reported file, which has no message and follows its report.
 //!
 //! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
 //! It also stays if the message is absent while a rewind is unconfirmed.
@@ -289,6 +289,9 @@ impl Attachments {
     }
 
     async fn sweep_at(&self, attachment: Attachment, now_ms: i64) -> Result<bool, Error> {
+        if let Some(report) = attachment.evidence_of {
+            return self.sweep_evidence(attachment, report, now_ms).await;
+        }
         let message = self.message_state(&attachment).await?;
         if message == MessageState::Absent
             && !attachment.is_released()
@@ -342,6 +345,7 @@ mod tests {
                 expires_ms: 1,
                 state: state.clone(),
                 version: 1,
+                evidence_of: None,
                 replication: Replication {
                     copy_of: is_copy.then_some(carrier),
                     ..Replication::default()

@@ -1,26 +1,30 @@
 //! Reports of abuse. Filing one writes to no conversation and sends no event, so no other account can observe it.
 
+mod evidence;
+mod subject;
+
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
-use crate::content::allow_list::is_encrypted;
 use crate::error::{Error, Limit};
 use crate::fields::{Fields, invalid, required};
-use crate::history::item::item;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_core::conversation::Refusal;
+use bytes::Bytes;
+use futures::future::join;
+use tim_core::conversation::Entry;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid};
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
-use tim_store::report::{AbuseReport, Evidence, Filed, Filing, Resolution, Terms};
+use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, Resolution, Terms};
 use tim_telemetry::{attribute, counter, names};
 use tim_wire::complete::report::{COMMENT_BYTES_MAX, REASONS, TEXT_BYTES_MAX};
 use tim_wire::complete::{TimResponse, op};
-use tim_wire::extension::message::{ATTACHMENT, KEY_EPOCH};
 
 const DAY_MS: i64 = 86_400_000;
+/// The most that a report keeps of a display name or a topic.
+const NAME_BYTES_MAX: usize = 1_024;
 
 pub(super) struct Request {
     chat: Chat,
@@ -28,6 +32,8 @@ pub(super) struct Request {
     reason: &'static str,
     comment: String,
     disclosed_text: Option<String>,
+    /// An empty text also accepts a deleted message.
+    seen_text: Option<String>,
 }
 
 fn limited(text: Option<&str>, field: &str, bytes_max: usize) -> Result<Option<String>, Error> {
@@ -36,8 +42,17 @@ fn limited(text: Option<&str>, field: &str, bytes_max: usize) -> Result<Option<S
             field,
             &format!("longer than {bytes_max} bytes; shorten it"),
         )),
-        text => Ok(text.filter(|text| !text.is_empty()).map(str::to_owned)),
+        text => Ok(text.map(str::to_owned)),
     }
+}
+
+fn shortened(text: &str, bytes_max: usize) -> String {
+    text[..text.floor_char_boundary(bytes_max)].to_owned()
+}
+
+/// The key of an encrypted message's file never reaches a node.
+fn has_readable_file(message: &Evidence) -> bool {
+    message.has_attachment && !message.is_encrypted
 }
 
 fn decode(fields: &Fields<'_>) -> Result<Request, Error> {
@@ -50,7 +65,9 @@ fn decode(fields: &Fields<'_>) -> Result<Request, Error> {
         reason: reason
             .ok_or_else(|| invalid("reason", &format!("unknown; valid: {}", REASONS.join(", "))))?,
         comment: limited(fields.comment.as_deref(), "comment", COMMENT_BYTES_MAX)?.unwrap_or_default(),
-        disclosed_text: limited(fields.disclosed_text.as_deref(), "disclosedText", TEXT_BYTES_MAX)?,
+        disclosed_text: limited(fields.disclosed_text.as_deref(), "disclosedText", TEXT_BYTES_MAX)?
+            .filter(|text| !text.is_empty()),
+        seen_text: limited(fields.seen_text.as_deref(), "seenText", TEXT_BYTES_MAX)?,
     })
 }
 
@@ -60,16 +77,19 @@ impl Handler for Request {
 
     async fn run(self, service: &Service, principal: &Principal, _bytes_max: usize) -> Reply {
         service.access.require_feature(Feature::Reports)?;
-        let report = service.compose_report(&principal.account, self).await?;
+        let (report, with_file) = service.compose_report(&principal.account, self).await?;
         let (config, now_ms) = (&service.runtime.config.reports, clock::wall_ms());
         let terms = Terms {
             now_ms,
             expires_ms: now_ms + i64::from(config.retention_days) * DAY_MS,
             per_day: config.per_account_per_day,
         };
-        match service.runtime.databases.file_report(&report, terms).await? {
-            Filing::Stored => count("created"),
-            Filing::Repeated => {}
+        let id = match service.runtime.databases.file_report(&report, terms).await? {
+            Filing::Stored(id) => {
+                count("created");
+                id
+            }
+            Filing::Repeated(id) => id,
             Filing::TooMany { wait_ms } => {
                 let limit = Limit {
                     key: "reports.per_account_per_day",
@@ -77,6 +97,9 @@ impl Handler for Request {
                 };
                 return Err(limit.exceeded(RateLimited { wait_ms }, &service.runtime.metrics));
             }
+        };
+        if let Some(message) = with_file {
+            service.keep_reported_file(report.reporter, id, message).await;
         }
         Ok(TimResponse::default())
     }
@@ -106,24 +129,44 @@ impl Service {
                 "dismissed"
             });
         }
+        if filed.report.message.as_ref().is_some_and(has_readable_file) {
+            self.attachments
+                .release_evidence(&filed.report.reporter, filed.id);
+        }
         Ok(resolved)
     }
 
-    /// An account or a room needs no relation to the reporter, who may have been blocked, removed or only invited.
+    /// Returns a report, and its message if that has a file to keep. An account or a room needs no relation to the reporter, who
+    /// may have been blocked, removed or only invited.
     #[crate::boxed]
-    async fn compose_report(&self, reporter: &AccountId, request: Request) -> Result<AbuseReport, Error> {
+    async fn compose_report(
+        &self,
+        reporter: &AccountId,
+        request: Request,
+    ) -> Result<(AbuseReport, Option<Entry>), Error> {
         self.access.check_chat(reporter, &request.chat)?;
+        let mut details = Details::default();
         let (mut account, room) = match &request.chat {
             Chat::Peer(peer) => (Some(peer.clone()), None),
             Chat::Room(room) => {
-                self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+                let found = self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+                details.room_topic = found
+                    .profile
+                    .topic
+                    .as_deref()
+                    .map(|topic| shortened(topic, NAME_BYTES_MAX));
                 (None, Some(room.clone()))
             }
         };
-        let mut message = None;
+        let (mut message, mut with_file) = (None, None);
         if let Some(mid) = request.mid {
-            let (author, evidence) = self.evidence(reporter, &request, mid).await?;
-            (account, message) = (Some(author), Some(evidence));
+            let (entry, evidence) = self.evidence(reporter, &request, mid, &mut details).await?;
+            account = Some(entry.sender.clone());
+            with_file = has_readable_file(&evidence).then(|| Entry {
+                body: Bytes::new(),
+                ..entry
+            });
+            message = Some(evidence);
         } else if let Some(peer) = &account
             && !self.accounts.is_address(peer)
         {
@@ -137,57 +180,43 @@ impl Service {
             ));
         }
         // Also with tenants off, so that turning them on shows each report to the right one.
-        let tenant = self.runtime.databases.recorded_tenant(reporter).await?;
-        Ok(AbuseReport {
+        let tenant = self.runtime.databases.recorded_tenant(reporter);
+        let (tenant, name) = join(tenant, self.reported_name(account.as_ref())).await;
+        details.account_name = name;
+        if !self.keeps_evidence() {
+            details = Details::default();
+            with_file = None;
+        }
+        let report = AbuseReport {
             reporter: reporter.clone(),
-            domain: tenant.unwrap_or_default().as_str().to_owned(),
+            domain: tenant?.unwrap_or_default().as_str().to_owned(),
             account,
             room,
             message,
             reason: request.reason.to_owned(),
             comment: request.comment,
-        })
+            details,
+        };
+        Ok((report, with_file))
     }
 
-    /// Returns the author of a message, and its text as the reporter's history shows it.
+    fn keeps_evidence(&self) -> bool {
+        self.runtime
+            .databases
+            .store()
+            .features()
+            .enables(Feature::ReportEvidence)
+    }
+
+    /// An outage of the reported account's database costs a report only this name.
     #[crate::boxed]
-    async fn evidence(
-        &self,
-        reporter: &AccountId,
-        request: &Request,
-        mid: Mid,
-    ) -> Result<(AccountId, Evidence), Error> {
-        let visibility = self.access.readable(reporter, &request.chat).await?;
-        let (conversation, mids) = (request.chat.conversation(reporter), [mid]);
-        let databases = &self.runtime.databases;
-        let mut page = databases
-            .messages_by_mid(&conversation, &visibility, &mids, TEXT_BYTES_MAX)
-            .await?;
-        let (entry, annotated) = page.messages.pop().ok_or(Refusal::NoSuchMessage)?;
-        let message = item(&entry, &annotated, reporter)
-            .ok_or(Refusal::NoSuchMessage)?
-            .message;
-        let has = |key: &str| {
-            message
-                .extend
-                .as_ref()
-                .is_some_and(|extend| extend.contains_key(key))
-        };
-        // A sender could put a harmless text in place of the placeholder.
-        let is_encrypted =
-            is_encrypted(&message) || (has(KEY_EPOCH) && databases.key_epoch(&conversation).await? != 0);
-        let text = match is_encrypted {
-            true => request.disclosed_text.as_deref(),
-            false => message.data_string.as_deref(),
-        };
-        let evidence = Evidence {
-            mid,
-            sent_ms: entry.timestamp_ns / 1_000_000,
-            text: text.map(|text| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()),
-            is_truncated: text.is_some_and(|text| text.len() > TEXT_BYTES_MAX),
-            is_encrypted,
-            has_attachment: has(ATTACHMENT),
-        };
-        Ok((entry.sender, evidence))
+    async fn reported_name(&self, account: Option<&AccountId>) -> Option<String> {
+        let found = self.runtime.databases.find_account(account?).await.ok()??;
+        let profile = crate::profiles::profile(&found);
+        let name = profile
+            .nick_name
+            .filter(|name| !name.is_empty())
+            .or(profile.name)?;
+        Some(shortened(&name, NAME_BYTES_MAX))
     }
 }

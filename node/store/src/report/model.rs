@@ -19,6 +19,23 @@ pub struct AbuseReport {
     pub message: Option<Evidence>,
     pub reason: String,
     pub comment: String,
+    /// Stored after the resolution, unless it is the default.
+    #[serde(skip)]
+    pub details: Details,
+}
+
+/// The part of a report that needs `Feature::ReportEvidence`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    /// The display name of the reported account.
+    pub account_name: Option<String>,
+    pub room_topic: Option<String>,
+    /// When the message was last edited before the report.
+    pub edited_ms: Option<i64>,
+    /// Whether the message was deleted before the report.
+    pub was_deleted: bool,
+    /// The text before the edit or the deletion, which is only the reporter's claim.
+    pub seen_text: Option<String>,
 }
 
 impl AbuseReport {
@@ -64,6 +81,8 @@ pub struct Filed {
     pub expires_ms: i64,
     pub report: AbuseReport,
     pub resolution: Option<Resolution>,
+    /// Whether the reported account has been deleted. Its ID may have a new owner.
+    pub is_account_deleted: bool,
 }
 
 /// The time and limits of a new report.
@@ -78,9 +97,9 @@ pub struct Terms {
 /// The result of filing a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Filing {
-    Stored,
+    Stored(ReportId),
     /// An equal report is open.
-    Repeated,
+    Repeated(ReportId),
     TooMany {
         wait_ms: u64,
     },
@@ -92,13 +111,15 @@ pub struct Query {
     pub is_resolved: bool,
     /// `None` selects every tenant.
     pub domain: Option<String>,
+    /// Only the reports about this account and its messages.
+    pub account: Option<AccountId>,
     pub after: Position,
     pub limit: usize,
     pub now_ms: i64,
 }
 
 /// A report's slot and random key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportId {
     pub(super) slot: u32,
     pub(super) key: [u8; 16],

@@ -35,6 +35,7 @@ pub(crate) fn reservation(pair: &Pair, size: u64) -> Attachment {
         expires_ms: 1,
         state: AttachmentState::Reserved,
         version: 0,
+        evidence_of: None,
         replication: Replication::default(),
     }
 }

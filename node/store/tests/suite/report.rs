@@ -2,7 +2,7 @@
 
 use tim_core::id::{AccountId, Epoch, Mid, RoomId, Slot};
 use tim_core::placement;
-use tim_store::report::{AbuseReport, Evidence, Filed, Filing, Query, Resolution, Terms};
+use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, Query, Resolution, Terms};
 use tim_store::{Database, DeletedId, Recipient, Removal};
 
 use crate::repartition::{HALF, Split};
@@ -10,7 +10,7 @@ use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
 
 on_every_engine!(
     reports_are_limited_per_day_and_expire,
-    reports_move_with_their_range_and_go_with_either_account,
+    reports_move_with_their_range_and_only_open_ones_outlast_their_subject,
 );
 
 const DAY_MS: i64 = 86_400_000;
@@ -33,6 +33,7 @@ pub(crate) fn about(reporter: &AccountId, accused: &str) -> AbuseReport {
         }),
         reason: "spam".to_owned(),
         comment: "again".to_owned(),
+        details: Details::default(),
     }
 }
 
@@ -72,18 +73,33 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, all) = (fresh.node().await, (EPOCH, Slot(0)));
     let [first, second] = ["bob", "carol"].map(|name| about(&AccountId::new("alice").unwrap(), name));
-    assert_eq!(file(&database, &first, 0).await, Filing::Stored);
-    assert_eq!(file(&database, &second, 10).await, Filing::Stored);
-    assert_eq!(file(&database, &first, 20).await, Filing::Repeated);
+    let stored = file(&database, &first, 0).await;
+    let id = list(&database, all, &query(false)).await[0].id;
+    assert_eq!(stored, Filing::Stored(id));
+    assert!(matches!(file(&database, &second, 10).await, Filing::Stored(_)));
+    assert_eq!(file(&database, &first, 20).await, Filing::Repeated(id));
     assert_eq!(database.waiting_events(Recipient::Webhook, 9).await.unwrap(), []);
 
-    let id = list(&database, all, &query(false)).await[0].id;
+    let of_carol = Query {
+        account: second.account.clone(),
+        ..query(false)
+    };
+    let found = list(&database, all, &of_carol).await;
+    assert_eq!(Vec::from_iter(found.iter().map(|filed| &filed.report)), [&second]);
     database.resolve_report(EPOCH, id, &resolution()).await.unwrap();
+    for (domain, expected) in [(None, 1), (Some("shop"), 1), (Some("bank"), 0)] {
+        let open = Query {
+            domain: domain.map(str::to_owned),
+            ..query(false)
+        };
+        let counted = database.count_open_reports_in_range(EPOCH, Slot(0), &open).await;
+        assert_eq!(counted.unwrap().0, expected, "{domain:?}");
+    }
     assert_eq!(
         file(&database, &first, DAY_MS - 3).await,
         Filing::TooMany { wait_ms: 3 }
     );
-    assert_eq!(file(&database, &first, DAY_MS).await, Filing::Stored);
+    assert!(matches!(file(&database, &first, DAY_MS).await, Filing::Stored(_)));
 
     let end_ms = NOW_MS + 2 * DAY_MS;
     for (now_ms, count) in [(end_ms - 1, 1), (end_ms, 0)] {
@@ -106,7 +122,7 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_report").await, "2");
 }
 
-async fn reports_move_with_their_range_and_go_with_either_account(engine: Engine) {
+async fn reports_move_with_their_range_and_only_open_ones_outlast_their_subject(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
@@ -118,7 +134,9 @@ async fn reports_move_with_their_range_and_go_with_either_account(engine: Engine
     file(&source, &about(&reporter, "bob"), 0).await;
     split.copied(&store).await;
 
-    file(&source, &about(&reporter, "carol"), 1).await;
+    let mut edited = about(&reporter, "carol");
+    edited.details.seen_text = Some("rude words".to_owned());
+    file(&source, &edited, 1).await;
     let open = list(&source, (EPOCH, HALF), &query(false)).await;
     let resolved = source
         .resolve_report(EPOCH, open[0].id, &resolution())
@@ -134,6 +152,19 @@ async fn reports_move_with_their_range_and_go_with_either_account(engine: Engine
     target.remove_reports_in_range(moved.0, HALF, &bob).await.unwrap();
     assert_eq!(list(&target, moved, &query(true)).await, []);
     assert_eq!(list(&target, moved, &query(false)).await, open[1..]);
+
+    let carol = AccountId::new("carol").unwrap();
+    for expected in [Removal::Some, Removal::Done] {
+        let removed = target.remove_reports_in_range(moved.0, HALF, &carol).await;
+        assert_eq!(removed.unwrap().0, expected);
+    }
+    let kept = list(&target, moved, &query(false)).await.remove(0);
+    assert_eq!((kept.report, kept.is_account_deleted), (edited, true));
+    let of_next_owner = Query {
+        account: Some(carol),
+        ..query(false)
+    };
+    assert_eq!(list(&target, moved, &of_next_owner).await, []);
     target
         .finish_deletion(moved.0, &reporter, DeletedId::Taken)
         .await

@@ -3,11 +3,13 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::messenger::with_peer;
+use crate::support::messenger::{request, with_peer};
 use crate::support::person::Person;
 use crate::support::receiver::Receiver;
-use crate::support::{TestCluster, raw, sqlite};
+use crate::support::{TestCluster, http, raw, sqlite};
 use serde_json::{Value, json};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tim_wire::complete::{TimRequest, op};
 
 fn report(peer: &str, mid: Option<i64>, reason: &str) -> TimRequest {
@@ -112,7 +114,7 @@ async fn pages_have_each_report_once_oldest_first(it: &Administered, accused: &s
     let mut reporters = Vec::new();
     for name in ["carol", "dave", "erin", "frank"] {
         let mut person = it.cluster.person(0, name).await;
-        it.cluster.advance(std::time::Duration::from_millis(5)).await;
+        it.cluster.advance(Duration::from_millis(5)).await;
         person.call(report(accused, None, "other")).await;
         reporters.push(person.id);
     }
@@ -136,4 +138,168 @@ async fn report_needs_feature_level_4() {
     let cluster = TestCluster::start_with(1, &["d0"], "[upgrade]\nhold_feature_level = 3\n").await;
     let (mut alice, bob) = (cluster.person(0, "alice").await, cluster.register(0, "bob").await);
     assert_refused(&mut alice, report(&bob, None, "spam"), "level 4").await;
+}
+
+/// Starts a node with attachments, and the friends Alice and Bob.
+async fn start(attachments: &str, more: &str) -> (Administered, Person, Person) {
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments(attachments);
+    let it = Administered::with_lists(cluster, more).await;
+    let mut alice = it.cluster.person(0, "alice").await;
+    let mut bob = it.cluster.person(0, "bob").await;
+    alice.befriend(&mut bob).await;
+    (it, alice, bob)
+}
+
+async fn open_reports(it: &Administered) -> Vec<Value> {
+    let page = it.must("GET", "/reports", Value::Null).await;
+    page["reports"].as_array().unwrap().clone()
+}
+
+fn path_of(report: &Value, rest: &str) -> String {
+    format!("/reports/{}{rest}", report["id"].as_str().unwrap())
+}
+
+#[tim_macros::scenario]
+async fn report_keeps_the_seen_text_and_the_name_until_it_is_resolved() {
+    let (it, mut alice, mut bob) = start("", "").await;
+    let account = format!("/accounts/{}", bob.id);
+    it.must("PATCH", &format!("{account}/profile"), json!({"nickname": "Bob"}))
+        .await;
+    let unchanged = bob.says(&alice.id, "hello").await;
+    let edited = bob.says(&alice.id, "rude words").await;
+    let revoked = bob.says(&alice.id, "rude words").await;
+    let path = format!("{account}/history/{}/{edited}", alice.id);
+    it.must("PUT", &path, json!({"text": "kind words"})).await;
+    it.must(
+        "DELETE",
+        &format!("{account}/history/{}/{revoked}", alice.id),
+        Value::Null,
+    )
+    .await;
+    for mid in [unchanged, edited, revoked] {
+        let seen_text = Some("rude words".to_owned());
+        alice
+            .call(TimRequest {
+                seen_text,
+                ..report(&bob.id, Some(mid), "harassment")
+            })
+            .await;
+        it.cluster.advance(Duration::from_millis(5)).await;
+    }
+    it.must("DELETE", &account, Value::Null).await;
+    it.await_deletions(0).await;
+
+    let reports = open_reports(&it).await;
+    let shown = reports.iter().map(|report| {
+        assert!(
+            report["accountName"] == "Bob" && report["accountDeleted"] == true,
+            "{report}"
+        );
+        let message = &report["message"];
+        let is_edited = message["editedAtUnixMillis"].is_number();
+        json!([
+            message["text"],
+            message["seenText"],
+            is_edited,
+            message["deletedBeforeReport"]
+        ])
+    });
+    let expected = [
+        json!(["hello", null, false, false]),
+        json!(["kind words", "rude words", true, false]),
+        json!([null, "rude words", false, true]),
+    ];
+    assert_eq!(Vec::from_iter(shown), expected);
+    it.must(
+        "PUT",
+        &path_of(&reports[0], "/resolution"),
+        json!({"outcome": "actioned"}),
+    )
+    .await;
+    assert_eq!(it.api("GET", &path_of(&reports[0], ""), Value::Null).await.0, 404);
+}
+
+/// Sends a file whose content is the JSON number 1234, and returns its message's `mid`.
+async fn send_file(it: &Administered, from: &str, to: &str) -> i64 {
+    let file = json!({"peer": to, "name": "proof", "size": 4});
+    let upload = it
+        .must("POST", &format!("/accounts/{from}/attachments"), file)
+        .await;
+    let stored = http::request(
+        it.cluster.port(0),
+        "PUT",
+        upload["path"].as_str().unwrap(),
+        b"1234",
+    )
+    .await;
+    assert_eq!(stored.unwrap().0, 201);
+    let message = json!({"id": 77, "peer": to, "attachment": upload["id"]});
+    let sent = it
+        .must("POST", &format!("/accounts/{from}/messages"), message)
+        .await;
+    sent["message"]["number"]
+        .to_string()
+        .trim_matches('"')
+        .parse()
+        .unwrap()
+}
+
+#[tim_macros::scenario]
+async fn reported_file_outlasts_retention_and_goes_when_its_report_is_resolved_or_expires() {
+    let attachments =
+        "file_bytes_max = 4\nquota_bytes = 8\nsweep_interval_seconds = 1\npending_seconds = 300";
+    let more = "[reports]\nretention_days = 1\n[storage.retention]\nentries_per_conversation_max = 3\n\
+                interval_seconds = 1\nclock_grace_seconds = 0\n";
+    let (it, mut alice, mut bob) = start(attachments, more).await;
+    let skip = |seconds: i64| it.cluster.nodes[0].clock_step.store(seconds, Ordering::Relaxed);
+    let mid = send_file(&it, &bob.id, &alice.id).await;
+    // A repeat makes no copy, and the last report exceeds the reporter's space for copies.
+    for reason in ["spam", "spam", "illegal", "other"] {
+        alice.call(report(&bob.id, Some(mid), reason)).await;
+        it.cluster.advance(Duration::from_millis(5)).await;
+    }
+    it.cluster.until_files(3).await;
+    for (person, used) in [(&mut alice, 0), (&mut bob, 4)] {
+        let limits = person.call(request(op::INFO)).await.limits.unwrap();
+        assert_eq!(limits.attachment_used_bytes, used);
+    }
+    let reports = open_reports(&it).await;
+    let get = async |index: usize, rest: &str| {
+        it.call(
+            0,
+            &it.operate,
+            ("GET", &path_of(&reports[index], rest)),
+            Value::Null,
+        )
+        .await
+    };
+    for (index, is_kept) in [(0, true), (2, false)] {
+        let (_, state) = get(index, "/message").await;
+        assert!(
+            state["exists"] == true && state["file"]["kept"] == is_kept,
+            "{state}"
+        );
+        assert_eq!(get(index, "/file").await, (200, json!(1234)));
+    }
+
+    for text in ["one", "two", "three", "four"] {
+        bob.say(&alice.id, text).await;
+        bob.skip_to_text(text).await;
+    }
+    skip(3_600);
+    it.cluster.until_files(2).await;
+    assert_eq!(get(0, "/message").await.1["exists"], false);
+    assert_eq!(get(0, "/file").await, (200, json!(1234)));
+    assert_eq!(get(2, "/file").await.0, 404);
+
+    it.must(
+        "PUT",
+        &path_of(&reports[0], "/resolution"),
+        json!({"outcome": "actioned"}),
+    )
+    .await;
+    it.cluster.until_files(1).await;
+    assert_eq!(get(1, "/file").await, (200, json!(1234)));
+    skip(86_401);
+    it.cluster.until_files(0).await;
 }

@@ -9,7 +9,7 @@ use crate::model::action::Device::{Classic, Modern};
 use crate::model::action::Fault::{Cut, Heal, Skew};
 use crate::model::action::Request::{
     AddFriend, Block, Burn, Clear, Download, Edit, Finish, Forget, Forward, Hide, In, MarkRead, MuteChat,
-    Pin, React, RemoveReaction, Revoke, Send, Start, Stream, Type, Unreact,
+    Pin, React, RemoveReaction, Report, Revoke, Send, Start, Stream, Type, Unreact,
 };
 use crate::model::action::Role::{Admin, Holder};
 use crate::model::action::RoomRequest::{
@@ -23,7 +23,15 @@ use crate::model::generator::STEPS;
 use crate::model::{Mode, Runner};
 
 /// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
-const HISTORIES: [&[Action]; 11] = [
+const HISTORIES: [&[Action]; 12] = [
+    // A report keeps its text and its file, whatever the author and the room's founder do.
+    &[
+        As(2, Modern, Report(3)),
+        As(1, Modern, Edit(3)),
+        As(1, Modern, Revoke(3)),
+        Api(Admin, DeleteAccount(1)),
+        Api(Admin, DeleteRoom(0)),
+    ],
     // An offline member gets no reaction to an erased message.
     &[
         Disconnect(2, Modern),

@@ -1,8 +1,9 @@
 //! Adds reports to a history, and compares the administrators' queue with the model.
 
-use super::action::{Action, Chat, Device, Request, Role, Step, USERS};
+use super::action::{Action, Chat, Device, Marker, Request, Role, Step, USERS};
 use super::checker::{Checked, Checker, Violation, check};
 use super::driver::markers;
+use crate::support::http;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -27,15 +28,16 @@ impl Checker<'_> {
         is_due.then_some((0, Action::As(user, Device::Modern, request)))
     }
 
-    /// Each report is open once, with the text that its reporter could read then, unless one of its accounts has been deleted.
+    /// Each report is open once, with the text and the file that its reporter could read then, whatever has happened to its subject.
+    /// Only the reporter's deletion removes it.
     pub(crate) async fn check_reports(&self) -> Checked {
         let mut found = Vec::new();
         for site in 0..self.driver.subject.sites.len() {
-            found.extend(self.resolve_reports(site).await);
+            found.extend(self.resolve_reports(site).await?);
         }
         let user = |id: &Value| self.driver.accounts.iter().position(|known| id == known.as_str());
         // Failed runs leave the reports of their own accounts.
-        let found = Vec::from_iter(found.iter().filter_map(|report| {
+        let found = Vec::from_iter(found.iter().filter_map(|(report, file)| {
             let room = self
                 .driver
                 .rooms
@@ -48,11 +50,12 @@ impl Checker<'_> {
                 user(&report["account"]),
                 room.map(Chat::Room),
                 text,
+                *file,
             ))
         }));
         let mut expected = self.model.reports.clone();
         let deleted = &self.model.deleted;
-        expected.retain(|(by, of, ..)| !deleted.contains(by) && of.is_none_or(|of| !deleted.contains(&of)));
+        expected.retain(|(by, ..)| !deleted.contains(by));
         check!(
             found.len() == expected.len() && BTreeSet::from_iter(found.iter().copied()) == expected,
             "reports",
@@ -61,20 +64,51 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// Empties a site's queue, and returns its reports.
-    async fn resolve_reports(&self, site: usize) -> Vec<Value> {
+    /// Empties a site's queue, and returns its reports with the texts in their files.
+    async fn resolve_reports(&self, site: usize) -> Result<Vec<(Value, Option<Marker>)>, Violation> {
         let (subject, mut all) = (self.driver.subject, Vec::new());
+        let (_, count) = subject.get(site, "/reports/count").await;
         loop {
             let (_, page) = subject.get(site, "/reports").await;
             for report in page["reports"].as_array().unwrap() {
+                let file = self.reported_file(site, report).await;
                 let path = format!("/reports/{}/resolution", report["id"].as_str().unwrap());
                 let (token, body) = (subject.token(Role::Operate), json!({"outcome": "dismissed"}));
                 assert_eq!(subject.call(site, token, ("PUT", &path), body).await.0, 200);
-                all.push(report.clone());
+                let left = self.reported_file(site, report).await;
+                check!(
+                    left.is_none(),
+                    "reports",
+                    "a resolved report has a file: {report}"
+                );
+                all.push((report.clone(), file));
             }
             if page["next"].is_null() {
-                return all;
+                check!(
+                    count["open"] == all.len(),
+                    "reports",
+                    "{count} instead of {}",
+                    all.len()
+                );
+                return Ok(all);
             }
         }
+    }
+
+    async fn reported_file(&self, site: usize, report: &Value) -> Option<Marker> {
+        if report["message"]["attachment"] != true {
+            return None;
+        }
+        let subject = self.driver.subject;
+        let bearer = format!("Bearer {}", subject.token(Role::Operate));
+        let path = format!("/api/v1/reports/{}/file", report["id"].as_str().unwrap());
+        let (port, headers) = (
+            subject.sites[site].admin_port,
+            [("Authorization", bearer.as_str())],
+        );
+        let (_, content) = http::request_with(port, ("GET", &path), &headers, &[])
+            .await
+            .unwrap();
+        markers(&content).into_iter().next()
     }
 }

@@ -112,8 +112,8 @@ pub(crate) struct Stored {
     pub(crate) recipients: BTreeSet<User>,
 }
 
-/// The reporter, and the reported user, room and text.
-pub(crate) type Report = (User, Option<User>, Option<Chat>, Option<Marker>);
+/// The reporter, and the reported user, room, text and file.
+pub(crate) type Report = (User, Option<User>, Option<Chat>, Option<Marker>, Option<Marker>);
 
 /// A streamed message that has not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -31,7 +31,7 @@ pub(crate) enum Topology {
 /// One node. Without federation, a user's classic device connects to the first, and its modern device to the second.
 pub(crate) struct Site {
     pub(crate) client_port: u16,
-    admin_port: u16,
+    pub(super) admin_port: u16,
     pub(crate) databases: RefCell<Databases>,
     clock_step: Arc<AtomicI64>,
 }

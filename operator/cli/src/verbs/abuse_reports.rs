@@ -119,17 +119,24 @@ fn lines(report: &Value) -> Vec<String> {
     } else {
         "Unverified text"
     };
-    let flag = |name: &str| Value::from((message[name] == true).then_some("yes"));
+    let yes = |is_set: bool| Value::from(is_set.then_some("yes"));
+    let flag = |name: &str| yes(message[name] == true);
     for (label, value) in [
         ("Domain", &report["domain"]),
         ("Reporter", &report["reporter"]),
         ("Account", &report["account"]),
+        ("Display name", &report["accountName"]),
+        ("Account deleted", &yes(report["accountDeleted"] == true)),
         ("Room", &report["room"]),
+        ("Topic", &report["roomTopic"]),
         ("Message", &message["mid"]),
         ("Encrypted", &flag("encrypted")),
         ("Has a file", &flag("attachment")),
         (label, &message["text"]),
         ("Truncated", &flag("truncated")),
+        ("Edited", &yes(message["editedAtUnixMillis"].is_number())),
+        ("Already deleted", &flag("deletedBeforeReport")),
+        ("Seen, unverified", &message["seenText"]),
         ("Comment", &report["comment"]),
         ("Outcome", &resolution["outcome"]),
         ("Resolved by", &resolution["by"]),

@@ -41,6 +41,10 @@ pub struct Report {
     /// The text of an encrypted message, which the server can then read. Ask the user first.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub disclosed_text: Option<String>,
+    /// The text that the user saw, which the report keeps if the author has edited or deleted the message meanwhile. It is sent
+    /// unencrypted, so pass an empty text for an encrypted message.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub seen_text: Option<String>,
 }
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
@@ -57,6 +61,7 @@ impl Messenger {
         });
         (request.mid, request.comment, request.disclosed_text) =
             (report.mid, report.comment, report.disclosed_text);
+        request.seen_text = report.seen_text;
         Ok(self
             .core
             .link()?

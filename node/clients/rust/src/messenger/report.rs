@@ -52,6 +52,8 @@ pub struct Report {
     pub comment: Option<String>,
     /// The text of an encrypted message, if the user chose to disclose it. Its first 16 KiB are sent.
     pub disclosed_text: Option<String>,
+    /// The text of a plain message as the user saw it. Its first 16 KiB are sent.
+    pub seen_text: Option<String>,
 }
 
 impl Report {
@@ -63,6 +65,7 @@ impl Report {
             mid: None,
             comment: None,
             disclosed_text: None,
+            seen_text: None,
         }
     }
 
@@ -77,6 +80,14 @@ impl Report {
     #[must_use]
     pub fn comment(mut self, comment: impl Into<String>) -> Self {
         self.comment = Some(comment.into());
+        self
+    }
+
+    /// Adds the text that the user saw, which the report keeps if the author has edited or deleted the message meanwhile. It is
+    /// sent unencrypted, so pass an empty text for an encrypted message.
+    #[must_use]
+    pub fn seen(mut self, text: impl Into<String>) -> Self {
+        self.seen_text = Some(text.into());
         self
     }
 
@@ -104,7 +115,7 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn report(&self, chat: &Chat, mut report: Report) -> Result<(), RequestError> {
-        if let Some(text) = &mut report.disclosed_text {
+        for text in report.disclosed_text.iter_mut().chain(&mut report.seen_text) {
             text.truncate(text.floor_char_boundary(report::TEXT_BYTES_MAX));
         }
         self.change(TimRequest {
@@ -112,6 +123,7 @@ impl Client {
             reason: Some(report.reason.as_str().to_owned()),
             comment: report.comment,
             disclosed_text: report.disclosed_text,
+            seen_text: report.seen_text,
             ..chat.request(op::REPORT)
         })
         .await

@@ -180,6 +180,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: Mis
         reason: _,
         comment: _,
         disclosed_text: _,
+        seen_text: _,
         short_token: _,
     } = request;
     let mut named = Vec::new();

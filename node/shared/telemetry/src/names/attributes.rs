@@ -315,7 +315,7 @@ attributes! {
     }
 
     REPORT_EVENT = "tim.report.event" {
-        description: "`created`, `actioned`, `dismissed`",
+        description: "`created`, `actioned`, `dismissed`, or `file_not_kept` if the reported file could not be copied",
     }
 
     IO_DIRECTION = "network.io.direction" {

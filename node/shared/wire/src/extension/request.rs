@@ -117,6 +117,8 @@ wire_struct! {
     since "0.6.0" {
         /// `conversations`: whether the response may have a `tokenHandle`, and a `tokenSuffix` in place of its `token`.
         optional 50 "shortToken" short_token: bool,
+        /// `report`: the text of a plain message as the reporter saw it, at most 16,384 bytes. It is kept if the message has been edited or deleted.
+        optional 60 "seenText" seen_text: String,
     }
 }
 
@@ -127,7 +129,7 @@ pub mod report {
     pub const REASONS: &[&str] = &["spam", "harassment", "violence", "sexual", "illegal", "other"];
     /// The longest `comment`.
     pub const COMMENT_BYTES_MAX: usize = 2_000;
-    /// The longest `disclosedText`, and the most that a report keeps of any message.
+    /// The longest `disclosedText` or `seenText`, and the most that a report keeps of any message.
     pub const TEXT_BYTES_MAX: usize = 16_384;
 }
 

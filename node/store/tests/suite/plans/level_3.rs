@@ -145,6 +145,7 @@ async fn reserve_copy(database: &Database, number: usize) -> Attachment {
         expires_ms: 1,
         state: AttachmentState::Reserved,
         version: 0,
+        evidence_of: None,
         replication: Replication {
             copy_of: Some(Carrier {
                 key: next_key(),

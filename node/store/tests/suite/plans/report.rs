@@ -20,16 +20,17 @@ pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
 pub(crate) async fn work_through(database: &Database, pair: &Pair) {
     file(database, &about(&pair.other, "another"), 0).await;
     for domain in [None, Some("shop".to_owned())] {
-        let filed = list(
-            database,
-            (EPOCH, Slot(0)),
-            &Query {
-                domain,
-                ..query(false)
-            },
-        )
-        .await
-        .remove(0);
+        let mut open = Query {
+            domain,
+            ..query(false)
+        };
+        database
+            .count_open_reports_in_range(EPOCH, Slot(0), &open)
+            .await
+            .unwrap();
+        let filed = list(database, (EPOCH, Slot(0)), &open).await.remove(0);
+        open.account.clone_from(&filed.report.account);
+        list(database, (EPOCH, Slot(0)), &open).await;
         database
             .resolve_report(EPOCH, filed.id, &resolution())
             .await

@@ -69,6 +69,7 @@ fn attachment() -> Attachment {
             is_assembled: true,
         }),
         version: 0,
+        evidence_of: None,
         replication: Replication {
             copy_of: Some(carrier),
             is_unverified: true,

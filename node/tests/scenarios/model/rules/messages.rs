@@ -219,7 +219,7 @@ impl Model {
         require(message.author != user)?;
         let room = matches!(chat, Chat::Room(_)).then_some(chat);
         self.reports
-            .insert((user, Some(message.author), room, Some(message.text)));
+            .insert((user, Some(message.author), room, Some(message.text), message.file));
         Ok(())
     }
 
@@ -227,11 +227,11 @@ impl Model {
     pub(super) fn report_chat(&mut self, user: User, chat: Chat) -> Ruling {
         if matches!(chat, Chat::Room(_)) {
             require(!self.has_ended(chat))?;
-            self.reports.insert((user, None, Some(chat), None));
+            self.reports.insert((user, None, Some(chat), None, None));
         } else {
             let peer = chat.peer_of(user).ok_or(Skipped)?;
             require(peer != user && !self.deleted.contains(&peer))?;
-            self.reports.insert((user, Some(peer), None, None));
+            self.reports.insert((user, Some(peer), None, None, None));
         }
         Ok(())
     }
