@@ -18,6 +18,7 @@ mod operation;
 mod pins;
 mod push;
 pub mod receipts;
+pub mod recent_messages;
 mod reports;
 mod search;
 mod signals;

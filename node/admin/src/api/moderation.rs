@@ -5,14 +5,37 @@ use super::{OrProblem, annotations};
 use crate::access::{Actor, Caller, Concerned, Operate};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::conversation::RoomConfiguration;
 use tim_core::id::AccountId;
 use tim_node_service::Principal;
 use tim_node_service::messenger::Chat;
+use tim_node_service::messenger::recent_messages::Position;
 use utoipa::ToSchema;
+
+/// How far back an erasure of recent messages can reach: 7 days.
+const RECENT_SECONDS_MAX: u32 = 7 * 86_400;
+
+/// A step of an erasure of recent messages.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct MessageErasure {
+    /// The age of the oldest message to erase at the first step, 1 to 604800 seconds.
+    seconds: u32,
+    /// `next` of the previous step.
+    after: Option<String>,
+}
+
+/// The result of a step.
+#[derive(Serialize, ToSchema)]
+pub(super) struct MessageErasureStep {
+    /// The number of messages that it has erased.
+    erased: usize,
+    /// `after` for the next step; null after the last.
+    next: Option<String>,
+}
 
 /// A mute.
 #[derive(Deserialize, ToSchema)]
@@ -82,6 +105,39 @@ async fn delete(
     };
     caller.change("delete_message", concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Erases the messages that an account has recently sent to other accounts and to rooms.
+///
+/// Block the account first, and repeat the call until `next` is null. Devices receive a revoke for each message. Open reports
+/// keep their evidence.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/message-erasure", tag = "moderation",
+    operation_id = "eraseRecentMessages", params(("account" = String, Path, description = "Account ID.")), request_body = MessageErasure,
+    responses((status = 200, description = "The step is done.", body = MessageErasureStep), OrProblem))]
+pub(super) async fn erase_recent(
+    caller: Caller<Operate>,
+    Path(account): Path<String>,
+    Body(given): Body<MessageErasure>,
+) -> Result<Json<MessageErasureStep>, Problem> {
+    let account = operations::account("account", &account)?;
+    let seconds = given.seconds;
+    if !(1..=RECENT_SECONDS_MAX).contains(&seconds) {
+        return Err(Problem::field(
+            "seconds",
+            &format!("{seconds}; valid: 1 to {RECENT_SECONDS_MAX}"),
+        ));
+    }
+    let from = given
+        .after
+        .as_deref()
+        .map_or(Some(Position::start()), Position::parse);
+    let from =
+        from.ok_or_else(|| Problem::field("after", "must be next of an erasure that began within a day"))?;
+    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&account));
+    let work = async move { Ok(service.erase_recent_messages(&account, seconds, from).await?) };
+    let (erased, next) = caller.change("erase_recent_messages", concerned, work).await?;
+    let next = next.as_ref().map(Position::to_string);
+    Ok(Json(MessageErasureStep { erased, next }))
 }
 
 /// Removes an account's reaction to a message in a room.

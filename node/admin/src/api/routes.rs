@@ -106,6 +106,7 @@ routes! {
     annotations::revoke_in_room:        Operate, OwnTenant, BotAccounts;
     moderation::delete_message:         Operate, OwnTenant, BotAccounts;
     moderation::delete_room_message:    Operate, OwnTenant, NoBots;
+    moderation::erase_recent:           Operate, OwnTenant, NoBots;
     moderation::mute:                   Operate, OwnTenant, NoBots;
     moderation::configure:              Operate, OwnTenant, NoBots;
     moderation::remove_reaction:        Operate, OwnTenant, NoBots;

@@ -303,3 +303,32 @@ async fn reported_file_outlasts_retention_and_goes_when_its_report_is_resolved_o
     skip(86_401);
     it.cluster.until_files(0).await;
 }
+
+#[tim_macros::scenario]
+async fn banned_account_loses_only_its_recent_messages_in_several_steps() {
+    let (it, mut alice, mut bob) = start("", "").await;
+    let old = bob.says(&alice.id, "old").await;
+    it.cluster.nodes[0].clock_step.store(7_200, Ordering::Relaxed);
+    let account = format!("/accounts/{}", bob.id);
+    for id in 1..=105 {
+        let spam = json!({"id": 9_000 + id, "peer": alice.id, "text": "buy now"});
+        it.must("POST", &format!("{account}/messages"), spam).await;
+    }
+    it.must("PUT", &format!("{account}/block"), json!({"seconds": 60}))
+        .await;
+
+    let path = format!("{account}/message-erasure");
+    for invalid in [
+        json!({"seconds": 604_801}),
+        json!({"seconds": 1, "after": "0.0.0"}),
+    ] {
+        assert_eq!(it.api("POST", &path, invalid).await.0, 400);
+    }
+    let first = it.must("POST", &path, json!({"seconds": 3_600})).await;
+    assert!(first["erased"] == 100 && first["next"].is_string(), "{first}");
+    let last = it
+        .must("POST", &path, json!({"seconds": 3_600, "after": first["next"]}))
+        .await;
+    assert_eq!(last, json!({"erased": 5, "next": null}));
+    assert_eq!(alice.history_with(&bob.id).await, [old]);
+}

@@ -56,7 +56,8 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
         checker.steps(report.into_iter()).await?;
     }
     Box::pin(checker.check_reports()).await?;
-    Box::pin(checker.finish()).await
+    Box::pin(checker.finish()).await?;
+    Box::pin(checker.check_erasure_of_recent_messages()).await
 }
 
 pub(crate) fn devices() -> impl Iterator<Item = (User, Device)> {

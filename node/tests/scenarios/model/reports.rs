@@ -64,6 +64,42 @@ impl Checker<'_> {
         Ok(())
     }
 
+    /// Erasing a user's recent messages removes all that it has sent to others, and nothing else. This ends a history.
+    pub(crate) async fn check_erasure_of_recent_messages(&mut self) -> Checked {
+        let Some(user) = self.model.messages.values().map(|message| message.author).next() else {
+            return Ok(());
+        };
+        let (subject, before) = (self.driver.subject, self.model.messages.len());
+        self.model
+            .erase(|_, message| message.author == user && message.chat != Chat::Direct(user, user));
+        let path = format!("/accounts/{}/message-erasure", self.driver.accounts[user]);
+        let (mut erased, mut after) = (0, Value::Null);
+        loop {
+            let body = json!({"seconds": 604_800, "after": after});
+            let (status, step) = subject
+                .call(0, subject.token(Role::Operate), ("POST", &path), body)
+                .await;
+            check!(status == 200, "erasure of recent messages", "{step}");
+            erased += step["erased"].as_u64().unwrap() as usize;
+            after = step["next"].clone();
+            if after.is_null() {
+                break;
+            }
+        }
+        for chat in Chat::all() {
+            self.await_events(chat).await?;
+        }
+        self.check_rows(|marker| self.model.texts.contains_key(&marker))
+            .await?;
+        let expected = before - self.model.messages.len();
+        check!(
+            erased == expected,
+            "erasure of recent messages",
+            "{erased} of user {user} instead of {expected}"
+        );
+        Ok(())
+    }
+
     /// Empties a site's queue, and returns its reports with the texts in their files.
     async fn resolve_reports(&self, site: usize) -> Result<Vec<(Value, Option<Marker>)>, Violation> {
         let (subject, mut all) = (self.driver.subject, Vec::new());
