@@ -80,6 +80,8 @@ pub enum Feature {
     ReportEvidence,
     /// An import stores a member's mute and the time of a message's edit.
     ImportedViews,
+    /// Password hashes with the flag that their user should replace them.
+    TemporaryPasswords,
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
     Jobs,
 }
@@ -118,6 +120,7 @@ impl Feature {
             | Self::Directory => FeatureLevel(4),
             Self::Continuity
             | Self::ReportEvidence
+            | Self::TemporaryPasswords
             | Self::TokenSuffixes
             | Self::ListRows
             | Self::NameVotes

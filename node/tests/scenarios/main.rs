@@ -80,6 +80,7 @@ mod administration {
     mod send_hook;
     mod server_api;
     mod system_messages;
+    mod temporary_password;
     mod tenant_data;
     mod webhook_refusals;
     mod webhooks;

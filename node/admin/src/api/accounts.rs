@@ -59,6 +59,8 @@ pub(super) enum AccountOrPage {
 pub(super) struct Password {
     /// 1 to 256 bytes.
     password: String,
+    /// Whether clients ask the user to replace it. It then needs at least 8 characters, and feature level 5. Default: false.
+    temporary: Option<bool>,
 }
 
 /// An account profile. An update replaces the fields it includes and leaves the rest unchanged.
@@ -222,7 +224,17 @@ pub(super) async fn set_password(
     Body(given): Body<Password>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let work = operations::set_password(Arc::clone(&caller.service), account.clone(), given.password);
+    let (service, id) = (Arc::clone(&caller.service), account.clone());
+    let work = async move {
+        if given.temporary != Some(true) {
+            return operations::set_password(service, id, given.password).await;
+        }
+        let exists = service
+            .accounts
+            .set_temporary_password(&id, given.password)
+            .await?;
+        exists.then_some(()).ok_or_else(Problem::no_such_account)
+    };
     caller.change("set_password", Some(&account), work).await?;
     Ok(StatusCode::NO_CONTENT)
 }

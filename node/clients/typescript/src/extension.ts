@@ -205,6 +205,7 @@ export interface Response {
   tokenHandle?: string;
   /** With `shortToken`, in place of `token`: the text to append to the previous one. */
   tokenSuffix?: string;
+  temporaryPassword?: boolean;
   linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 

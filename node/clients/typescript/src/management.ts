@@ -192,6 +192,11 @@ export class Management extends Messaging {
     return required((await this.request("info")).limits, "limits");
   }
 
+  /** Whether an administrator has set a password that the user should replace. Ask after a login with a password. */
+  async hasTemporaryPassword(): Promise<boolean> {
+    return (await this.request("info")).temporaryPassword ?? false;
+  }
+
   async pushInfo(): Promise<PushInfo> {
     return (await this.request("info")).push ?? { providers: [] };
   }

@@ -6,9 +6,12 @@ use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, paramet
 use crate::error::Error;
 use crate::withdrawal;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_store::Account;
+
+const TEMPORARY_CHARACTERS_MIN: usize = 8;
 
 /// A user's request to change the password.
 #[derive(Debug)]
@@ -35,6 +38,37 @@ impl Accounts {
     /// Resets an account's password, and withdraws its invitations. Returns whether the account exists.
     #[crate::boxed]
     pub async fn set_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
+        self.reset_password(account, new, false).await
+    }
+
+    /// As [`Self::set_password`], and clients then ask the user to replace the password.
+    #[crate::boxed]
+    pub async fn set_temporary_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
+        let feature = Feature::TemporaryPasswords;
+        if !self.runtime.databases.store().features().enables(feature) {
+            return Err(Error::FeatureLevelTooLow(feature.level()));
+        }
+        if new.chars().count() < TEMPORARY_CHARACTERS_MIN {
+            return Err(parameters(&format!(
+                "password: too short; a temporary one needs at least {TEMPORARY_CHARACTERS_MIN} characters"
+            )));
+        }
+        self.reset_password(account, new, true).await
+    }
+
+    #[crate::boxed]
+    pub(crate) async fn has_temporary_password(&self, account: &AccountId) -> Result<bool, Error> {
+        let found = self.runtime.databases.find_account(account).await?;
+        Ok(found.is_some_and(|found| marks::is_temporary(&found.password_hash)))
+    }
+
+    #[crate::boxed]
+    async fn reset_password(
+        &self,
+        account: &AccountId,
+        new: String,
+        is_temporary: bool,
+    ) -> Result<bool, Error> {
         self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;
         if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
@@ -50,7 +84,10 @@ impl Accounts {
         // The reset then also outranks the resets that have not arrived yet.
         _ = Box::pin(self.refresh(account)).await;
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
-        let fresh = self.approved_by_administrator(account, fresh).await?;
+        let mut fresh = self.approved_by_administrator(account, fresh).await?;
+        if is_temporary {
+            fresh = marks::temporary(fresh);
+        }
         let exists = Box::pin(replace_hash(self, account, (None, &fresh), None)).await?;
         withdrawal::withdraw_all_by(&self.runtime, account).await?;
         Ok(exists)
@@ -95,11 +132,15 @@ impl Accounts {
         let present = Stored::of(stored.clone(), || {
             imported::before_password(&self.runtime, account, domain, &stored)
         });
+        let stays_temporary = old == new && marks::is_temporary(&stored);
         if !self.workers.verify(requester, old, Some(present)).await? {
             self.count_failed_login(requester);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }
-        let fresh = marks::replacing(&stored, self.workers.hash(requester, new).await?);
+        let mut fresh = marks::replacing(&stored, self.workers.hash(requester, new).await?);
+        if stays_temporary {
+            fresh = marks::temporary(fresh);
+        }
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
         Ok(match Box::pin(replaced).await? {
             true => PasswordChange::Changed,

@@ -77,10 +77,12 @@ impl Handler for Request {
         let mut response = TimResponse::default();
         match self {
             Self::Info => {
-                let (limits, push) =
-                    join(service.limits(principal), service.push.info(&principal.account)).await;
+                let settings = join(service.limits(principal), service.push.info(&principal.account));
+                let is_temporary = service.accounts.has_temporary_password(&principal.account);
+                let ((limits, push), is_temporary) = join(settings, is_temporary).await;
                 response.limits = Some(limits?);
                 response.push = push?;
+                response.temporary_password = is_temporary?.then_some(true);
             }
             Self::Upload {
                 chat,

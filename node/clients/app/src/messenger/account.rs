@@ -70,6 +70,11 @@ impl Messenger {
         outcome
     }
 
+    /// Returns whether an administrator has set a password that the user should replace. It needs a connection.
+    pub async fn has_temporary_password(&self) -> Result<bool> {
+        Ok(self.core.link()?.client().has_temporary_password().await?)
+    }
+
     /// Changes the password, which logs out the account's other devices.
     pub async fn change_password(&self, old_password: String, new_password: String) -> Result<()> {
         let (link, new) = (self.core.link()?, new_password.clone());

@@ -37,6 +37,15 @@ impl Client {
         ExpiringToken::of(self.call_complete(request(op::DEVICE_CREDENTIAL)).await?)
     }
 
+    /// Returns whether an administrator has set a password that the user should replace. Ask after a login with a password.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn has_temporary_password(&self) -> Result<bool, RequestError> {
+        let info = self.call_complete(request(op::INFO)).await?;
+        Ok(info.temporary_password == Some(true))
+    }
+
     /// Returns the push providers that the server is configured for.
     ///
     /// # Errors

@@ -62,6 +62,7 @@ export const accountCalls = (client: AppClient, profileChanged: () => void) =>
     client,
     [
       "changePassword",
+      "hasTemporaryPassword",
       "createDeviceCredential",
       "devices",
       "removeDevice",

@@ -86,6 +86,8 @@ wire_struct! {
         optional 34 "tokenHandle" token_handle: String,
         /// `conversations` with `shortToken`: the new token is the previous one, followed by this text.
         optional 35 "tokenSuffix" token_suffix: String,
+        /// `info`: an administrator has set the password, and the user should replace it.
+        optional 50 "temporaryPassword" temporary_password: bool,
     }
 }
 
