@@ -3,7 +3,7 @@ import { pick, press } from "../chat/steps.ts";
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { checkAppearance, fact, openConsole } from "./steps.ts";
+import { act, checkAppearance, fact, go, openConsole, settled } from "./steps.ts";
 
 const MARKUP = `<img src=x onerror="alert(1)">`;
 const SHOP_TOKEN = "the-token-of-the-tenant-shop";
@@ -24,23 +24,6 @@ test.beforeEach(async ({ cluster, request }) => {
   const headers = { authorization: `Bearer ${cluster.tokens?.read}` };
   await expect.poll(async () => (await request.get(`${cluster.adminUrl}api/v1/bots`, { headers })).status()).toBe(200);
 });
-
-const settled = (tab: Tab) => expect(tab.at("#page[aria-busy]")).toHaveCount(0);
-
-/** Presses a button, fills the fields of its dialog by their names, and confirms. */
-async function act(tab: Tab, label: string, fields: Record<string, string> = {}): Promise<void> {
-  await tab.page.getByRole("button", { name: label, exact: true }).first().click();
-  for (const [name, value] of Object.entries(fields)) await tab.at(`dialog [name=${name}]`).fill(value);
-  await pick(tab, label);
-  await expect(tab.at("dialog:has-text('Cancel')")).toHaveText([]);
-  await settled(tab);
-}
-
-async function go(tab: Tab, page: string): Promise<void> {
-  await tab.click("nav a", page);
-  await expect(tab.at("#page h2").first()).toHaveText(page);
-  await settled(tab);
-}
 
 async function takeSecret(tab: Tab): Promise<string> {
   const secret = await tab.at("dialog input[readonly]").inputValue();
@@ -112,7 +95,7 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await tab.enter("#page [name=name]", "dave");
   await tab.shows("#page", "No accounts match");
   await tab.enter("#page [name=name]", dave.name);
-  await act(tab, "Set password", { password: "another" });
+  await act(tab, "Set password", { password: "another one" });
   await act(tab, "Log out");
   await act(tab, "Rename", { nickname: "David" });
   expect(tab.page.url()).not.toContain("dave");
@@ -120,7 +103,7 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await checkAppearance(tab, "delete");
   // Enter cancels a destructive dialog.
   await tab.page.keyboard.press("Enter");
-  await logIn({ ...dave, password: "another" });
+  await logIn({ ...dave, password: "another one" });
   await act(tab, "Delete account");
   await expect(tab.at("#page tbody th")).toHaveText([erin.account]);
   for (const operation of ["block_account", "delete_account", "revoke_invitation_code"]) {
@@ -146,7 +129,7 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await tab.shows("#page", /Valid only in shop.*for the shop/);
   await go(tab, "Accounts");
   await tab.shows("#page", "There are no accounts");
-  await act(tab, "Create account", { name: "carol", displayName: "Carol", password: "secret" });
+  await act(tab, "Create account", { name: "carol", displayName: "Carol", password: "long secret" });
   await expect(fact(tab, "Tenant")).toHaveText("shop");
 
   await switchToken(tab, cluster.tokens?.read);
@@ -175,7 +158,6 @@ test("a moderator works through reports, and each token gets its own part", asyn
     await route.fulfill({ json });
   });
   await go(tab, "Reports");
-  await press(tab, "Show more");
   await expect(tab.at("#page h2")).toHaveText(["Reports", "Reported message: spam", "Reported account: harassment"]);
   await tab.shows(".badge", "Unverified");
   await checkAppearance(tab, "reports");

@@ -1,5 +1,6 @@
 // Steps that the console's tests share.
 
+import { pick } from "../chat/steps.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { expect, type Open } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
@@ -30,4 +31,21 @@ export async function checkAppearance(tab: Tab, name: string): Promise<void> {
     }
     expect(await tab.accessibilityViolations()).toEqual([]);
   }
+}
+
+export const settled = (tab: Tab) => expect(tab.at("#page[aria-busy]")).toHaveCount(0);
+
+/** Presses a button, fills the fields of its dialog by their names, and confirms. */
+export async function act(tab: Tab, label: string, fields: Record<string, string> = {}): Promise<void> {
+  await tab.page.getByRole("button", { name: label, exact: true }).first().click();
+  for (const [name, value] of Object.entries(fields)) await tab.at(`dialog [name=${name}]`).fill(value);
+  await pick(tab, label);
+  await expect(tab.at("dialog:has-text('Cancel')")).toHaveText([]);
+  await settled(tab);
+}
+
+export async function go(tab: Tab, page: string): Promise<void> {
+  await tab.click("nav a", page);
+  await expect(tab.at("#page h2").first()).toHaveText(page);
+  await settled(tab);
 }

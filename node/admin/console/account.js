@@ -1,24 +1,14 @@
 // One account or bot.
 
 /** @import { Field } from "./dialogs.js" */
-/** @import { Named } from "./lists.js" */
 /** @import { Device, View } from "./types.d.ts" */
-import { call } from "./api.js";
+import { call, may } from "./api.js";
+import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainLabel } from "./dialogs.js";
 import { actions, badge, card, element, fact, isolated } from "./dom.js";
 import { time } from "./format.js";
 import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table } from "./lists.js";
-
-/** The latest end of a ban that the API accepts, in the year 9999. */
-const FOREVER_SECONDS = 253_402_300_799;
-
-/** @type {[number, string][]} */
-export const DURATIONS = [
-  [3600, "1 hour"],
-  [86_400, "1 day"],
-  [7 * 86_400, "7 days"],
-  [30 * 86_400, "30 days"],
-];
+import { reportsAbout } from "./reports.js";
 
 /** @type {Field} */
 export const PASSWORD = {
@@ -26,35 +16,17 @@ export const PASSWORD = {
   label: "Password",
   type: "password",
   required: true,
+  minLength: 8,
+  hint: "At least 8 characters.",
   autocomplete: "new-password",
 };
 
-/** @param {number | null | undefined} bannedUntil In Unix milliseconds. */
-export function accountStatus(bannedUntil) {
-  if (!bannedUntil) return badge("Active", "good");
-  return badge(bannedUntil >= FOREVER_SECONDS * 1000 ? "Banned" : `Banned until ${time(bannedUntil)}`, "bad");
+/** Returns 80 random bits in characters that are hard to confuse. */
+function randomPassword() {
+  const pick = (/** @type {number} */ byte) => "abcdefghijkmnpqrstuvwxyz23456789"[byte % 32];
+  const group = () => Array.from(crypto.getRandomValues(new Uint8Array(4)), pick).join("");
+  return Array.from({ length: 4 }, group).join("-");
 }
-
-/** @param {Named} target */
-export const ban = (target) =>
-  action("Ban account", "PUT /accounts/{account}/block", {
-    ids: { account: target.id },
-    title: "Ban this account?",
-    subject: subjectOf(target),
-    warning: "Its sessions end, and it cannot log in. Its messages stay.",
-    fields: [{ name: "seconds", label: "Duration", options: [["", "Until the ban is lifted"], ...DURATIONS] }],
-    body: ({ seconds }) => (seconds ? { seconds: Number(seconds) } : { untilUnixSeconds: FOREVER_SECONDS }),
-    done: "The account is banned.",
-  });
-
-/** @param {Named} target */
-export const unban = (target) =>
-  action("Lift ban", "DELETE /accounts/{account}/block", {
-    ids: { account: target.id },
-    title: "Let this account log in again?",
-    subject: subjectOf(target),
-    done: "The ban is lifted.",
-  });
 
 /** @type {(account: string, subject: string) => (HTMLElement | "")[]} */
 const personActions = (account, subject) => [
@@ -63,8 +35,24 @@ const personActions = (account, subject) => [
     title: "Replace the password?",
     subject,
     warning: "All sessions of the account end.",
-    fields: [PASSWORD],
-    body: (values) => values,
+    fields: [
+      {
+        ...PASSWORD,
+        type: "text",
+        autocomplete: "off",
+        value: randomPassword(),
+        hint: "Give it to the user, or enter another of at least 8 characters.",
+      },
+      {
+        name: "temporary",
+        label: "After the next login",
+        options: [
+          ["yes", "Ask the user to replace it"],
+          ["", "Keep it"],
+        ],
+      },
+    ],
+    body: ({ password, temporary }) => ({ password, temporary: temporary ? true : undefined }),
     done: "The password is set.",
   }),
   action("Log out", "DELETE /accounts/{account}/sessions", {
@@ -149,6 +137,7 @@ export async function accountView({ id: account = "" }) {
       (room) => ({ Room: linkTo("rooms", room) }),
     ),
   ]);
+  const reports = may("GET /reports") ? await reportsAbout(account) : [];
   const target = { id: account, name: profile.nickname || profile.name || account, exists: true };
   const subject = subjectOf(target);
   const buttons = actions(
@@ -160,12 +149,12 @@ export async function accountView({ id: account = "" }) {
       done: "The name is changed.",
     }),
     ...(profile.bot ? botActions(account, subject, state.domain) : personActions(account, subject)),
-    state.blockedUntilUnixMillis ? unban(target) : ban(target),
+    ...(state.blockedUntilUnixMillis ? [unban(target), eraseRecent(target)] : [ban(target)]),
     action("Delete account", "DELETE /accounts/{account}", {
       ids: { account },
       title: "Delete this account?",
       subject,
-      warning: "Its profile, contacts and memberships are erased. This cannot be undone.",
+      warning: "Its profile, contacts and memberships are erased. Open reports about it stay. This cannot be undone.",
       fields: [
         {
           name: "messages",
@@ -189,5 +178,5 @@ export async function accountView({ id: account = "" }) {
     fact("Created", time(state.createdUnixMillis)),
     fact("Status", accountStatus(state.blockedUntilUnixMillis)),
   );
-  return [card(target.name, [], facts, buttons), card("Devices", [], devices), card("Rooms", [], rooms)];
+  return [card(target.name, [], facts, buttons), card("Devices", [], devices), card("Rooms", [], rooms), ...reports];
 }

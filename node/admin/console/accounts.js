@@ -1,8 +1,9 @@
 // The lists of accounts and of bans.
 
 /** @import { Account, View } from "./types.d.ts" */
-import { accountStatus, PASSWORD, unban } from "./account.js";
+import { PASSWORD } from "./account.js";
 import { call } from "./api.js";
+import { accountStatus, unban } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, card, hashOf, link } from "./dom.js";
 import { searchableList } from "./find.js";

@@ -78,8 +78,9 @@ export async function call(route, parameters = {}, { body, timeoutMs = TIMEOUT_M
     const outcome = method === "GET" ? "" : " The change may have been made.";
     throw new ApiError(`The node is not responding. Check the connection or open another node.${outcome}`);
   });
+  const isFile = response.ok && response.headers.get("Content-Type") === "application/octet-stream";
   // A proxy's error page is not JSON.
-  const content = await response.json().catch(() => null);
+  const content = await (isFile ? response.blob() : response.json()).catch(() => null);
   if (session !== own) throw new ApiError("You have signed out.");
   const { ok, status } = response;
   if (ok && (content || method !== "GET")) return content;

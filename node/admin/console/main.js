@@ -8,6 +8,7 @@ import { botsView } from "./bots.js";
 import { codesView } from "./codes.js";
 import { byId, errorNote, link, setAlert, update } from "./dom.js";
 import { showOverview } from "./overview.js";
+import { showReportCount } from "./report_count.js";
 import { reportsView } from "./reports.js";
 import { roomView } from "./room.js";
 import { roomsView } from "./rooms.js";
@@ -44,6 +45,7 @@ async function showPage() {
     "pages",
     pages.map((one) => Object.assign(link(`#${one.name}`, one.title), { ariaCurrent: one === page ? "page" : null })),
   );
+  showReportCount(signal);
   const parameters = Object.fromEntries(new URLSearchParams(query));
   const view = (parameters.id && page.item) || page.list;
   if (!view) showOverview(signal);

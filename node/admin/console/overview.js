@@ -11,7 +11,7 @@ const TRAFFIC_INTERVAL_MS = 5000;
 const timeoutMs = 5000;
 
 /** @type {<Result>(signal: AbortSignal, intervalMs: number, load: () => Promise<Result>, show: (result: Result) => void, fail: (reason: string) => void) => Promise<void>} */
-async function poll(signal, intervalMs, load, show, fail) {
+export async function poll(signal, intervalMs, load, show, fail) {
   while (!signal.aborted) {
     await load().then(
       (result) => signal.aborted || show(result),

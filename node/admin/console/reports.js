@@ -1,36 +1,46 @@
-// The queue of users' reports.
+// The queue of users' reports, with one card for each reported message, account or room.
 
-/** @import { Report, ReportedMessage, View } from "./types.d.ts" */
-import { ban } from "./account.js";
-import { call } from "./api.js";
+/** @import { Report, View } from "./types.d.ts" */
+import { call, describe, isNotFound } from "./api.js";
+import { accountStatus, ban, eraseRecent } from "./ban.js";
 import { action, domainFields, domainLabel } from "./dialogs.js";
-import { actions, badge, card, element, fact, hashOf, isolated } from "./dom.js";
+import { actions, badge, card, element, errorNote, fact, hashOf, isolated } from "./dom.js";
+import { claimsView, fileView, quote, verifiedView } from "./evidence.js";
 import { time, words } from "./format.js";
 import { linkTo, namedAccount, namedRoom, paged, search, subjectOf } from "./lists.js";
 import { closeRoom } from "./room.js";
 
-/** A report needs up to three requests for names. */
-const PAGE_SIZE = 10;
+/** @typedef {[Report, ...Report[]]} Group The reports about one subject, oldest first. */
 
-/** @type {(caption: string, text: string) => HTMLElement} */
-const quote = (caption, text) =>
-  element("div", "", element("small", "", caption), text && element("blockquote", "quote", text));
+/** A card makes up to five requests at a time, and the node serves 64. */
+const CARDS_PER_PAGE = 10;
+const REPORTERS_PER_PAGE = 5;
+/** The number of reports that are loaded and grouped together. */
+const BATCH_SIZE = 1000;
 
-/** @param {ReportedMessage} message */
-function evidence({ text, sentAtUnixMillis, truncated, encrypted, verified, attachment }) {
-  const notes = [
-    `${encrypted ? "Encrypted message" : "Message"} of ${time(sentAtUnixMillis)}`,
-    attachment && "with an attachment",
-    truncated && "shortened",
-    !text && (encrypted ? "no text disclosed" : "no text"),
-  ];
-  const caveat = element(
-    "p",
-    "",
-    badge("Unverified", "bad"),
-    " The reporter supplied this text. The server cannot check it.",
-  );
-  return [quote(notes.filter(Boolean).join(" · "), text ?? ""), text && !verified ? caveat : ""];
+/** @param {Report} report */
+function subjectKey({ domain, account, accountDeleted, room, reporter, message }) {
+  // Each conversation numbers its own messages.
+  const place = message && [room ?? reporter, message.mid, message.sentAtUnixMillis];
+  return JSON.stringify([domain, account, accountDeleted, room, place]);
+}
+
+/** @type {(filter: Record<string, string | undefined>, after?: string | null) => Promise<{ groups: Group[], next?: string | null }>} */
+async function loadGroups(filter, after) {
+  /** @type {Map<string, Group>} */
+  const groups = new Map();
+  let [next, count] = [after, 0];
+  do {
+    const page = await call("GET /reports", { ...filter, after: next, limit: 100 });
+    for (const report of page.reports) {
+      const group = groups.get(subjectKey(report));
+      if (group) group.push(report);
+      else groups.set(subjectKey(report), [report]);
+    }
+    count += page.reports.length;
+    next = page.next;
+  } while (next && count < BATCH_SIZE);
+  return { groups: [...groups.values()], next };
 }
 
 /** @param {Report} report */
@@ -51,51 +61,175 @@ function deleteMessage({ message, room, reporter, account }) {
       });
 }
 
-/** @type {(report: string, label: string, outcome: string) => HTMLElement | ""} */
-const resolve = (report, label, outcome) =>
-  action(label, "PUT /reports/{report}/resolution", {
-    ids: { report },
-    title: `Mark this report as ${outcome}`,
+/** @type {(group: Group, label: string, outcome: string) => HTMLElement | ""} */
+function resolve(group, label, outcome) {
+  const route = "PUT /reports/{report}/resolution";
+  const [{ id, accountDeleted, message }, ...others] = group;
+  const fileWarning = message?.attachment ? "The copy of the file is deleted. Download it first if you need it." : "";
+  return action(label, route, {
+    ids: { report: id },
+    title: `Mark ${others.length > 0 ? `these ${group.length} reports` : "this report"} as ${outcome}`,
     fields: [{ name: "note", label: "Note (optional)", hint: "Only administrators see it." }],
+    subject: accountDeleted ? "The account is deleted, so this erases the evidence." : fileWarning,
     body: ({ note }) => ({ outcome, note }),
-    done: "The report is resolved.",
+    after: async ({ note }) => {
+      for (const other of others) {
+        await call(route, { report: other.id }, { body: { outcome, note } }).catch((error) => {
+          if (!isNotFound(error)) throw error;
+        });
+      }
+    },
+    done: others.length > 0 ? "The reports are resolved." : "The report is resolved.",
   });
+}
 
 /** @param {NonNullable<Report["resolution"]>} resolution */
 const resolutionView = ({ outcome, by, atUnixMillis, note }) =>
   element("p", "", badge(words(outcome), "good"), ` by ${by}, ${time(atUnixMillis)}. `, isolated(note ?? ""));
 
 /** @param {Report} report */
-async function reportCard(report) {
-  const { id, kind, reason, domain, comment, message, resolution } = report;
-  const [reporter, account, room] = await Promise.all([
-    namedAccount(report.reporter),
-    report.account ? namedAccount(report.account) : undefined,
-    report.room ? namedRoom(report.room) : undefined,
+async function reporterView({ reporter, reason, createdAtUnixMillis, message, comment, resolution }) {
+  const facts = [
+    fact("Reporter", linkTo("accounts", await namedAccount(reporter))),
+    fact("Reason", reason),
+    fact("Reported", time(createdAtUnixMillis)),
+  ];
+  return element(
+    "div",
+    "stack reporter",
+    element("dl", "facts", ...facts),
+    ...(message ? claimsView(message) : []),
+    comment ? quote("Reporter's comment", comment) : "",
+    resolution ? resolutionView(resolution) : "",
+  );
+}
+
+/** @param {Group} group */
+function reportersView(group) {
+  const list = element("div", "stack");
+  /** @type {import("./lists.js").Load<HTMLElement>} */
+  const load = async (start = "0") => {
+    const end = Number(start) + REPORTERS_PER_PAGE;
+    const views = await Promise.all(group.slice(Number(start), end).map(reporterView));
+    return [views, end < group.length ? String(end) : null];
+  };
+  return paged(list, "", load, (one) => list.append(one));
+}
+
+/**
+ * Returns whether a group's message is deleted, and the view of its file. Any of the reports may have the only copy.
+ * @param {Group} group
+ */
+async function messageState(group) {
+  /** @type {{ isDeleted: boolean, view: HTMLElement | "" }} */
+  const state = { isDeleted: false, view: "" };
+  try {
+    for (const { id, message, resolution } of group) {
+      if (!message) break;
+      const { exists, file } = await call("GET /reports/{report}/message", { report: id });
+      state.isDeleted = !exists;
+      if (resolution || !message.attachment || message.encrypted) break;
+      state.view = file ? fileView(id, file) : element("p", "muted", "The file is deleted, and no copy was made.");
+      if (file?.kept) break;
+    }
+  } catch (error) {
+    state.view = errorNote(describe(error));
+  }
+  return state;
+}
+
+/**
+ * A deleted account is not looked up, because its ID may have a new owner.
+ * @param {Report} report
+ */
+async function accountState({ account, accountName, accountDeleted }) {
+  if (!account) return undefined;
+  const deleted = { id: account, name: accountName ?? account, exists: false, bannedUntil: undefined };
+  if (accountDeleted) return deleted;
+  const named = await namedAccount(account);
+  if (!named.exists) return deleted;
+  const state = await call("GET /accounts/{account}", { account }).catch(() => undefined);
+  return { ...named, bannedUntil: state?.blockedUntilUnixMillis };
+}
+
+/** @type {(term: string, reported: (string | null)[], present?: string) => HTMLElement[]} */
+const earlierNames = (term, reported, present) =>
+  [...new Set(reported)].flatMap((name) => (name && name !== present ? fact(term, isolated(name)) : []));
+
+/** @param {Group} group */
+async function subjectCard(group) {
+  const [first] = group;
+  const { kind, domain, message, resolution } = first;
+  const [account, room, isClosed, state] = await Promise.all([
+    accountState(first),
+    first.room ? namedRoom(first.room) : undefined,
+    kind === "room" &&
+      call("GET /rooms/{room}", { room: first.room }).then(
+        ({ closed }) => closed,
+        () => false,
+      ),
+    messageState(group),
   ]);
   const facts = element(
     "dl",
     "facts",
     account ? fact(message ? "Author" : "Account", linkTo("accounts", account)) : "",
+    ...earlierNames(
+      "Name when reported",
+      group.map((one) => one.accountName),
+      account?.name,
+    ),
     room ? fact("Room", linkTo("rooms", room)) : "",
-    fact("Reporter", linkTo("accounts", reporter)),
+    ...earlierNames(
+      "Topic when reported",
+      group.map((one) => one.roomTopic),
+      room?.name,
+    ),
     domain ? fact(domainLabel(), domain) : "",
   );
+  const badges = [
+    group.length > 1 ? badge(`${group.length} reports`, "busy") : "",
+    state.isDeleted ? badge("Message deleted", "good") : "",
+    isClosed ? badge("Room closed", "good") : "",
+    account?.exists === false ? badge("Account deleted", "good") : "",
+    account?.bannedUntil ? accountStatus(account.bannedUntil) : "",
+  ];
   const buttons = actions(
-    deleteMessage(report),
-    account?.exists ? ban(account) : "",
-    kind === "room" && room?.exists ? closeRoom(room.id, subjectOf(room)) : "",
-    resolve(id, "Resolve", "actioned"),
-    resolve(id, "Dismiss", "dismissed"),
+    state.isDeleted ? "" : deleteMessage(first),
+    account?.exists ? (account.bannedUntil ? eraseRecent : ban)(account) : "",
+    kind === "room" && room?.exists && !isClosed ? closeRoom(room.id, subjectOf(room)) : "",
+    resolve(group, "Resolve", "actioned"),
+    resolve(group, "Dismiss", "dismissed"),
   );
-  return card(
-    `Reported ${kind}: ${reason}`,
-    [element("small", "", time(report.createdAtUnixMillis))],
-    facts,
-    ...(message ? evidence(message) : []),
-    comment ? quote("Reporter's comment", comment) : "",
-    resolution ? resolutionView(resolution) : buttons,
-  );
+  // Reports from before and after an edit have different versions.
+  const views = group.flatMap((one) => (one.message ? verifiedView(one.message) : []));
+  const versions = new Map(views.map((view) => [view.textContent, view])).values();
+  const title = `Reported ${kind}: ${[...new Set(group.map((one) => one.reason))].join(", ")}`;
+  return card(title, badges, facts, ...versions, state.view, await reportersView(group), resolution ? "" : buttons);
+}
+
+/** @type {(filter: Record<string, string | undefined>, empty: string) => Promise<HTMLElement>} */
+function cardList(filter, empty) {
+  const cards = element("div", "stack");
+  /** @type {Awaited<ReturnType<typeof loadGroups>>} */
+  let batch = { groups: [] };
+  /** @type {import("./lists.js").Load<HTMLElement>} */
+  const load = async () => {
+    if (batch.groups.length === 0) batch = await loadGroups(filter, batch.next);
+    const page = await Promise.all(batch.groups.splice(0, CARDS_PER_PAGE).map(subjectCard));
+    return [page, batch.groups.length > 0 ? "loaded" : batch.next];
+  };
+  return paged(cards, empty, load, (one) => cards.append(one));
+}
+
+/**
+ * Returns the part of an account's page that lists the reports about it.
+ * @param {string} account
+ */
+export async function reportsAbout(account) {
+  const open = await cardList({ account }, "There are no open reports about it.");
+  const resolved = await cardList({ account, state: "resolved" }, "There are no resolved reports about it.");
+  return [card("Reports", [], open, resolved)];
 }
 
 /** @type {View} */
@@ -116,15 +250,6 @@ export async function reportsView({ domain, state = "open" }) {
     ],
     async (values) => hashOf("reports", values),
   );
-  const cards = element("div", "stack");
-  const list = await paged(
-    cards,
-    `There are no ${state} reports.`,
-    async (after) => {
-      const { reports, next } = await call("GET /reports", { state, domain, after, limit: PAGE_SIZE });
-      return [await Promise.all(reports.map(reportCard)), next];
-    },
-    (one) => cards.append(one),
-  );
+  const list = await cardList({ state, domain }, `There are no ${state} reports.`);
   return [card("Reports", [element("small", "", "Oldest first")], filter), list];
 }

@@ -2,8 +2,8 @@
 
 /** @import { Named } from "./lists.js" */
 /** @import { Room, View } from "./types.d.ts" */
-import { DURATIONS } from "./account.js";
 import { call, permissions } from "./api.js";
+import { DURATIONS } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, badge, card, element, fact } from "./dom.js";
 import { ACCOUNT_LABEL, findAccount } from "./find.js";

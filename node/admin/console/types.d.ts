@@ -173,7 +173,10 @@ export interface Report {
   domain: string;
   reporter: string;
   account: string | null;
+  accountName: string | null;
+  accountDeleted: boolean;
   room: string | null;
+  roomTopic: string | null;
   reason: string;
   comment: string;
   createdAtUnixMillis: number;
@@ -189,6 +192,16 @@ export interface ReportedMessage {
   encrypted: boolean;
   verified: boolean;
   attachment: boolean;
+  editedAtUnixMillis: number | null;
+  deletedBeforeReport: boolean;
+  seenText: string | null;
+}
+
+export interface ReportedFile {
+  name: string;
+  mediaType: string;
+  size: number;
+  kept: boolean;
 }
 
 export type Page<Name extends string, Item> = Record<Name, Item[]> & { next?: string | null };
@@ -209,6 +222,7 @@ export interface Routes {
   "PUT /accounts/{account}/password": unknown;
   "GET /blocks": Page<"blocks", { account: string; untilUnixMillis: number }>;
   "PUT /accounts/{account}/block": unknown;
+  "POST /accounts/{account}/message-erasure": { erased: number; next: string | null };
   "DELETE /accounts/{account}/block": unknown;
   "DELETE /accounts/{account}/sessions": unknown;
   "GET /accounts/{account}/devices": Page<"devices", Device>;
@@ -237,6 +251,9 @@ export interface Routes {
   "POST /invitation-codes": { code: string };
   "DELETE /invitation-codes/{id}": unknown;
   "GET /reports": Page<"reports", Report>;
+  "GET /reports/count": { open: number; more: boolean };
+  "GET /reports/{report}/message": { exists: boolean; file: ReportedFile | null };
+  "GET /reports/{report}/file": Blob;
   "PUT /reports/{report}/resolution": unknown;
 }
 

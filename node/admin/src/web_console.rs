@@ -6,7 +6,7 @@ use axum::response::Redirect;
 use axum::routing::get;
 
 /// Allows only the page's own files and API. Trusted Types make the browser refuse to parse any string as markup.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; \
      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 const HEADERS: [(HeaderName, &str); 5] = [
@@ -57,6 +57,17 @@ const FILES: &[(&str, &str, &str)] = &[
         include_str!("../console/dialogs.js"),
     ),
     ("/console/find.js", SCRIPT, include_str!("../console/find.js")),
+    ("/console/ban.js", SCRIPT, include_str!("../console/ban.js")),
+    (
+        "/console/evidence.js",
+        SCRIPT,
+        include_str!("../console/evidence.js"),
+    ),
+    (
+        "/console/report_count.js",
+        SCRIPT,
+        include_str!("../console/report_count.js"),
+    ),
     ("/console/format.js", SCRIPT, include_str!("../console/format.js")),
     ("/console/graphs.js", SCRIPT, include_str!("../console/graphs.js")),
     ("/console/lists.js", SCRIPT, include_str!("../console/lists.js")),
