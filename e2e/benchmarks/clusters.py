@@ -1,4 +1,4 @@
-"""Measures the operator with many TimClusters, on a real API server that runs no pods."""
+"""Measures the operator with many TimClusters, on a real API server with simulated pods."""
 
 import argparse
 import json
@@ -10,10 +10,14 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from .support import free_port, run
+from .deployment import Node
+from .growth import header, row
+from .simulated_nodes import DATABASES, SimulatedNodes
+from .simulated_pods import Api, run_pods
+from .support import Figures, free_port, run
 from .usage import own_cpu_seconds
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -21,12 +25,14 @@ TOOLS = Path(os.environ.get("TIM_TEST_BIN", Path.home() / ".cache/timcluster/bin
 WAIT_SECONDS_MAX = 1_200
 # The API server scans a namespace for every list request, so one namespace for all would measure that.
 CLUSTERS_PER_NAMESPACE = 10
-# The operator counts as idle after this long without a write.
+# The operator counts as idle after this long without a read or write.
 SETTLED_SECONDS = 20
+API_VERSION = "timcluster.io/v1alpha1"
+READS = {"watch": "watch", "get": "read", "list": "read"}
 AUDIT_POLICY = """
 apiVersion: audit.k8s.io/v1
 kind: Policy
-omitStages: [ResponseStarted, ResponseComplete]
+omitStages: [RequestReceived, ResponseStarted]
 rules: [{level: Metadata, users: [operator]}]
 """
 
@@ -98,60 +104,122 @@ def start_api_server(stack: ExitStack, root: Path) -> None:
 
 
 class Requests:
-    """Counts the operator's requests in the audit log."""
+    """Follows the operator's requests in the audit log."""
 
     def __init__(self, log: Path) -> None:
-        self.log, self.position, self.last_write = log, 0, time.monotonic()
+        self.log = log
+        self.position = 0
+        self.last_activity = time.monotonic()
+        self.counts: Counter[str] = Counter()
+        # The namespace and name of each StatefulSet that the operator has created, until it has pods.
+        self.new_workloads: list[tuple[str, str]] = []
 
-    def take(self) -> Counter[str]:
-        """Returns the requests since the last call, by kind."""
+    def update(self) -> None:
         with self.log.open("rb") as file:
             file.seek(self.position)
             lines = file.read().rpartition(b"\n")[0].splitlines()
         self.position += sum(len(line) + 1 for line in lines)
-        kinds: Counter[str] = Counter()
         for event in map(json.loads, lines):
-            is_lease = event.get("objectRef", {}).get("resource") == "leases"
-            kinds["lease" if is_lease else {"watch": "watch", "get": "read", "list": "read"}.get(event["verb"], "write")] += 1
-        if kinds["write"]:
-            self.last_write = time.monotonic()
-        return kinds
-
-    def has_settled(self) -> bool:
-        self.take()
-        return time.monotonic() - self.last_write > SETTLED_SECONDS
+            target = event.get("objectRef", {})
+            kind = "lease" if target.get("resource") == "leases" else READS.get(event["verb"], "write")
+            self.counts[kind] += 1
+            if kind in ("read", "write"):
+                self.last_activity = time.monotonic()
+                if target.get("resource") == "statefulsets" and event["responseStatus"]["code"] == 201:
+                    self.new_workloads.append((target["namespace"], target["name"]))
 
 
-def peak_megabytes(pid: int) -> float:
-    (kilobytes,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+def megabytes(pid: int, name: str) -> float:
+    (kilobytes,) = re.findall(rf"{name}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
     return int(kilobytes) * 1024 / 1e6
+
+
+def reconciliations(metrics: Node) -> float:
+    return metrics.metrics().get("tim_operator_reconcile_duration_seconds_count", 0)
+
+
+def create_clusters(api: Api, options: argparse.Namespace) -> None:
+    databases = [{"name": name, "dsnSecretRef": {"name": name}, "capacity": "100Gi"} for name in DATABASES]
+    spec = {"replicas": options.replicas, "databases": databases, "partitioning": {"mode": "Balanced"}}
+    for number in range(options.clusters):
+        namespace = f"team{number // CLUSTERS_PER_NAMESPACE}"
+        if number % CLUSTERS_PER_NAMESPACE == 0:
+            api.call("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
+            for name in DATABASES:
+                secret = {"metadata": {"name": name}, "stringData": {"dsn": f"postgres://tim@postgres.invalid/{name}"}}
+                api.call("POST", f"/api/v1/namespaces/{namespace}/secrets", secret)
+        cluster = {"apiVersion": API_VERSION, "kind": "TimCluster", "metadata": {"name": f"chat{number}"}, "spec": spec}
+        api.call("POST", f"/apis/{API_VERSION}/namespaces/{namespace}/timclusters", cluster)
+
+
+def require_ready(api: Api) -> None:
+    for cluster in api.call("GET", f"/apis/{API_VERSION}/timclusters")["items"]:
+        status = cluster.get("status", {})
+        is_ready = any((each["type"], each["status"]) == ("Ready", "True") for each in status.get("conditions", []))
+        if not is_ready or status["balance"]["state"] != "Balanced":
+            sys.exit(f"{cluster['metadata']['name']} is not ready and balanced: {json.dumps(status, indent=1)}")
 
 
 def clusters(options: argparse.Namespace, root: Path) -> None:
     kubectl = [TOOLS / "kubectl", "--kubeconfig", root / "admin.kubeconfig"]
-    kind = {"apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "spec": {"replicas": options.replicas}}
-    names = [{"name": f"chat{n}", "namespace": f"team{n // CLUSTERS_PER_NAMESPACE}"} for n in range(options.clusters)]
-    spaces = sorted({name["namespace"] for name in names})
-    items = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": space}} for space in spaces]
-    items += [{**kind, "metadata": name} for name in names]
-    (root / "clusters.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     with ExitStack() as stack:
         start_api_server(stack, root)
         run(*kubectl, "create", "--filename", REPOSITORY / "crds/yaml")
         run(*kubectl, "wait", "crd", "--all", "--for=condition=Established", "--timeout=10m")
-        run(*kubectl, "create", "--validate=false", "--filename", root / "clusters.json")
-        log, environment = root / "operator.log", {"KUBECONFIG": str(root / "operator.kubeconfig")}
-        command = [options.operator, "--listen", f"127.0.0.1:{free_port()}"]
-        operator = stack.enter_context(process(log, *command, env=environment))
-        started, requests = time.monotonic(), Requests(root / "audit.log")
-        wait_until("the operator to stop writing", requests.has_settled, operator, log)
-        if (created := len(run(*kubectl, "get", "statefulsets", "-A", "-o=name").split())) != options.clusters:
-            sys.exit(f"the operator created {created} StatefulSets:\n{log.read_text()[-2000:]}")
-        setup, cpu = requests.last_write - started, own_cpu_seconds(operator.pid)
-        time.sleep(options.idle_seconds)
-        idle, load = requests.take(), 100 * (own_cpu_seconds(operator.pid) - cpu) / options.idle_seconds
-        cells = [options.clusters, setup, peak_megabytes(operator.pid), load]
-        cells += [idle[kind] for kind in ("write", "read", "watch", "lease")]
-    print("| Clusters | Setup, s | Peak memory, MB | Idle CPU, % | Idle writes | Reads | Renewed watches | Lease requests |")
-    print("|---|---|---|---|---|---|---|---|")
-    print(f"| {' | '.join(f'{cell:,.0f}' for cell in cells)} |")
+        api = Api(root / "admin.kubeconfig")
+        create_clusters(api, options)
+        nodes = stack.enter_context(closing(SimulatedNodes()))
+        requests = Requests(root / "audit.log")
+
+        def has_all_pods() -> bool:
+            while requests.new_workloads:
+                run_pods(api, nodes, *requests.new_workloads.pop(0))
+            return bool(nodes.count == options.clusters * options.replicas)
+
+        print(f"{options.clusters:,} clusters have {options.replicas} pods each.")
+        created = measure_operator(options, root, requests, has_all_pods)
+        require_ready(api)
+        header("Operator", *created)
+        row("Creates the clusters", *(f"{cell:,.0f}" for cell in created.values()))
+        restarted = measure_operator(options, root, requests, has_all_pods)
+        row("Restarted", *(f"{cell:,.0f}" for cell in restarted.values()))
+        require_ready(api)
+
+
+def measure_operator(options: argparse.Namespace, root: Path, requests: Requests, has_all_pods: Callable[[], bool]) -> Figures:
+    log, address = root / "operator.log", f"127.0.0.1:{free_port()}"
+    environment = {"KUBECONFIG": str(root / "operator.kubeconfig")}
+    started = time.monotonic()
+    requests.counts.clear()
+
+    def has_settled() -> bool:
+        has_begun = has_all_pods() and requests.counts["read"] > options.clusters
+        requests.update()
+        return has_begun and time.monotonic() - requests.last_activity > SETTLED_SECONDS
+
+    with process(log, options.operator, "--listen", address, env=environment) as operator:
+        wait_until("the operator to settle", has_settled, operator, log)
+        settling = {"Settles in, s": requests.last_activity - started, "Writes until then": requests.counts["write"]}
+        idle = idle_figures(Node(operator.pid, f"http://{address}"), requests, options.idle_seconds)
+        # It releases its lease.
+        operator.terminate()
+        operator.wait(WAIT_SECONDS_MAX)
+    return settling | idle
+
+
+def idle_figures(operator: Node, requests: Requests, seconds: int) -> dict[str, float]:
+    requests.counts.clear()
+    reconciled = reconciliations(operator)
+    cpu = own_cpu_seconds(operator.pid)
+    time.sleep(seconds)
+    requests.update()
+    return {
+        "Idle CPU, %": 100 * (own_cpu_seconds(operator.pid) - cpu) / seconds,
+        "Reconciliations": reconciliations(operator) - reconciled,
+        "Writes": requests.counts["write"],
+        "Reads": requests.counts["read"],
+        "Renewed watches": requests.counts["watch"],
+        "Lease requests": requests.counts["lease"],
+        "Peak memory, MB": megabytes(operator.pid, "VmHWM"),
+        "Of which code, MB": megabytes(operator.pid, "RssFile"),
+    }
