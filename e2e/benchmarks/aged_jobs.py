@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 from .aged_data import YEAR_SECONDS, call
@@ -19,11 +19,13 @@ from .aged_site import AgedSite
 from .cluster import NAME
 from .databases import Postgres
 from .deployment import SLOTS, Shape, manifest
-from .support import Figures, run
+from .support import Figures, run, times
 
 Work = Callable[[], str]
 
 HALF = SLOTS // 2
+# The feature level of the first nodes that sample their databases.
+BALANCED_LEVEL = 5
 JOB_SECONDS_MAX = 6 * 3_600
 POLL_SECONDS = 0.1
 MOVING_TABLES = """SELECT relname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
@@ -142,7 +144,11 @@ def copy(site: AgedSite) -> Iterator[Work]:
 
 
 def split_in_half(site: AgedSite) -> str:
-    """Returns the duration of each phase."""
+    return timed_phases(site, f"split {NAME} --at {HALF} --to d1 --yes")
+
+
+def timed_phases(site: AgedSite, command: str) -> str:
+    """Starts a split with this command, and returns the duration of each phase."""
     starts = {"starting": time.monotonic()}
 
     def has_ended() -> bool:
@@ -151,7 +157,7 @@ def split_in_half(site: AgedSite) -> str:
             starts.setdefault(status["repartition"]["phase"], time.monotonic())
         return not status["repartition"] and (len(starts) > 1 or len(status["partitions"]["ranges"]) > 1)
 
-    site.tim(f"split {NAME} --at {HALF} --to d1 --yes")
+    site.tim(command)
     wait("the split", has_ended)
     ends = [*starts.values(), time.monotonic()][1:]
     phases = (f"{phase} {end - starts[phase]:.1f} s" for phase, end in zip(starts, ends, strict=True))
@@ -159,10 +165,45 @@ def split_in_half(site: AgedSite) -> str:
 
 
 @contextmanager
+def proposed_plan(site: AgedSite) -> Iterator[Figures]:
+    """Switches to Balanced mode, and yields the plan that fills d1."""
+    path = site.directory / "bench.yaml"
+    manual = path.read_text()
+    first, separator, secrets = manual.partition("\n---\n")
+    cluster = json.loads(first)
+    cluster["spec"]["partitioning"] = {"mode": "Balanced", "balance": {"approval": "Manual"}}
+    path.write_text(json.dumps(cluster) + separator + secrets)
+    wait("the change of mode", lambda: succeeds(site, "layout"))
+    yield json.loads(site.tim("layout --wait --timeout 10m -o json"))["balance"]["plan"]
+    path.write_text(manual)
+
+
+def succeeds(site: AgedSite, *arguments: str) -> bool:
+    return subprocess.run([site.program, "--dir", site.directory, *arguments], capture_output=True, check=False).returncode == 0
+
+
+def run_plan(site: AgedSite, plan: Figures) -> str:
+    """Compares the plan with its duration and with the growth of the target."""
+    size = "SELECT pg_database_size(current_database())"
+    empty = int(site.databases[1].sql(size))
+    started = time.monotonic()
+    phases = timed_phases(site, f"layout --approve {plan['id']}")
+    site.tim("layout --wait")
+    seconds = time.monotonic() - started
+    grown = int(site.databases[1].sql(size)) - empty
+    sizes = f"{plan['bytes'] >> 20:,} MiB for {grown >> 20:,} MiB ({times(plan['bytes'], grown)})"
+    return f"{phases}; planned {sizes} and {plan['seconds']} s for {seconds:.1f} s ({times(plan['seconds'], seconds)})"
+
+
+@contextmanager
 def split(site: AgedSite) -> Iterator[Work]:
-    moving = f"tim_message WHERE (slot >= {HALF}) IS TRUE"
-    before = site.databases[0].count(moving)
-    yield lambda: f"{before:,} messages: {split_in_half(site)}"
+    """Runs the plan of a balanced layout. If the node or the CLI is older than 0.6.0, it splits the slots in half."""
+    can_plan = site.nodes[0].status()["featureLevel"]["supported"] >= BALANCED_LEVEL and succeeds(site, "layout", "--help")
+    with proposed_plan(site) if can_plan else nullcontext() as plan:
+        first_slot = plan["layout"][-1]["from"] if plan else HALF
+        moving = f"tim_message WHERE (slot >= {first_slot}) IS TRUE"
+        before = site.databases[0].count(moving)
+        yield lambda: f"{before:,} messages: {run_plan(site, plan) if plan else split_in_half(site)}"
     if site.databases[0].count(moving) or site.databases[1].count(moving) < before:
         sys.exit(f"the split did not move all messages:\n{site.tim(f'repartition status {NAME}')}")
 
