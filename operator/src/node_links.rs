@@ -1,14 +1,17 @@
 //! Client of the nodes' control API: one channel per pod instance, with mutual TLS.
 
+mod pool;
+
 use crate::failure::Failure;
 use futures::future::join_all;
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use pool::Pool;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tim_core::id::NodeName;
-use tim_plan::observed::{Node, SILENCE};
+use tim_plan::observed::SILENCE;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{BalanceReply, BalanceRequest, StatusReply, StatusRequest};
 use tim_trust::links::operator_channel;
@@ -23,7 +26,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent status requests per cluster.
 const ASKED_AT_ONCE: usize = 64;
-/// Maximum number of unresponsive pods tracked. Above it all entries are dropped, which only restarts their timers.
+/// Maximum number of connected pods tracked, and of unresponsive ones. Above it, all entries are dropped and learned again.
 const REMEMBERED_LIVES_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +69,9 @@ impl OperatorTrust {
 /// Channels to nodes, by pod UID.
 #[derive(Default)]
 pub(crate) struct NodeLinks {
-    channels: Mutex<HashMap<String, Channel>>,
+    channels: Mutex<Pool<Channel>>,
+    /// The pods that have accepted a connection and not failed since, even if the pool has closed it.
+    connected: Mutex<HashSet<String>>,
     silent_since: Mutex<HashMap<String, Timestamp>>,
 }
 
@@ -134,7 +139,7 @@ impl NodeLinks {
 
     /// Returns whether the pod is ready or has responded before, and has not missed a poll since.
     fn is_expected(&self, node: &NodeAddress) -> bool {
-        let has_responded = self.channels.lock().contains_key(&node.uid);
+        let has_responded = self.connected.lock().contains(&node.uid);
         (node.is_ready || has_responded)
             && !node.is_terminating
             && !self.silent_since.lock().contains_key(&node.uid)
@@ -173,24 +178,38 @@ impl NodeLinks {
             .map(tonic::Response::into_inner)
     }
 
-    /// Exchanges the state of a balanced layout with the nodes that have just reported their status.
-    pub(crate) async fn exchange_balance(&self, nodes: &mut [Node], request: &BalanceRequest) {
-        for round in nodes.chunks_mut(ASKED_AT_ONCE) {
+    /// Exchanges the state of a balanced layout with the nodes, and returns their replies by pod UID.
+    pub(crate) async fn exchange_balance(
+        &self,
+        trust: &OperatorTrust,
+        nodes: &[NodeAddress],
+        request: &BalanceRequest,
+    ) -> HashMap<String, BalanceReply> {
+        let mut replies = HashMap::new();
+        let Ok(opened) = trust.open() else {
+            return replies;
+        };
+        for round in nodes.chunks(ASKED_AT_ONCE) {
             let mut calls = Vec::new();
-            for node in round.iter() {
-                calls.push(self.balance(&node.uid, request));
+            for node in round {
+                calls.push(self.balance(&opened, &trust.cluster_id, node, request));
             }
-            let replies = join_all(calls).await;
-            for (node, reply) in round.iter_mut().zip(replies) {
-                if let Some(report) = &mut node.report {
-                    report.balance = reply;
-                }
+            let results = join_all(calls).await;
+            for (node, reply) in round.iter().zip(results) {
+                replies.extend(reply.map(|reply| (node.uid.clone(), reply)));
             }
         }
+        replies
     }
 
-    async fn balance(&self, uid: &str, request: &BalanceRequest) -> Option<BalanceReply> {
-        let channel = self.channels.lock().get(uid).cloned()?;
+    async fn balance(
+        &self,
+        trust: &Trust,
+        cluster_id: &str,
+        node: &NodeAddress,
+        request: &BalanceRequest,
+    ) -> Option<BalanceReply> {
+        let channel = self.channel(trust, cluster_id, node).await.ok()?;
         let mut client = NodeControlClient::new(channel);
         let reply = tokio::time::timeout(CALL_TIMEOUT, client.balance(request.clone())).await;
         Some(reply.ok()?.ok()?.into_inner())
@@ -250,13 +269,18 @@ impl NodeLinks {
 
     async fn channel(&self, trust: &Trust, cluster_id: &str, node: &NodeAddress) -> Result<Channel, String> {
         if let Some(channel) = self.channels.lock().get(&node.uid) {
-            return Ok(channel.clone());
+            return Ok(channel);
         }
         let name = NodeName::new(&node.name).map_err(|error| error.to_string())?;
         let channel = operator_channel(trust, cluster_id, &name, node.address)
             .await
             .map_err(|error| error.to_string())?;
-        self.channels.lock().insert(node.uid.clone(), channel.clone());
+        self.channels.lock().insert(&node.uid, channel.clone());
+        let mut connected = self.connected.lock();
+        if connected.len() >= REMEMBERED_LIVES_MAX {
+            connected.clear();
+        }
+        connected.insert(node.uid.clone());
         Ok(channel)
     }
 
@@ -281,6 +305,7 @@ impl NodeLinks {
     /// Drops the channel to an unresponsive or deleted pod.
     pub(crate) fn forget(&self, uid: &str) {
         self.channels.lock().remove(uid);
+        self.connected.lock().remove(uid);
     }
 }
 

@@ -15,13 +15,13 @@ pub(crate) use references::repartitions;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::node_links::NodeAddress;
+use crate::node_links::{NodeAddress, OperatorTrust};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use snapshot::Snapshot;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
@@ -29,7 +29,7 @@ use tim_plan::databases::Usage;
 use tim_plan::layout::step_number;
 use tim_plan::objects::Desired;
 use tim_plan::observed::{
-    Kubernetes, Node, Observed, RESTART_SUFFIX, RepartitionSummary, UnboundClaim, Volume,
+    Kubernetes, Node, NodeReport, Observed, RESTART_SUFFIX, RepartitionSummary, UnboundClaim, Volume,
 };
 use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, last_working, names, objects};
@@ -187,9 +187,9 @@ async fn nodes(
     snapshot: &Snapshot,
 ) -> (Vec<Node>, BTreeMap<String, NodeAddress>) {
     let addresses: Vec<NodeAddress> = snapshot.pods.values().filter_map(address).collect();
-    let mut replies = match snapshot.secrets.operator_trust() {
-        Some(trust) => context.links.statuses(&trust, &addresses).await,
-        None => std::collections::HashMap::new(),
+    let mut reports = match snapshot.secrets.operator_trust() {
+        Some(trust) => poll(context, cluster, &trust, &addresses).await,
+        None => HashMap::new(),
     };
     let configured = snapshot.objects.iter().filter(|(id, _)| id.kind == "Secret");
     let configured_since = configured
@@ -200,14 +200,9 @@ async fn nodes(
         .values()
         .filter_map(|pod| {
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
-            let reply = replies.remove(uid);
-            let silent_since = context.links.silence(uid, reply.is_some());
-            let mut node = pods::node(
-                &cluster.name_any(),
-                pod,
-                reply.map(control_api::node_report),
-                silent_since,
-            )?;
+            let report = reports.remove(uid);
+            let silent_since = context.links.silence(uid, report.is_some());
+            let mut node = pods::node(&cluster.name_any(), pod, report, silent_since)?;
             let mut set = snapshot.stateful_set.iter();
             if set.any(|set| {
                 pods::restart_is_requested(pod, set, configured_since) || pods::reload_is_requested(pod, set)
@@ -220,9 +215,6 @@ async fn nodes(
         })
         .collect();
     nodes.sort_by_key(|node| node.ordinal);
-    if let Some(request) = control_api::balance_request(cluster) {
-        context.links.exchange_balance(&mut nodes, &request).await;
-    }
     (
         nodes,
         addresses
@@ -230,6 +222,29 @@ async fn nodes(
             .map(|address| (address.name.clone(), address))
             .collect(),
     )
+}
+
+/// Returns the reports of the nodes that respond, by pod UID.
+async fn poll(
+    context: &Context,
+    cluster: &TimCluster,
+    trust: &OperatorTrust,
+    addresses: &[NodeAddress],
+) -> HashMap<String, NodeReport> {
+    let statuses = context.links.statuses(trust, addresses).await;
+    let mut responsive = addresses.to_vec();
+    responsive.retain(|node| statuses.contains_key(&node.uid));
+    let mut balances = match control_api::balance_request(cluster) {
+        Some(request) => context.links.exchange_balance(trust, &responsive, &request).await,
+        None => HashMap::new(),
+    };
+    let mut reports = HashMap::new();
+    for (uid, status) in statuses {
+        let mut report = control_api::node_report(status);
+        report.balance = balances.remove(&uid);
+        reports.insert(uid, report);
+    }
+    reports
 }
 
 /// Returns the names of the existing and desired nodes, which need certificates.
