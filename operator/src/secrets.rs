@@ -33,7 +33,7 @@ pub(crate) struct ClusterSecrets {
     namespace: String,
     cluster: String,
     cluster_id: String,
-    found: BTreeMap<SecretKind, Secret>,
+    pub(crate) found: BTreeMap<SecretKind, Secret>,
     foreign: BTreeSet<SecretKind>,
     data_center_problem: Option<Report>,
     provided_key_problem: Option<Report>,
