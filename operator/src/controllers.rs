@@ -31,6 +31,12 @@ use tokio_util::sync::CancellationToken;
 
 /// Changes to one object within this time trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(200);
+/// Objects per page of the list that precedes a watch. With its managed fields, a parsed object can take 100 kB.
+const PAGE_SIZE: u32 = 25;
+
+fn watch_config() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE_SIZE)
+}
 
 /// Returns a token that is cancelled on a termination signal.
 pub(crate) fn stop_token() -> anyhow::Result<CancellationToken> {
@@ -137,7 +143,7 @@ fn clusters(
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
     let (store, writer) = reflector::store();
-    let changes = watcher(scope.api::<TimCluster>(), watcher::Config::default())
+    let changes = watcher(scope.api::<TimCluster>(), watch_config())
         // Managed fields take more memory than the rest of the object.
         .modify(|cluster| cluster.metadata.managed_fields = None)
         .reflect(writer)
@@ -165,7 +171,7 @@ fn clusters(
     controller
         .watches(
             scope.api::<PartialObjectMeta<Secret>>(),
-            watcher::Config::default(),
+            watch_config(),
             move |secret| {
                 let users = known.state().into_iter().filter(|cluster| uses(cluster, &secret));
                 users
@@ -175,7 +181,7 @@ fn clusters(
         )
         .watches(
             scope.api::<TimRepartition>(),
-            watcher::Config::default(),
+            watch_config(),
             move |repartition| {
                 let cluster =
                     ObjectRef::new(&repartition.spec.cluster_ref.name).within(&repartition.namespace()?);
@@ -210,7 +216,7 @@ where
     K: Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
 {
     let context = Arc::clone(context);
-    let labelled = watcher::Config::default().labels(&format!("{}={}", labels::LABEL_NAME, labels::NAME));
+    let labelled = watch_config().labels(&format!("{}={}", labels::LABEL_NAME, labels::NAME));
     controller.watches(scope.api::<PartialObjectMeta<K>>(), labelled, move |object| {
         let cluster =
             ObjectRef::new(object.labels().get(labels::LABEL_INSTANCE)?).within(&object.namespace()?);
@@ -226,7 +232,7 @@ fn watch_neighbours(
 ) -> Controller<TimCluster> {
     let (known, context) = (controller.store(), Arc::clone(context));
     let api = scope.api::<PartialObjectMeta<TimCluster>>();
-    controller.watches(api, watcher::Config::default(), move |neighbour| {
+    controller.watches(api, watch_config(), move |neighbour| {
         let name = neighbour.name_any();
         let dependents = known.state().into_iter().filter(|cluster| {
             let mut federation = cluster.spec.federation.iter();
@@ -251,7 +257,7 @@ fn repartitions(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    let controller = Controller::new(scope.api::<TimRepartition>(), watcher::Config::default());
+    let controller = Controller::new(scope.api::<TimRepartition>(), watch_config());
     let (controller, queue) = Queue::attach(controller, concurrency, stop);
     controller
         .run(
@@ -264,7 +270,7 @@ fn repartitions(
 
 /// Returns whether the cluster references the Secret, or the Secret was generated for it.
 fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
-    if cluster.namespace() != secret.namespace() {
+    if cluster.metadata.namespace != secret.metadata.namespace {
         return false;
     }
     let name = secret.name_any();

@@ -11,8 +11,8 @@ use tim_crds::Condition;
 
 /// How long a series is kept after its latest Event. The recorder continues none that is older.
 const SERIES_AGE_MAX: Duration = Duration::from_secs(6 * 60);
-/// Maximum number of series. The oldest are evicted first.
-const SERIES_MAX: usize = 10_000;
+/// Maximum number of series, of about 6 kB each. The oldest are evicted first.
+const SERIES_MAX: usize = 512;
 
 /// Returns the reference for an Event about `object`. Its version tells a new occurrence from a repeated reconciliation.
 pub(crate) fn reference(object: &impl Resource<DynamicType = ()>) -> ObjectReference {

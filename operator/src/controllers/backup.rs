@@ -12,9 +12,9 @@ use futures::StreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use kube::runtime::Controller;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::{Controller, watcher};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) fn run(
     concurrency: u16,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    let controller = Controller::new(scope.api::<TimBackup>(), watcher::Config::default());
+    let controller = Controller::new(scope.api::<TimBackup>(), super::watch_config());
     let (controller, queue) = Queue::attach(controller, concurrency, stop);
     controller
         .run(
@@ -52,14 +52,10 @@ pub(super) fn watch(
     context: &Arc<Context>,
 ) -> Controller<TimCluster> {
     let context = Arc::clone(context);
-    controller.watches(
-        scope.api::<TimBackup>(),
-        watcher::Config::default(),
-        move |backup| {
-            let cluster = ObjectRef::new(&backup.spec.cluster_ref.name).within(&backup.namespace()?);
-            Some(changed(&context, cluster))
-        },
-    )
+    controller.watches(scope.api::<TimBackup>(), super::watch_config(), move |backup| {
+        let cluster = ObjectRef::new(&backup.spec.cluster_ref.name).within(&backup.namespace()?);
+        Some(changed(&context, cluster))
+    })
 }
 
 /// The ready nodes of a cluster.
