@@ -131,14 +131,14 @@ fn export(
     tim_telemetry::observe_u64(metric, move || {
         let mut samples = Vec::new();
         for cluster in clusters.state() {
+            // Shared, because the SDK copies the attributes of each series several times.
+            let namespace = Arc::<str>::from(cluster.namespace().unwrap_or_default());
+            let identity = [
+                attribute(&names::K8S_NAMESPACE_NAME, namespace),
+                attribute(&names::CLUSTER_NAME, Arc::<str>::from(cluster.name_any())),
+            ];
             for (value, mut attributes) in read(&cluster) {
-                attributes.extend([
-                    attribute(
-                        &names::K8S_NAMESPACE_NAME,
-                        cluster.namespace().unwrap_or_default(),
-                    ),
-                    attribute(&names::CLUSTER_NAME, cluster.name_any()),
-                ]);
+                attributes.extend_from_slice(&identity);
                 samples.push((value, attributes));
             }
         }
@@ -160,6 +160,14 @@ mod tests {
         let status = cluster.status.get_or_insert_default();
         status.conditions = merge(&[], updates.into(), None, jiff::Timestamp::UNIX_EPOCH);
         status.ready_replicas = 2;
+        let database = |name: &str, days_until_full| DatabaseShare {
+            name: name.to_owned(),
+            days_until_full,
+            split_seconds: 90,
+            ..DatabaseShare::default()
+        };
+        status.balance.get_or_insert_default().databases =
+            vec![database("d0", Some(2)), database("d1", None)];
         cluster
     }
 
@@ -199,5 +207,20 @@ mod tests {
             writer.apply_watcher_event(&Event::Delete(cluster(number, "Old")));
         }
         assert_eq!(sums(), [0, 6, 3, 2, 0]);
+
+        // The alert TimDatabaseFillingUp uses these names.
+        let text = telemetry.prometheus_text();
+        let of_databases = |gauge: &str| {
+            let start = format!("tim_operator_database_{gauge}_seconds{{");
+            ["d0", "d1"].map(|name| {
+                let label = format!("tim_database_name=\"{name}\"");
+                let line = text
+                    .lines()
+                    .find(|line| line.starts_with(&start) && line.contains(&label))?;
+                line.rsplit(' ').next()?.parse::<u64>().ok()
+            })
+        };
+        assert_eq!(of_databases("until_full"), [Some(2 * 86_400), None], "{text}");
+        assert_eq!(of_databases("split_time"), [Some(90); 2], "{text}");
     }
 }
