@@ -1,4 +1,4 @@
-//! Samples PostgreSQL's tables by page, so that every row is equally likely to be seen.
+//! Samples PostgreSQL's tables at evenly spaced pages, so that unchanged data gives unchanged estimates.
 
 use sea_orm::Value;
 use tim_core::id::Slot;
@@ -8,11 +8,11 @@ use crate::entity::MESSAGE;
 use crate::error::StoreError;
 use crate::schema::Table;
 
-/// A table of at most this many pages is counted exactly.
-const EXACT_PAGES_MAX: u64 = 4_096;
-/// The pages of one statement, and the statements per table. Together they give a standard error of 0.6 %.
-const ROUND_PAGES: f64 = 1_024.0;
-const ROUNDS: i32 = 32;
+/// The most pages that one statement reads, and the usual size of a small table's sample.
+const ROUND_PAGES: u64 = 1_024;
+/// The distance between the sampled pages of a larger table, until they would exceed [`SAMPLED_PAGES_MAX`].
+const USUAL_STRIDE: u64 = 9;
+const SAMPLED_PAGES_MAX: u64 = 32_768;
 /// Includes the partitions that an administrator has made.
 const PAGES: &str = "SELECT (GREATEST(pg_relation_size(t), (SELECT SUM(pg_relation_size(relid)) FROM pg_partition_tree(t))) \
     / current_setting('block_size')::int)::bigint FROM (SELECT ?::text::regclass AS t) named";
@@ -24,32 +24,34 @@ impl Source {
         sample: &mut Sample,
     ) -> Result<(), StoreError> {
         let pages: Vec<u64> = self.database.sampled(table, PAGES, &[table.name.into()]).await?;
-        let (rounds, fraction): (i32, f64) = match pages.first().copied().unwrap_or(0) {
-            0 => return Ok(()),
-            1..=EXACT_PAGES_MAX => (1, 1.0),
-            pages => (ROUNDS, ROUND_PAGES / pages as f64),
-        };
-        let factor = 1.0 / (fraction * f64::from(rounds));
+        let pages = pages.first().copied().unwrap_or(0);
+        let stride = stride(pages);
+        let rounds = pages.div_ceil(stride * ROUND_PAGES);
+        let factor = stride as f64;
         let time = if table.code == MESSAGE.code {
             "timestamp_ns"
         } else {
             "NULL::bigint"
         };
-        // Fixed seeds select the same pages each time, so unchanged data gives unchanged estimates.
+        // `OFFSET 0` keeps the subquery, so that each page gets a scan of its own.
         let text = format!(
             "SELECT MIN(slot), COUNT(*), SUM(bytes), COALESCE(SUM(bytes) FILTER (WHERE made >= ?), 0), \
              COALESCE(SUM(bytes) FILTER (WHERE made < ?), 0), MIN(made) \
-             FROM (SELECT slot, {} AS bytes, {time} AS made FROM {} \
-             TABLESAMPLE SYSTEM (?::text::real) REPEATABLE (?::int)) sampled GROUP BY slot / {BUCKET_SLOTS}",
+             FROM generate_series(?::bigint, ?::bigint, ?::bigint) page, \
+             LATERAL (SELECT slot, {} AS bytes, {time} AS made FROM {} \
+             WHERE ctid >= ('(' || page || ',0)')::tid AND ctid < ('(' || page + 1 || ',0)')::tid OFFSET 0) sampled \
+             GROUP BY slot / {BUCKET_SLOTS}",
             row_bytes(table),
             table.name
         );
-        for seed in 0..rounds {
-            let values: [Value; 4] = [
+        // The rounds interleave, because each partition of a table numbers its pages from 0.
+        for round in 0..rounds {
+            let values: [Value; 5] = [
                 self.periods.recent_from_ns.into(),
                 self.periods.expiring_until_ns.into(),
-                (100.0 * fraction).to_string().into(),
-                seed.into(),
+                ((stride / 2 + round * stride) as i64).into(),
+                (pages as i64 - 1).into(),
+                ((rounds * stride) as i64).into(),
             ];
             let groups: Vec<(Slot, u64, u64, u64, u64, Option<i64>)> =
                 self.database.sampled(table, &text, &values).await?;
@@ -69,5 +71,25 @@ impl Source {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the distance between sampled pages. It is odd, so that it does not follow a pattern of concurrent writers.
+fn stride(pages: u64) -> u64 {
+    let usual = (pages / ROUND_PAGES).min(USUAL_STRIDE);
+    usual.max(pages.div_ceil(SAMPLED_PAGES_MAX)) | 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_table_of_16_mib_is_read_whole_and_the_sample_is_bounded() {
+        assert_eq!([0, 2_047].map(stride), [1, 1]);
+        for pages in (11..32).flat_map(|power| [1_u64 << power, 3 << (power - 1)]) {
+            let limit = (pages / 3).min(SAMPLED_PAGES_MAX);
+            assert!((600..=limit).contains(&(pages / stride(pages))), "{pages}");
+        }
     }
 }
