@@ -1,15 +1,16 @@
 //! The node's part in a balanced layout: the leader samples the databases, and every node keeps the plan for its console.
 
+mod rate;
+
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::control::ControlGroup;
-use tim_core::control::{ControlState, Repartition};
-use tim_core::repartition::{Direction, Phase, Settings};
 use tim_node_runtime::{Runtime, clock};
 use tim_proto::control::v1::{BalanceReply, BalanceRequest, Cause, SlotUsage};
 use tim_store::sample::{Bucket, Periods, Sample};
 use tim_store::{Priority, StoreError};
+use tim_telemetry::{Kind, Span, names};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -24,10 +25,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 const SAMPLE_GRACE: Duration = Duration::from_secs(600);
 /// The console drops a status that the operator has not repeated for this long.
 const STATUS_TTL: Duration = Duration::from_secs(60);
-/// The speed of a whole repartition until the cluster has measured one.
-const ASSUMED_ROWS_PER_SECOND: u64 = 10_000;
-/// The duration of a smaller repartition is mostly fixed cost.
-const TIMED_ROWS_MIN: u64 = 100_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Balancing {
@@ -64,7 +61,8 @@ pub(crate) fn exchange(
     balancing.wanted.notify_waiters();
     let mut reply = unexpired(&balancing.reply).unwrap_or_default();
     if let Some(usage) = &mut reply.usage {
-        usage.moved_rows_per_second = move_rate(&control.view().borrow().state);
+        usage.moved_rows_per_second =
+            rate::rows_per_second(control.view().borrow().state.repartitions.values());
     }
     reply
 }
@@ -121,7 +119,9 @@ async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
         recent_from_ns: now_ns - PERIOD_DAYS * DAY_NS,
         expiring_until_ns: (now_ns + PERIOD_DAYS * DAY_NS).saturating_sub(kept_ns),
     };
-    let sample = node.databases.store().sample(&map, periods).await?;
+    let mut span = Span::root_always(&names::BALANCE_SAMPLE, Kind::Internal);
+    let sampled = node.databases.store().sample(&map, periods).await;
+    let sample = sampled.inspect_err(|error| span.fail(error.report().cause().name))?;
     Ok((node.databases.map().version() == map.version()).then(|| usage(&sample, now_ns)))
 }
 
@@ -148,26 +148,4 @@ fn usage(sample: &Sample, now_ns: i64) -> SlotUsage {
             .unwrap_or_default(),
         ..SlotUsage::default()
     }
-}
-
-/// Returns the speed of the latest large repartition that completed with default settings.
-fn move_rate(state: &ControlState) -> u64 {
-    let timed = state
-        .repartitions
-        .values()
-        .filter_map(|held| Some((held.started, rate_of(held)?)));
-    timed.max().map_or(ASSUMED_ROWS_PER_SECOND, |(_, rate)| rate)
-}
-
-fn rate_of(held: &Repartition) -> Option<u64> {
-    let progress = &held.progress;
-    let is_typical = progress.phase == Phase::Completed
-        && progress.plan.direction == Direction::OneWay
-        && held.settings == Settings::default()
-        && held.options.started_ms > 0
-        && progress.rows_copied >= TIMED_ROWS_MIN;
-    let millis = u64::try_from(progress.statistics.finished_ms - held.options.started_ms).ok()?;
-    (progress.rows_copied * 1_000)
-        .checked_div(millis)
-        .filter(|_| is_typical)
 }

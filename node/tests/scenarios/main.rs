@@ -140,6 +140,7 @@ mod operation {
     mod repartition_crashes;
     mod repartitions;
     mod safeguards;
+    mod sampling;
     mod scale_out;
     mod shards;
     mod standbys;

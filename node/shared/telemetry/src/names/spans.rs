@@ -108,6 +108,12 @@ spans! {
         attributes: [REPARTITION_ID, SLOT_FROM, SLOT_TO, DATABASE_SOURCE, DATABASE_TARGET],
     }
 
+    BALANCE_SAMPLE = "tim.balance.sample" {
+        kind: "INTERNAL",
+        description: "the leader's sampling of all databases for a balanced layout; root span",
+        attributes: [ERROR_TYPE],
+    }
+
     MIGRATION = "tim.migration" {
         kind: "INTERNAL",
         description: "running or awaiting one online schema migration; root span",
