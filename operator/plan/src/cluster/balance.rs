@@ -13,7 +13,7 @@ use tim_crds::{
 };
 
 use super::{
-    facts,
+    data_intact, facts,
     layout::{self, Outcome, State},
     rollout::window,
 };
@@ -153,6 +153,10 @@ fn unhealthy(observed: &Observed, intent: &Intent, map: &[Range], plan: &Balance
     }
     if observed.nodes.len() != intent.replicas as usize || !observed.nodes.iter().all(facts::is_healthy) {
         return Some("waiting until all nodes are serving".into());
+    }
+    // Lost rows distort the shares, and an administrator may still want to recover that database.
+    if data_intact::condition(observed).is_some_and(|condition| condition.status == "False") {
+        return Some("waiting until the rewind in the condition DataIntact is acknowledged".into());
     }
     let nodes = observed.nodes.iter();
     let reports = nodes.filter_map(|node| Some((node.name.as_str(), node.report.as_ref()?)));

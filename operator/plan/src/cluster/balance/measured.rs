@@ -27,6 +27,8 @@ const SHOWN_DRIFT_MAX: f64 = 0.05;
 /// A smaller change of a size never counts.
 pub(super) const BYTES_IGNORED: f64 = 1_048_576.0;
 const FORECAST_DAYS_MAX: f64 = 3_650.0;
+/// The copy's part of a repartition's duration. A rate limit slows neither the verification nor the cleanup.
+const COPY_SHARE: f64 = 0.4;
 
 pub(super) struct Measured<'a> {
     spec: &'a TimClusterSpec,
@@ -80,8 +82,11 @@ impl<'a> Measured<'a> {
             .partitioning
             .defaults
             .map(|defaults| u64::from(defaults.rows_per_second));
-        let limit = limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX);
-        (rows as u64).div_ceil(self.usage.moved_rows_per_second.clamp(1, limit))
+        let free = rows / self.usage.moved_rows_per_second.max(1) as f64;
+        let limited_copy = limit
+            .filter(|limit| *limit > 0)
+            .map_or(0.0, |limit| rows / limit as f64);
+        (free + (limited_copy - COPY_SHARE * free).max(0.0)).ceil() as u64
     }
 
     /// Describes every database that the spec lists or that holds slots.

@@ -8,7 +8,7 @@ use tim_crds::{
     repartition::{CutoverStatus, Operation},
 };
 use tim_plan::observed::NodeReport;
-use tim_proto::control::v1::{BalanceReply, SlotUsage};
+use tim_proto::control::v1::{BalanceReply, RewindStatus, SlotUsage};
 
 use super::{AFTER_SPLIT, HALF, NOTHING, Phase, QUARTER, SHIFTED, START, World};
 
@@ -91,6 +91,17 @@ fn plan_runs_to_its_end_and_noise_then_writes_nothing() {
 }
 
 #[test]
+fn rate_limit_lengthens_only_the_copy() {
+    for (limit, seconds) in [(25_000, 6_404), (10_000, 10_244)] {
+        let mut world = World::balanced(3, json!({"approval": "Manual"}));
+        let defaults = json!({"rowsPerSecond": limit});
+        world.observed.cluster.spec.partitioning.defaults = serde_json::from_value(defaults).unwrap();
+        let plan = world.rests(State::AwaitingApproval, "").plan.unwrap();
+        assert_eq!(plan.seconds, seconds);
+    }
+}
+
+#[test]
 fn approval_covers_exactly_one_plan() {
     let mut world = World::balanced(3, json!({"approval": "Manual"}));
     let proposed = |world: &mut World| {
@@ -140,6 +151,21 @@ fn step_needs_measurements_health_space_and_its_window() {
     world.rests(State::Halted, "TIM-R141");
     assert!(world.condition("Stalled").starts_with("True"));
     world.database(1).capacity = Some("200Gi".into());
+    assert_eq!(world.settle(), FIRST);
+}
+
+#[test]
+fn plan_waits_while_a_rewind_is_reported() {
+    let mut world = World::balanced(3, Value::Null);
+    let mut rewind = RewindStatus {
+        epoch: world.observed.now.as_second().unsigned_abs(),
+        ..RewindStatus::default()
+    };
+    world.leader().rewind = Some(rewind.clone());
+    world.rests(State::Waiting, "DataIntact");
+    rewind.repaired = true;
+    world.leader().rewind = Some(rewind);
+    world.observed.now += SignedDuration::from_hours(24);
     assert_eq!(world.settle(), FIRST);
 }
 
