@@ -318,7 +318,7 @@
   message: "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
   spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}, weight: 0}]}
 - name: capacity in an unknown unit
-  local: 'spec.databases[0].capacity must match ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$ (is "5GB")'
+  local: 'spec.databases[0].capacity must match ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$ (is "5GB")'
   server: "spec.databases[0].capacity in body should match"
   spec: {partitioning: {mode: Balanced}, databases: [{name: d0, dsnSecretRef: {name: s}, capacity: 5GB}]}
 - name: spare without a capacity

@@ -40,7 +40,10 @@ pub struct Database {
     pub weight: Option<u32>,
     /// In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16), regex(pattern = r"^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$"))]
+    #[schemars(
+        length(max = 16),
+        regex(pattern = r"^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$")
+    )]
     pub capacity: Option<String>,
     /// In Balanced mode, keeps the database empty until another one nears its `capacity`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
