@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 use tim_catalogue::{Report, command_line, configuration};
-use tim_crds::cluster::Database;
+use tim_crds::cluster::{Database, PlanApproval};
 use tim_crds::document::{self, Object, Origin, Problems, Secret, Skipped};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
 
@@ -267,6 +267,7 @@ impl Loaded {
         Ok(present.map(|present| {
             let mut wanted = self.cluster.clone();
             keep_split_databases(&present, &mut wanted);
+            keep_approval(&present, &mut wanted);
             between_clusters(&present, &wanted)
         }))
     }
@@ -287,6 +288,7 @@ impl Loaded {
         let mut kept_databases = Vec::new();
         let cluster = store.apply(&document, |present: &TimCluster, wanted: &mut TimCluster| {
             kept_databases = keep_split_databases(present, wanted);
+            keep_approval(present, wanted);
         })?;
         for (repartition, _) in &self.repartitions {
             store.apply(repartition, keep_commanded_settings)?;
@@ -350,6 +352,19 @@ fn keep_commanded_settings(present: &TimRepartition, wanted: &mut TimRepartition
         applied.cutover.approved,
         present.cutover.approved,
     );
+}
+
+/// Keeps an approval from `tim layout --approve`, unless the manifest has changed that field since its last apply.
+fn keep_approval(present: &TimCluster, wanted: &mut TimCluster) {
+    let applied = last_applied(present).unwrap_or_default();
+    let applied = applied["partitioning"]["balance"]["approvedPlan"].as_str();
+    if let Some(present) = &present.spec.partitioning.balance
+        && let Some(wanted) = &mut wanted.spec.partitioning.balance
+        && wanted.approval == PlanApproval::Manual
+        && wanted.approved_plan.as_deref() == applied
+    {
+        wanted.approved_plan.clone_from(&present.approved_plan);
+    }
 }
 
 fn keep_split_databases(present: &TimCluster, wanted: &mut TimCluster) -> Vec<String> {

@@ -343,3 +343,58 @@ fn scaling_the_databases_spreads_the_data_and_empties_removed_ones() {
     );
     chat.assert_history_is_complete();
 }
+
+/// Waits until `tim layout` reports this state and message, and returns its `balance`.
+fn await_balance(place: &Place, state: &str, text: &str) -> Value {
+    let read = || {
+        let (stdout, _) = streams(place, "layout chat --output json", 0);
+        serde_json::from_str::<Value>(&stdout).unwrap()["balance"].take()
+    };
+    await_that(&format!("{state}: {text}"), || {
+        let balance = read();
+        balance["state"] == state && balance["message"].as_str().unwrap().contains(text)
+    });
+    read()
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn spare_is_filled_after_its_threshold_an_approval_and_a_window() {
+    let place = place();
+    let window = |hours_from_now| {
+        let opening = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(hours_from_now);
+        format!(
+            "{{start: \"{}\", durationMinutes: 180}}",
+            opening.strftime("%H:%M")
+        )
+    };
+    let closed = window(12);
+    place.edit("    - {from: 524288, database: d1}\n", "");
+    let chat = start(&place, 1);
+    let mode = format!("mode: Balanced\n    balance: {{approval: Manual, maintenanceWindows: [{closed}]}}");
+    let manifest = std::fs::read_to_string(place.file())
+        .unwrap()
+        .replace("layout:\n    - {from: 0, database: d0}", &mode)
+        .replace("- name: d0\n", "- name: d0\n    capacity: 1.5Gi\n")
+        .replace("- name: d1\n", "- name: d1\n    spare: true\n");
+    std::fs::write(place.file(), manifest).unwrap();
+    await_that("in Balanced mode", || {
+        place.run(&["layout", "chat"]).status.success()
+    });
+    await_balance(&place, "Balanced", "");
+
+    place.edit("1.5Gi", "1Ki");
+    let balance = await_balance(&place, "AwaitingApproval", "approvedPlan");
+    assert_eq!(balance["databases"][0]["daysUntilFull"], 0, "{balance}");
+    let id = balance["plan"]["id"].as_str().unwrap();
+    expect(&place, "layout chat --approve plan-00000000", 5, &[id]);
+    streams(&place, &format!("layout chat --approve {id}"), 0);
+    await_balance(&place, "Waiting", "maintenance window");
+    await_map(&place, "0:d0");
+
+    place.edit(&closed, &window(-1));
+    let balance = await_balance(&place, "Balanced", "");
+    let share = balance["databases"][1]["percent"].as_f64().unwrap();
+    assert!((45.0..55.0).contains(&share), "{balance}");
+    chat.assert_history_is_complete();
+}
