@@ -53,16 +53,25 @@ pub(super) fn lines(document: &LayoutDocument) -> Vec<String> {
 }
 
 pub(super) fn moves(plan: &BalancePlan) -> Vec<String> {
-    let (size, duration) = (bytes(plan.bytes), long_duration(plan.seconds));
+    let (size, duration) = (with_unit(plan.bytes), long_duration(plan.seconds));
     let mut lines = vec![format!("{} moves about {size} in about {duration}:", plan.id)];
     lines.extend(plan.moves.iter().map(|one| {
-        let (size, last) = (bytes(one.bytes), one.until.saturating_sub(1));
+        let (size, last) = (with_unit(one.bytes), one.until.saturating_sub(1));
         format!(
             "  {} → {}  slots {}–{last}  {size}",
             one.source, one.target, one.from
         )
     }));
     lines
+}
+
+/// Formats a size for a sentence, in which a bare number would be unclear.
+fn with_unit(size: u64) -> String {
+    if size < 1_024 {
+        format!("{size} bytes")
+    } else {
+        bytes(size)
+    }
 }
 
 /// Draws the ranges to scale. A range gets its database's name if that fits.

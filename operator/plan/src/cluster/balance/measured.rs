@@ -18,6 +18,8 @@ use crate::{
     quantity,
 };
 
+/// The feature level of the first nodes that sample their databases.
+const SAMPLING_FEATURE_LEVEL: u32 = 5;
 /// A bucket's load is its size after this many days of its current writes.
 const HORIZON_DAYS: u64 = 28;
 /// Load that is spread over all slots, so that a nearly empty cluster is divided by slots and its first chats move nothing.
@@ -43,10 +45,12 @@ impl<'a> Measured<'a> {
         let leader = reports
             .find(|report| report.leader)
             .ok_or("waiting for a leader of the control group")?;
-        let reply = leader
-            .balance
-            .as_ref()
-            .ok_or("the leader reports no measurements, which need nodes of 0.6.0 or later")?;
+        let absence = if leader.feature_level_max < SAMPLING_FEATURE_LEVEL {
+            "the leader reports no measurements, which need nodes of 0.6.0 or later"
+        } else {
+            "waiting for the leader's measurements"
+        };
+        let reply = leader.balance.as_ref().ok_or(absence)?;
         if let Some(cause) = &reply.cause {
             return Err(format!("sampling has failed: {} {}", cause.code, cause.detail));
         }

@@ -135,6 +135,8 @@ fn step_needs_measurements_health_space_and_its_window() {
     settings.maintenance_windows[0].start = opening.strftime("%H:%M").to_string();
     let reply = world.leader().balance.take();
     world.rests(State::Measuring, "0.6.0");
+    world.leader().feature_level_max = 5;
+    world.rests(State::Measuring, "waiting for the leader's measurements");
     world.leader().balance.clone_from(&reply);
     world.rests(State::Waiting, "maintenance window");
     world.observed.now = opening;
