@@ -1,4 +1,4 @@
-# A balanced layout on three PostgreSQL clusters, of which one is a spare. Needs the CloudNativePG operator.
+# A balanced layout on three PostgreSQL clusters, of which one is a spare. Needs CloudNativePG 1.28 or later.
 # It writes each cluster's DSN to the key `uri` of the Secret NAME-app. See docs/how-to/balance.md.
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
@@ -8,7 +8,8 @@ spec:
   instances: 3
   storage: {size: 100Gi}
   postgresql:
-    synchronous: {method: any, number: 1} # Each commit waits for a standby.
+    # Each commit waits for a standby, and only a standby with every commit is promoted.
+    synchronous: {method: any, number: 1, failoverQuorum: true}
 ---
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
@@ -18,7 +19,7 @@ spec:
   instances: 3
   storage: {size: 100Gi}
   postgresql:
-    synchronous: {method: any, number: 1}
+    synchronous: {method: any, number: 1, failoverQuorum: true}
 ---
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
@@ -28,7 +29,7 @@ spec:
   instances: 3
   storage: {size: 100Gi}
   postgresql:
-    synchronous: {method: any, number: 1}
+    synchronous: {method: any, number: 1, failoverQuorum: true}
 ---
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster

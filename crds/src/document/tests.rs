@@ -29,6 +29,16 @@ fn chat(edit: impl Fn(&str) -> String) -> String {
 }
 
 #[test]
+fn the_cloudnative_pg_example_refers_to_the_secret_of_each_server() {
+    let text = include_str!("../../../examples/cloudnative-pg/chat.yaml");
+    let servers = read("chat.yaml", text).unwrap().skipped.into_iter();
+    let written: Vec<String> = servers.map(|server| format!("{}-app", server.name)).collect();
+    let databases = cluster(text).spec.databases.into_iter();
+    let referenced: Vec<String> = databases.map(|database| database.dsn_secret_ref.name).collect();
+    assert_eq!(referenced, written);
+}
+
+#[test]
 fn the_example_is_accepted_and_gets_its_defaults() {
     let cluster = cluster(CHAT);
     assert_eq!(cluster.spec.replicas, 3);
