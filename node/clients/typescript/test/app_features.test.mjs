@@ -243,3 +243,26 @@ test("the SQLite storage reads by prefix, and writes all changes or none", async
   await assert.rejects(storage.write([["a%/1", undefined], [null, "refused"]]), /NOT NULL/);
   assert.deepEqual(await storage.read("a%/"), [["a%/1", text], ["a%/~", "007"]]);
 });
+
+test("the list previews a queued edit and revocation, until they are cancelled", async (context) => {
+  const { messenger, socket, timeline, deliver, respond } = await open(context, memoryStorage());
+  socket.answer();
+  await respond("conversations", { token: "t", conversations: [{ key: "k", peer: "bob", timestamp: 1, preview: wire(2) }] });
+  await until(messenger.conversations, ({ length }) => length === 1);
+  for (const mid of [1, 2]) deliver(wire(mid));
+  await until(timeline, ({ items }) => items.length === 2);
+  await messenger.suspend();
+  const previewed = () => messenger.conversations.getSnapshot()[0].preview?.text;
+  const ids = [];
+  for (const [change, expected] of [
+    [() => timeline.edit(1, "older"), "text 2"],
+    [() => timeline.edit(2, "newer"), "newer"],
+    [() => timeline.revoke(2), "older"],
+    [() => timeline.revoke(1), undefined],
+  ]) {
+    ids.push(await change());
+    assert.equal(previewed(), expected);
+  }
+  for (const id of ids) await timeline.cancel(id);
+  assert.equal(previewed(), "text 2");
+});

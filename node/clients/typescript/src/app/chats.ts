@@ -11,7 +11,7 @@ import { Deferred } from "./deferred.ts";
 import { Drafts } from "./drafts.ts";
 import { EventLog, type Reference } from "./events.ts";
 import { type TimelineItem, toTimelineItem } from "./items.ts";
-import { type ConversationEntry, withUnsent } from "./list.ts";
+import { type ConversationEntry, withChangedPreview, withUnsent } from "./list.ts";
 import { MediaCache } from "./media_cache.ts";
 import { Computed, reuse } from "./observable.ts";
 import { Outbox } from "./outbox.ts";
@@ -54,8 +54,11 @@ export class Chats {
     const newest = new Map(
       outbox.entries.flatMap((entry) => (entry.record.content.change ? [] : [[entry.chat, entry]])),
     );
+    const changes = outbox.entries.filter(({ record }) => record.content.change);
     const entryOf = (chat: Chat) => {
-      const [listed, unsent] = [deferred.summaryOf(chat), newest.get(chat)];
+      const [summary, unsent] = [deferred.summaryOf(chat), newest.get(chat)];
+      const own = changes.filter((entry) => entry.chat === chat).map(({ item }) => toTimelineItem(item));
+      const listed = summary && withChangedPreview(summary, own, () => chat.messages.map(toTimelineItem));
       return unsent ? withUnsent(listed, toTimelineItem(unsent.item), unsent.record) : (listed ?? []);
     };
     return [...this.#chats.values()]

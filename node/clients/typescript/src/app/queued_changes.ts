@@ -6,7 +6,7 @@ import { isShallowEqual } from "./observable.ts";
 /** By the unchanged item, so that the result stays the same object. */
 const results = new WeakMap<TimelineItem, { changes: TimelineItem[]; item: TimelineItem }>();
 
-const isQueuedChange = ({ change, state }: TimelineItem) => change !== undefined && state === "sending";
+export const isQueuedChange = ({ change, state }: TimelineItem) => change !== undefined && state === "sending";
 
 /** Applies the queued changes among the items to their targets, and leaves them out. */
 export function withQueuedChanges(items: TimelineItem[]): TimelineItem[] {
