@@ -5,6 +5,7 @@
 
 mod deliveries;
 mod history;
+mod jwt;
 mod list_sync;
 pub(crate) mod login;
 mod outbox;

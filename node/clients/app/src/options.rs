@@ -84,7 +84,7 @@ pub struct Standby {
 #[cfg_attr(feature = "uniffi", uniffi::export(with_foreign))]
 #[async_trait::async_trait]
 pub trait TokenProvider: Send + Sync {
-    /// Returns a valid JWT, login token or bot's credential. It is called again when the server refuses that.
+    /// Returns a valid JWT, login token or bot's credential. It is called again when that has expired or is refused.
     async fn token(&self) -> Result<String, TokenError>;
 }
 

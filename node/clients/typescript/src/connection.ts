@@ -4,6 +4,7 @@ import { retryTimeMs } from "./backoff.ts";
 import { Code, rejection, TimError } from "./errors.ts";
 import { Failover } from "./failover.ts";
 import { type Account, type HttpOptions, route } from "./http.ts";
+import { renewalTime } from "./jwt.ts";
 import type { Events } from "./model.ts";
 import { type Bytes, Command, decode, encode, type Frame, type Payload } from "./wire.ts";
 
@@ -18,7 +19,7 @@ const CLOSE_RECONNECTING = 4000;
 
 /**
  * `token` is a login token, a JWT or a bot's credential. A function is called for the first login, and when its last
- * token is rejected. With a name and password as well, the server checks those if a login token or JWT is unusable.
+ * token has expired or is rejected. With a name and password as well, the server checks those if a login token or JWT is unusable.
  */
 export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
 
@@ -84,6 +85,7 @@ export class Connection {
   #probeTimer?: ReturnType<typeof setTimeout>;
   #token?: string;
   #tokenIsNew = false;
+  #renewTokenAt = Infinity;
   #isInBackoff = false;
   #unansweredPings = 0;
   #largestFrame = 0;
@@ -204,8 +206,13 @@ export class Connection {
     const login = { name, pwd, domain, resource, termtyp, extend: extensions || id !== undefined ? keys : undefined };
     if (!("token" in credentials)) return login;
     if (typeof credentials.token !== "function") return { ...login, token: credentials.token };
-    this.#tokenIsNew = this.#token === undefined;
-    this.#token ??= await credentials.token();
+    const previous = this.#token;
+    if (previous === undefined || Date.now() >= this.#renewTokenAt) {
+      this.#token = await credentials.token();
+      this.#renewTokenAt = renewalTime(this.#token);
+    }
+    // An application may return its cached token until the last moment.
+    this.#tokenIsNew = this.#token !== previous;
     return { ...login, token: this.#token };
   }
 

@@ -17,6 +17,30 @@ test("a token is reused until it is rejected, and a rejected new one is final", 
   assert.deepEqual([tokens, client.state], [["token 1", "token 1", "token 2"], "closed"]);
 });
 
+test("an expired JWT is renewed before the login, also if the clock is behind", async (context) => {
+  let now = Date.now();
+  context.mock.method(Date, "now", () => now);
+  for (const behindSeconds of [0, 3600]) {
+    let issued = 0;
+    const token = () => {
+      const iat = Math.floor(now / 1000) + behindSeconds;
+      return `e30.${Buffer.from(JSON.stringify({ iat, exp: iat + 60, sub: "???>>>" })).toString("base64url")}.${++issued}`;
+    };
+    const { client, login } = setUp(context, { credentials: { token } });
+    void client.connect();
+    const used = [];
+    while (used.length < 3) {
+      const [socket, sent] = await login();
+      used.push(sent.token.at(-1));
+      socket.answer();
+      now += 40_000;
+      client.disconnect();
+      client.reconnectNow();
+    }
+    assert.deepEqual(used, ["1", "1", "2"]);
+  }
+});
+
 test("each login syncs, and a sync id is not confirmed on a later connection", async (context) => {
   const { client, login } = setUp(context);
   const handlers = new EventEmitter();

@@ -11,7 +11,7 @@ use tim_client::network::AddressLogin;
 use tim_client::wire::ErrorCode;
 use tim_client::{Client, Confirm, Credentials, Options};
 
-use super::{Core, ENCODING, Link, Session, server};
+use super::{Core, ENCODING, Link, Session, jwt, server};
 use crate::state::State;
 use crate::store::{Kind, Scope};
 use crate::{Error, Result};
@@ -49,7 +49,10 @@ impl Core {
             }
         }
         let secret = self.secret.lock().clone();
-        if let Some(secret) = secret {
+        let is_outdated = |secret: &Credentials| {
+            self.options.token_provider.is_some() && jwt::has_expired(secret, crate::timeline::now())
+        };
+        if let Some(secret) = secret.filter(|secret| !is_outdated(secret)) {
             match self.connect(secret, None, attempt).await {
                 // While the provider is down, each repetition would count as a failed login.
                 Err(Error::Rejected { .. }) if self.options.token_provider.is_some() => {
