@@ -72,6 +72,7 @@ pub use messenger::network::{Hosting, JoinMode, Network};
 pub use messenger::reports::{Report, ReportReason};
 pub use messenger::rooms::{Invitation, LinkPreview, Room, RoomChange, RoomLink};
 pub use messenger::search::Found;
+pub use messenger::sign_on::{SignOnLink, SignOnOutcome, SignOnProvider, SignOnRequest};
 pub use messenger::{Messenger, generate_recovery_key, generate_store_key, repair_store};
 pub use options::{Options, Standby, TokenError, TokenProvider};
 pub use peek::peek_with;

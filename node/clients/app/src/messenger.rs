@@ -8,6 +8,7 @@ pub(crate) mod network;
 pub(crate) mod reports;
 pub(crate) mod rooms;
 pub(crate) mod search;
+pub(crate) mod sign_on;
 
 use std::path::Path;
 use std::sync::Arc;

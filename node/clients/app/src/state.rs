@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 pub(crate) use self::shared::Shared;
 use crate::complete::{Conversation, Event, Item};
+use crate::messenger::sign_on::{PendingSignOn, ProviderSession};
 use crate::store::files::LocalFile;
 use crate::store::{Kind, Scope, Store, StoredMessages};
 use crate::timeline_state::{Action, END, Input, Message, Messages as _, TimelineState, Unsent};
@@ -29,6 +30,9 @@ pub(crate) struct Account {
     pub(crate) id: String,
     pub(crate) credential: Option<String>,
     pub(crate) credential_expires_at: Option<i64>,
+    /// Set if the credential comes from a sign-on.
+    pub(crate) provider_session: Option<ProviderSession>,
+    pub(crate) pending_sign_on: Option<PendingSignOn>,
     /// The login name, for a new credential after a change of the password.
     pub(crate) name: Option<String>,
     /// The URLs of the deployment's data centres.

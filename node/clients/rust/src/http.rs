@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::header::{HOST, ORIGIN};
+use hyper::header::{CONTENT_TYPE, HOST, ORIGIN};
 use hyper::http::request::Builder;
-use hyper::{Method, Request};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tim_catalogue::chain;
 use tim_wire::complete::TimFetch;
@@ -16,25 +16,51 @@ use crate::{AccountError, Address, ConnectError, Server};
 /// A fetch has the largest response. A larger one is not from a tim server.
 const RESPONSE_BYTES_MAX: usize = TimFetch::RESPONSE_BYTES_MAX;
 
-/// Sends a request to the first reachable address. Returns the response body and that address.
+/// A request. Its path is below the address's prefix.
+pub(crate) struct Call<'a> {
+    pub(crate) method: Method,
+    pub(crate) path: &'a str,
+    pub(crate) content_type: Option<&'static str>,
+    pub(crate) body: Bytes,
+}
+
+/// Like [`send`], for a request that succeeds on every tim server.
 pub(crate) async fn request(
     server: &Server,
     method: Method,
     path: &str,
     body: Bytes,
 ) -> Result<(Bytes, Address), AccountError> {
+    let call = Call {
+        method,
+        path,
+        content_type: None,
+        body,
+    };
+    let (status, body, address) = send(server, call).await?;
+    if !status.is_success() {
+        let reason = format!("HTTP status {status} at {}{path}", address.prefix());
+        return Err(AccountError::NotTim { address, reason });
+    }
+    Ok((body, address))
+}
+
+/// Sends a request to the first reachable address. Returns the response and that address.
+pub(crate) async fn send(
+    server: &Server,
+    call: Call<'_>,
+) -> Result<(StatusCode, Bytes, Address), AccountError> {
     let mut last = ConnectError::NoAddress;
     for address in &server.addresses {
         match open(server, address).await {
             Ok(transport) => {
                 let limit = server.answer_timeout;
-                let answered =
-                    timeout(limit, exchange(transport, address, server, (method, path, body))).await;
-                let body = answered.map_err(|_| AccountError::Broken {
+                let answered = timeout(limit, exchange(transport, address, server, call)).await;
+                let (status, body) = answered.map_err(|_| AccountError::Broken {
                     address: address.clone(),
                     reason: format!("no response within {} s", limit.as_secs_f32()),
                 })??;
-                return Ok((body, address.clone()));
+                return Ok((status, body, address.clone()));
             }
             Err(error) => last = error,
         }
@@ -74,8 +100,8 @@ async fn exchange(
     transport: Transport,
     address: &Address,
     server: &Server,
-    (method, path, body): (Method, &str, Bytes),
-) -> Result<Bytes, AccountError> {
+    call: Call<'_>,
+) -> Result<(StatusCode, Bytes), AccountError> {
     let broken = |reason: String| AccountError::Broken {
         address: address.clone(),
         reason,
@@ -83,9 +109,13 @@ async fn exchange(
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(transport))
         .await
         .map_err(|error| broken(chain(&error)))?;
-    let path = format!("{}{path}", address.prefix());
-    let request = builder(server, address, method, &path)
-        .body(Full::new(body))
+    let path = format!("{}{}", address.prefix(), call.path);
+    let mut request = builder(server, address, call.method, &path);
+    if let Some(content_type) = call.content_type {
+        request = request.header(CONTENT_TYPE, content_type);
+    }
+    let request = request
+        .body(Full::new(call.body))
         .map_err(|error| broken(chain(&error)))?;
     let exchange = async {
         let response = sender
@@ -93,17 +123,10 @@ async fn exchange(
             .await
             .map_err(|error| broken(chain(&error)))?;
         let status = response.status();
-        if !status.is_success() {
-            let reason = format!("HTTP status {status} at {path}");
-            return Err(AccountError::NotTim {
-                address: address.clone(),
-                reason,
-            });
-        }
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
             .collect()
             .await;
-        Ok(body.map_err(|error| broken(chain(&*error)))?.to_bytes())
+        Ok::<_, AccountError>((status, body.map_err(|error| broken(chain(&*error)))?.to_bytes()))
     };
     // The connection must be polled for the exchange to progress, and is dropped with it.
     tokio::pin!(exchange);

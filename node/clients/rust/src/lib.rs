@@ -14,7 +14,7 @@
 //! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments,
 //! streamed messages, search, invitations, moderation, device credentials, push registration and account deletion.
 //! [`encryption`] adds end-to-end encryption, [`network`] conversations across clusters, and [`private`] contacts that
-//! servers do not store.
+//! servers do not store. [`sign_on`] logs in through an OpenID Connect provider.
 
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 
@@ -42,6 +42,7 @@ mod requests;
 mod rooms;
 mod route;
 mod session;
+pub mod sign_on;
 mod streams;
 mod telemetry;
 mod transport;

@@ -59,3 +59,14 @@ export type { Fetch, HttpResponse } from "./platform.ts";
 export type { PrivateContacts } from "./private_contacts.ts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
 export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";
+export {
+  beginSignOn,
+  endSignOn,
+  finishSignOn,
+  type SignedOn,
+  SignOnError,
+  type SignOnLogout,
+  type SignOnProvider,
+  type SignOnRequest,
+  signOnProviders,
+} from "./sign_on.ts";

@@ -10,7 +10,11 @@ const MARGIN_SECONDS: i64 = 5;
 
 /// Whether the secret is a JWT that has expired at `now`, in Unix nanoseconds, or is about to.
 pub(super) fn has_expired(secret: &Credentials, now: i64) -> bool {
-    let Credentials::Token { token: Token::Text(token), .. } = secret else {
+    let Credentials::Token {
+        token: Token::Text(token),
+        ..
+    } = secret
+    else {
         return false;
     };
     expiry(token).is_some_and(|expiry| expiry <= now / 1_000_000_000 + MARGIN_SECONDS)
@@ -36,7 +40,11 @@ mod tests {
             (jwt("[]"), false),
             ("opaque".to_owned(), false),
         ] {
-            assert_eq!(has_expired(&Credentials::bot(&token), 1_000_000_000_000), expected, "{token}");
+            assert_eq!(
+                has_expired(&Credentials::bot(&token), 1_000_000_000_000),
+                expected,
+                "{token}"
+            );
         }
     }
 }

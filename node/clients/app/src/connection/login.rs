@@ -16,7 +16,7 @@ use crate::state::State;
 use crate::store::{Kind, Scope};
 use crate::{Error, Result};
 
-pub(super) const OTHER_ACCOUNT: &str = "this store belongs to another account; use one store per account";
+pub(crate) const OTHER_ACCOUNT: &str = "this store belongs to another account; use one store per account";
 
 /// Returns the device's stored keys, or those of a new device.
 pub(crate) fn device_state(state: &State) -> Result<DeviceState> {
@@ -123,6 +123,7 @@ impl Core {
             (account.credential, account.credential_expires_at) =
                 created.map(|created| (created.token, created.expires_at)).unzip();
             account.name = name;
+            account.provider_session = None;
             Ok(account.credential.is_some())
         };
         self.shared.write(store).await

@@ -22,6 +22,9 @@ use crate::{Device, Error, Result, Status, store};
 pub struct Logout {
     /// If false, the device may stay listed and be woken. Delete its push token, or remove it on another device.
     pub device_removed: bool,
+    /// After a sign-on, the provider's logout page. Open it in the system's browser.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub provider_url: Option<String>,
 }
 
 /// The limits and push providers of the server.
@@ -103,6 +106,7 @@ impl Messenger {
     /// Deletes the account with its messages for good, closes the messenger and deletes the store.
     ///
     /// `password` can be a JWT. An external user database also needs the login name, which defaults to that of `login`.
+    /// Within five minutes of a sign-on with `reauthenticate`, the password can be empty.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(name = None)))]
     pub async fn delete_account(&self, password: String, name: Option<String>) -> Result<()> {
         let (mut task, link) = (self.task.lock().await, self.core.link()?);
@@ -112,6 +116,8 @@ impl Messenger {
                 .unwrap_or_else(|| account.id.clone()))
         };
         let name = self.core.shared.with(load).await?;
+        let signed_on = self.signed_on().await?.filter(|_| password.is_empty());
+        let password = signed_on.map_or(password, |(credential, _)| credential);
         Box::pin(
             link.encryption
                 .delete_account(&name, &password, PrivateOptions::default()),
@@ -193,6 +199,7 @@ impl Messenger {
             Ok(login::device_state(state)?.device_id().to_owned())
         };
         let device = self.core.shared.with(prepare).await?;
+        let signed_on = self.signed_on().await?;
         let mut undo = UndoLogout {
             messenger: self,
             was_suspended: task.is_empty(),
@@ -200,14 +207,24 @@ impl Messenger {
         };
         let task: &mut JoinSet<()> = undo.task.insert(task);
         self.core.shared.is_logging_out.store(true, Ordering::Relaxed);
-        let removal = timeout(limit, self.remove_own_device(task, &device, limit));
-        let device_removed = removal.await == Ok(true);
+        let (device_removed, provider_url) = if let Some((credential, session)) = signed_on {
+            match timeout(limit, self.end_sign_on(&credential, &session)).await {
+                Ok(Ok(url)) => (true, url),
+                _ => (false, None),
+            }
+        } else {
+            let removal = timeout(limit, self.remove_own_device(task, &device, limit));
+            (removal.await == Ok(true), None)
+        };
         if !device_removed {
             tracing::warn!("the logout has not removed this device from its account");
         }
         let erased = self.erase(task).await;
         drop(undo.task.take());
-        erased.map(|()| Logout { device_removed })
+        erased.map(|()| Logout {
+            device_removed,
+            provider_url,
+        })
     }
 
     async fn remove_own_device(&self, task: &mut JoinSet<()>, device: &str, limit: Duration) -> bool {

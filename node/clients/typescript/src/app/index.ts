@@ -9,7 +9,7 @@ export type { TimelineItem } from "./items.ts";
 export type { ConversationEntry } from "./list.ts";
 export type { LocalSearchOptions } from "./local_search.ts";
 export { type Media, THUMBNAIL_BYTES_MAX } from "./media.ts";
-export { type LogoutOptions, Messenger, type Status } from "./messenger.ts";
+export { type Logout, type LogoutOptions, Messenger, type Status } from "./messenger.ts";
 export type { Observable } from "./observable.ts";
 export type { LogLevel, MessengerOptions } from "./options.ts";
 export type { OutgoingContent, SendOptions } from "./outbox.ts";

@@ -7,6 +7,7 @@ import { Code, isOutage, TimError } from "../errors.ts";
 import type { HistoryMessage } from "../extension.ts";
 import type { Conversation, Profile, Room } from "../model.ts";
 import { cancellable } from "../platform.ts";
+import { endSignOn, type SignOnLogout } from "../sign_on.ts";
 import { AppClient } from "./app_client.ts";
 import { Chats, type UnsentMessage } from "./chats.ts";
 import type { Context } from "./context.ts";
@@ -52,6 +53,14 @@ export interface LogoutOptions {
   keepKeys?: boolean;
   /** How long it waits for the server. Default: 5,000. */
   timeoutMs?: number;
+  /** The result of `finishSignOn`, to end the provider's session too. */
+  signOn?: SignOnLogout;
+}
+
+export interface Logout {
+  deviceRemoved: boolean;
+  /** With the option `signOn`, the provider's logout page. Open it in the browser. */
+  providerUrl?: string;
 }
 
 export class Messenger {
@@ -309,8 +318,8 @@ export class Messenger {
    * Removes this device from the account, with its credential and push registration, and erases its storage and keys.
    * It erases them also if the server has not confirmed the removal.
    */
-  async logout(options: LogoutOptions = {}): Promise<{ deviceRemoved: boolean }> {
-    const { discardUnsent, keepKeys, timeoutMs = 5000 } = options;
+  async logout(options: LogoutOptions = {}): Promise<Logout> {
+    const { discardUnsent, keepKeys, signOn, timeoutMs = 5000 } = options;
     const [{ outbox, settings }, ended] = [this.#chats.parts, this.#ended];
     checkTimeout(timeoutMs);
     if (ended === "otherTab" || ended === "closed") return this.#reopenForLogout(options);
@@ -320,12 +329,16 @@ export class Messenger {
     }
     this.#ended = "loggedOut";
     for (const { record } of outbox.entries) outbox.cancel(record.content.id).catch(() => {});
-    const deviceRemoved = await this.#connected(timeoutMs, () => this.#removeDevice()).catch(() => false);
-    if (!deviceRemoved) this.#context.log("warn", "the server has not confirmed this device's removal");
+    const removal =
+      signOn && "credential" in signOn.credentials
+        ? cancellable(undefined, timeoutMs, () => this.#endSignOn(signOn))
+        : this.#connected(timeoutMs, () => this.#removeDevice());
+    const result = await removal.catch(() => ({ deviceRemoved: false }));
+    if (!result.deviceRemoved) this.#context.log("warn", "the server has not confirmed this device's removal");
     await this.#erase();
     const hasKeys = settings.encryption && this.#client.account && ended !== "otherAccount";
     if (hasKeys && !keepKeys) await this.encryption.deleteLocalKeys();
-    return { deviceRemoved };
+    return result;
   }
 
   /** Deletes the account on the server, as the client's call does, and then erases the storage. */
@@ -352,7 +365,7 @@ export class Messenger {
     await store.erase().finally(() => tab?.release());
   }
 
-  async #reopenForLogout(options: LogoutOptions): Promise<{ deviceRemoved: boolean }> {
+  async #reopenForLogout(options: LogoutOptions): Promise<Logout> {
     await this.close();
     const reopened = await Messenger.open(this.#context.settings);
     const result = await reopened.logout(options).finally(() => reopened.close());
@@ -361,13 +374,17 @@ export class Messenger {
     return result;
   }
 
-  async #removeDevice(): Promise<true> {
+  async #endSignOn(signOn: SignOnLogout): Promise<Logout> {
+    return { deviceRemoved: true, providerUrl: await endSignOn(this.#client.url, signOn, this.#context.settings) };
+  }
+
+  async #removeDevice(): Promise<Logout> {
     await this.online();
     await this.#client.removeDevice(this.#saved.device.id).catch((error) => {
       // The server may end the session before it responds, and a repetition finds no device.
       if (error.kind !== "loggedOut" && error.code !== Code.Invalid) throw error;
     });
-    return true;
+    return { deviceRemoved: true };
   }
 
   /** Runs `work` with a tested connection, also while suspended. */
