@@ -7,6 +7,7 @@
 //
 // With --check, it changes nothing and fails if the output is stale.
 
+import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, extname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -33,6 +34,8 @@ const BORROWED = {
 };
 const ENTRY = "app.js";
 const WORKER = "service_worker.js";
+/** The node applies `[chat_page]` to these, so their digests are unknown here. */
+const BRANDED = ["index.html", "app.css"];
 const SDK = "../typescript/src";
 const MINIFIED = /** @type {const} */ ({ minify: true, target: "es2023", format: "esm", charset: "utf8" });
 const COMMAND = "npm run generate --prefix node/clients/web";
@@ -127,13 +130,28 @@ if (bundledLicences) generate("LICENSES.txt", bundledLicences);
 
 const unbundled = filesIn(".")
   .filter((file) => extname(file) in CONTENT_TYPES && !NOT_SOURCES.test(file))
-  .filter((file) => extname(file) !== ".js" || file === WORKER)
+  .filter((file) => extname(file) !== ".js")
   .map((file) => [file.startsWith("vendor/") ? file : basename(file), file]);
 for (const [path, file] of [...unbundled, ...Object.entries(BORROWED)]) {
   const loader = /** @type {const} */ (["js", "css"]).find((name) => extname(path) === `.${name}`);
   if (loader) generate(path, minify(file, loader));
   else embed(path, file);
 }
+
+/** Returns the service worker, with the list of the files so far. It changes with each of them, so browsers update it. */
+function worker() {
+  /** @param {string | Buffer} content */
+  const digest = (content) => createHash("sha256").update(content).digest("base64");
+  const needed = [...embedded].filter(([path]) => extname(path) !== ".txt").sort();
+  const digests = needed.map(([path, file]) => [path, digest(output.get(file) ?? readFileSync(file))]);
+  const files = digests.map(([path, hash]) => [
+    path === "index.html" ? "../chat" : path,
+    BRANDED.includes(path) ? "" : `sha256-${hash}`,
+  ]);
+  const page = { version: digest(digests.join()), files: Object.fromEntries(files) };
+  return `self.PAGE=${JSON.stringify(page)};${minify(WORKER, "js")}`;
+}
+generate(WORKER, worker());
 
 /** The loop adds the modules that these import. */
 const modules = new Set(["index", "calls"]);

@@ -4,6 +4,7 @@ import { announce, button, byId, element, setText, toast } from "./shared/dom.js
 import { attempt, describe } from "./shared/errors.js";
 import { t, translateDocument } from "./shared/i18n.js";
 import { alertWhileAway } from "./account/alerts.js";
+import { eraseOtherHistories } from "./account/history.js";
 import { loginView, savedLogin, stayLoggedIn } from "./account/login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
@@ -11,7 +12,7 @@ import { loaded } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
 import { Code, TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind } from "./shared/server.js";
-import { lastingLogin, lastName, session, theme } from "./shared/storage.js";
+import { lastingLogin, lastName, savedAbout, session, theme } from "./shared/storage.js";
 import { connect, eraseWork, keepWork } from "./account/session.js";
 import { adoptProvidedName, endSignOn, finishSignOn, savedGrant, signOnRefusal } from "./account/sign_on.js";
 import { tabTurn } from "@timcluster/client/app";
@@ -53,11 +54,20 @@ function showConnection(state) {
   byId("connection").className = state === "online" ? "unseen" : "banner";
 }
 
+/** The browser keeps what an offline start needs for as long as it keeps a login. */
+function updateOfflineData() {
+  savedAbout.set(lastingLogin.get() && about);
+  eraseOtherHistories();
+  // The page works without the worker. Notifications have their own registration, which a logout removes.
+  if (isWebApp || lastingLogin.get()) navigator.serviceWorker?.register(workerUrl, { scope: "chat" }).catch(() => {});
+}
+
 /** First-time visitors get the demo, and others the login form. */
 function showEntrance(problem = "") {
   const wantsDemo = location.hash === "#try" || (location.hash === "" && !lastName.get());
   const isDemo = wantsDemo && hasDemo && !problem;
   const signal = switchTo(isDemo ? "demo" : "login");
+  updateOfflineData();
   if (isDemo) attempt(loaded(import("./demo/demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
   else loginView(problem, showMessenger, resume);
   addEventListener("hashchange", () => showEntrance(), { signal });
@@ -73,8 +83,10 @@ function showPaused(name, isLoading = false) {
   tabTurn(name, signal, { now: isLoading }).then(resume, () => {});
 }
 
-/** @param {TimError} error */
-function showEnded(error) {
+/** @param {TimError} error @param {Chat} [chat] */
+function showEnded(error, chat) {
+  // The device may be lost.
+  chat?.history?.erase();
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
   // An administrator's logout cannot revoke a provider's tokens.
   const isOver = error.code === Code.Token || (error.kind === "loggedOut" && lastingLogin.get()?.grant);
@@ -106,6 +118,7 @@ function showMessenger(chat, name) {
   showConnection(client.state ?? "connecting");
   alertWhileAway(chat, client);
   attempt(keepWork(chat));
+  updateOfflineData();
   attempt(adoptProvidedName(chat));
   chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
   client.on("state", ({ state, error }) => {
@@ -114,7 +127,7 @@ function showMessenger(chat, name) {
     if (state === "online") checkServer(client.server);
     if (state !== "closed") return;
     if (chat.ended === "otherTab") return showPaused(name);
-    if (error && chat.ended !== "loggedOut") return showEnded(error);
+    if (error && chat.ended !== "loggedOut") return showEnded(error, chat);
     for (const each of [chat, address?.chat]) if (each) eraseWork(each);
     showLoggedOut(name);
   });
@@ -165,11 +178,11 @@ async function resume() {
     opened = chat;
   };
   try {
-    showMessenger(await connect(saved.name, saved.credentials, { prepare }), saved.name);
+    showMessenger(await connect(saved.name, saved.credentials, { prepare, stays: !session.get() }), saved.name);
   } catch (error) {
     if (!(error instanceof TimError)) throw error;
     if (opened?.ended === "otherTab") showPaused(saved.name);
-    else showEnded(error);
+    else showEnded(error, opened);
   }
 }
 
@@ -177,8 +190,6 @@ async function resume() {
 document.documentElement.dataset.theme = theme.get() ?? "";
 translateDocument();
 byId("not-started").remove();
-// The page works without the worker. Notifications have their own registration, which a logout removes.
-if (isWebApp) navigator.serviceWorker?.register(workerUrl, { scope: "chat" }).catch(() => {});
 const problem = await finishSignOn().then(() => "", describe);
 const { name } = savedLogin() ?? {};
 if (name && !problem) showPaused(name, true);

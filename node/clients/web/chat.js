@@ -15,6 +15,7 @@ import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
 /** @import { Conversation, ConversationSummary, DirectorySettings, Events, Message, Notice } from "@timcluster/client" */
 /** @import { Messenger, UnsentMessage } from "@timcluster/client/app" */
+/** @import { History } from "./account/history.js" */
 /** @import { LoginArea } from "./shared/storage.js" */
 
 /** One message changes the app layer in several microtasks. A hidden tab would delay a timer. @param {() => void} work */
@@ -63,12 +64,13 @@ export class Chat {
   #asked = new Set();
   #redrawQueued = false;
 
-  /** @param {Messenger} messenger It has just been opened. @param {LoginArea} area Its storage. */
-  constructor(messenger, area) {
+  /** @param {Messenger} messenger It has just been opened. @param {LoginArea} area Its drafts. @param {History} [history] */
+  constructor(messenger, area, history) {
     const { client } = messenger;
     this.messenger = messenger;
     this.client = client;
     this.area = area;
+    this.history = history;
     this.people = new People(messenger, () => this.changed());
     this.keys = new Keys(client, () => this.changed());
     /** @type {<Name extends keyof Events>(name: Name, handler: (event: Events[Name]) => void) => void} */

@@ -58,7 +58,7 @@ export function messengerView(chat, login, signal, network) {
   /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */
   const withPanels = (use) => attempt(ready.then((parts) => parts && use(parts)));
   attempt(ready);
-  if (hasPush(chat.client)) attempt(subscribe(chat.client));
+  if (hasPush(chat.client)) attempt(chat.messenger.online().then(() => subscribe(chat.client)));
 
   function navigate() {
     const [friend, key, room, link] = [parameter("add"), parameter("key"), parameter("join"), parameter("link")];

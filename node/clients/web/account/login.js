@@ -41,12 +41,13 @@ async function logIn(account, stays) {
   const { name } = account;
   session.set(undefined);
   if (stays) {
-    const chat = await connect(name, account);
+    const chat = await connect(name, account, { stays });
     try {
       await stayLoggedIn(chat.client, name);
       return chat;
     } catch {
       // The server issues no device credentials.
+      chat.history?.erase();
       await chat.messenger.close();
     }
   }

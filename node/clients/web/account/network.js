@@ -41,7 +41,10 @@ export class AddressSession {
   constructor(local, ended, signal) {
     this.#local = local;
     this.#ended = ended;
-    this.#resumed = this.#resume().catch(console.warn);
+    this.#resumed = local.messenger.online().then(
+      () => this.#resume().catch(console.warn),
+      () => {},
+    );
     signal.addEventListener("abort", () => this.#resumed.then(() => this.chat?.client.close()));
   }
 

@@ -9,33 +9,49 @@ import { showRewind, socketUrl } from "../shared/server.js";
 import { deviceId, LoginArea, savedCall, savedWork } from "../shared/storage.js";
 import { PAGE_MESSAGES } from "../thread/thread.js";
 import { deviceName } from "./device_name.js";
+import { History } from "./history.js";
 
 /** @import { MessengerOptions } from "@timcluster/client/app" */
 
 const TERMTYP_BROWSER = 2;
+/** Sending an older message unasked could be far too late. */
+const RESEND_WITHIN_MS = 86_400_000;
+/** Waiting this long keeps a revoked login from showing its messages first. */
+const LOGIN_WAIT_MS = 3000;
 const EVICTABLE = t`This browser may delete your keys and private chats, for example after a week without a visit.`;
 
 /** Returns the name of the session of an account's network address. @param {string} account */
 export const addressSession = (account) => `address of ${account}`;
 
+/** Resolves at the login, or when the server seems unreachable. @param {Messenger} messenger @returns {Promise<void>} */
+function firstAttempt(messenger) {
+  return new Promise((resolve, reject) => {
+    messenger.online().then(resolve, reject);
+    messenger.client.on("state", ({ state }) => state === "reconnecting" && resolve());
+    setTimeout(resolve, LOGIN_WAIT_MS);
+  });
+}
+
 /**
- * Takes the connection from any other tab, and resolves once it is logged in. Nothing is stored before `keepWork`.
+ * Takes the connection from any other tab, and resolves once it is logged in. No draft is stored before `keepWork`.
  * @param {string} name Identifies the user's drafts and tabs in this browser. It is not sent.
  * @param {MessengerOptions["credentials"]} credentials
- * @param {Partial<MessengerOptions> & {prepare?: (chat: Chat) => void}} [options] `prepare` runs before the login.
+ * @param {Partial<MessengerOptions> & {prepare?: (chat: Chat) => void, stays?: boolean}} [options] `prepare` runs
+ *   before the login. With `stays`, it stores the history, and a device credential also opens that offline.
  * @returns {Promise<Chat>}
  */
-export async function connect(name, credentials, { prepare, ...overrides } = {}) {
+export async function connect(name, credentials, { prepare, stays, ...overrides } = {}) {
   const area = new LoginArea(name);
+  const history = stays ? new History(name) : undefined;
   const messenger = await Messenger.open({
     url: socketUrl,
     credentials,
     encryption: indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE)),
     storage: webStorage(area, area.key),
     keep: "drafts",
+    history,
     gaps: true,
-    // Sending it unasked could be days too late.
-    resendWithinMs: 0,
+    resendWithinMs: stays ? RESEND_WITHIN_MS : 0,
     tabs: name,
     pageMessages: PAGE_MESSAGES,
     listSystem: true,
@@ -43,16 +59,18 @@ export async function connect(name, credentials, { prepare, ...overrides } = {})
     ...overrides,
     device: { id: overrides.device?.id ?? deviceId(), resource: deviceName(), termtyp: TERMTYP_BROWSER },
   });
-  const chat = new Chat(messenger, area);
+  const chat = new Chat(messenger, area, history);
   chat.client.on("rewind", showRewind);
   prepare?.(chat);
-  await chat.client.connect().catch((error) => {
+  const worksOffline = stays && "credential" in credentials && chat.me;
+  await (worksOffline ? firstAttempt(messenger) : chat.client.connect()).catch((error) => {
     if (chat.ended !== "otherAccount") throw error;
   });
   if (chat.ended !== "otherAccount") return chat;
   // The name has passed to another account, which must not see these drafts.
   area.erase();
-  return connect(name, credentials, { prepare, ...overrides });
+  history?.erase();
+  return connect(name, credentials, { prepare, stays, ...overrides });
 }
 
 /** Stores drafts and unsent text beside the login from now on, and takes over those of version 0.4.0. @param {Chat} chat */
@@ -73,8 +91,9 @@ export async function keepWork({ messenger, client, area, people }) {
   saved.set(status ? { status } : undefined);
 }
 
-/** Deletes the drafts, unsent text and status. @param {Chat} chat */
-export function eraseWork({ area, me }) {
+/** Deletes the drafts, unsent text, history and status. @param {Chat} chat */
+export function eraseWork({ area, history, me }) {
+  history?.erase();
   area.erase();
   savedWork(me).set(undefined);
   savedCall(me).set(undefined);

@@ -73,7 +73,10 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
     const { fingerprint } = chat.keys;
     const deleteKeys = async () => {
       const question = t`Delete the encryption keys from this browser? It then needs the recovery key again.`;
-      if (await confirmed(question, t`Delete keys`)) await chat.changeKeys(client.encryption.deleteLocalKeys());
+      if (!(await confirmed(question, t`Delete keys`))) return;
+      // It has the decrypted messages.
+      chat.history?.erase();
+      await chat.changeKeys(client.encryption.deleteLocalKeys());
     };
     const prepare = update(() => prepareDevice(chat));
     const add = [

@@ -71,9 +71,8 @@ class Cache {
     return new Promise((resolve) =>
       source.subscribe(() => {
         const { value, isCurrent } = source.getSnapshot();
-        if (!isCurrent) return;
-        if (value) this.#set(id, value);
-        resolve();
+        if (value && (isCurrent || !this.entries.has(id))) this.#set(id, value);
+        if (isCurrent) resolve();
       }),
     );
   }

@@ -2,6 +2,7 @@
 
 import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
+import { savedAbout } from "./storage.js";
 
 /** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string, signOn?: SignOnSettings}} About */
 /** @typedef {Record<"issuer" | "audience" | "clientId" | "redirectUrl" | "label" | "scope" | "nameClaim" | "parameters", string> & {tenant: string | null, origins: string[]}} SignOnSettings */
@@ -9,18 +10,33 @@ import { t } from "./i18n.js";
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
 
-/** @returns {Promise<About>} */
-async function fetchAbout() {
+const RETRY_MS = 5000;
+
+/** @returns {Promise<About | undefined>} */
+async function fetchAbout(timeoutMs = 10_000) {
   const tenant = new URLSearchParams(location.search).get("tenant");
   const url = tenant ? `chat/about?${new URLSearchParams({ tenant })}` : "chat/about";
   try {
-    return await (await fetch(url, { signal: AbortSignal.timeout(10_000) })).json();
+    const response = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
+    return response.ok ? await response.json() : undefined;
   } catch {
-    return { registration: false, nodes: [] };
+    return undefined;
   }
 }
 
-export const about = await fetchAbout();
+/** Without a stored login, the page can only wait for the server. @returns {Promise<About>} */
+async function firstAbout() {
+  const saved = savedAbout.get();
+  if (saved) return (await fetchAbout(RETRY_MS)) ?? saved;
+  for (;;) {
+    const found = await fetchAbout();
+    if (found) return found;
+    byId("not-started").textContent = t`The server is not responding. Retrying…`;
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+}
+
+export const about = await firstAbout();
 
 /** Names a key of the issuer's settings in the server's configuration. @param {string} key */
 export function jwtSetting(key) {
@@ -41,7 +57,7 @@ export function showRewind() {
  * @param {string | undefined} mark The node's number in the login response.
  */
 export async function checkServer(mark) {
-  const { page, nodes } = await fetchAbout();
+  const { page, nodes = [] } = (await fetchAbout()) ?? {};
   const banner = byId("other-version");
   if (about.page && page && page !== about.page && !banner.hasChildNodes()) {
     // Reloading automatically would interrupt the user.

@@ -1,4 +1,4 @@
-// The page's data in the browser. It never includes a user's password or sent messages. Encryption keys are in IndexedDB.
+// The page's data in the browser. It never includes a user's password. Encryption keys and the history are in IndexedDB.
 
 /** @import { Content, Conversation, DeviceStore } from "@timcluster/client" */
 
@@ -46,6 +46,8 @@ export const session = slot("sessionStorage", "tim.session");
 export const lastingLogin = slot("localStorage", "tim.login");
 /** Set while this tab is at the provider's login page. @type {Slot<boolean>} */
 export const isSigningOn = slot("sessionStorage", "tim.signingOn");
+/** The server's settings, for a start without a connection. @type {Slot<import("./server.js").About>} */
+export const savedAbout = slot("localStorage", "tim.about");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
 export const demoAccounts = slot("sessionStorage", "tim.pair");
 /** The account that this browser gets push notifications for. @type {Slot<string>} */

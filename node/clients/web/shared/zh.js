@@ -405,6 +405,7 @@ export default {
   "Start a stream": "开始直播",
   Status: "状态",
   "Log in with {0}": "使用 {0} 登录",
+  "The server is not responding. Retrying…": "服务器没有响应，正在重试…",
   "Log in with single sign-on": "使用单点登录",
   "Use a password": "使用密码",
   "Choose your name": "设置你的名字",

@@ -394,7 +394,7 @@ export class ThreadView {
     let first;
     const load = async () => {
       // A stale count would misplace the divider.
-      if (!chat.synced) await chat.client.syncConversations().catch(() => {});
+      if (!chat.synced && chat.client.state === "online") await chat.client.syncConversations().catch(() => {});
       const summary = chat.summary(this.#conversation);
       const isCounted = summary.unread < UNREAD_MAX;
       const isLoaded = await this.#load(isCounted ? "newest" : summary.readMid);

@@ -112,11 +112,11 @@ export class Messenger {
   /** Resolves once it has read the storage, without waiting for the network. It then connects until it is closed. */
   static async open(options: MessengerOptions): Promise<Messenger> {
     const settings = toSettings(options);
-    const { storage, keep, tabs, durableEvents } = settings;
+    const { storage, keep, history, tabs, durableEvents } = settings;
     const tab = tabs ? await Tab.claim(tabs) : undefined;
     try {
       let report = (_: StorageError) => {};
-      const store = new Store(keep === "all" ? storage : draftsOnly(storage), (error) => report(error));
+      const store = new Store(keep === "all" ? storage : draftsOnly(storage, history), (error) => report(error));
       if (tab?.isLost) await store.close();
       const saved = await readSaved(store, options.device?.id, durableEvents);
       const device = { ...options.device, id: saved.device.id };

@@ -9,6 +9,8 @@ export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensio
   storage: AppStorage;
   /** With `drafts`, the storage gets only drafts and unsent text. Queued files then have no size limit. Default: `all`. */
   keep?: "all" | "drafts";
+  /** With `keep: "drafts"`, a second storage for the list, messages and profiles, which can be emptied on its own. */
+  history?: AppStorage;
   /** The number of messages that each conversation keeps in the storage. Default: 1,000. */
   messagesMax?: number;
   /** The number of messages by which a timeline grows, at most 100. Default: 50. */
@@ -42,6 +44,7 @@ export function toSettings(options: MessengerOptions) {
     "messagesMax must be at least 1": Number.isInteger(messagesMax) && messagesMax >= 1,
     "pageMessages must be from 1 to 100": Number.isInteger(pageMessages) && pageMessages >= 1 && pageMessages <= 100,
     "mediaCacheBytes and resendWithinMs must be at least 0": mediaCacheBytes >= 0 && resendWithinMs >= 0,
+    'history needs keep: "drafts"': keep === "drafts" || !options.history,
     'durableEvents needs keep: "all"': keep === "all" || !options.durableEvents,
   };
   for (const [rule, holds] of Object.entries(rules)) if (!holds) throw new RangeError(rule);

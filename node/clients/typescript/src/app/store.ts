@@ -40,23 +40,25 @@ export const Key = {
   members: byId("members"),
 } as const;
 
-/** Returns a storage that passes on the device's record, drafts and the outbox, and keeps the rest in memory. */
-export function draftsOnly(storage: AppStorage): AppStorage {
-  const memory = memoryStorage();
+/** Returns a storage that passes on the device's record, drafts and the outbox, and keeps the rest in `history`. */
+export function draftsOnly(storage: AppStorage, history = memoryStorage()): AppStorage {
   const isKept = (key: string) =>
     [Key.device, Key.draft(), Key.targets(), Key.unsent()].some((it) => key.startsWith(it));
+  // Queued files stay in the outbox's memory.
+  const isOfFile = (key: string) => [Key.held(), Key.file(), Key.grant()].some((it) => key.startsWith(it));
   // A deletion also reaches what an earlier run has stored with `keep: "all"`.
   const stored = new Set<string>();
   return {
     async read(prefix) {
       const entries = !prefix || isKept(prefix) ? await storage.read(prefix) : [];
       for (const [key] of entries) stored.add(key);
-      return [...entries, ...(await memory.read(prefix))];
+      return [...entries, ...(await history.read(prefix))];
     },
     async write(changes) {
       const kept = changes.filter(([key, value]) => isKept(key) || (value === undefined && stored.has(key)));
       if (kept.length > 0) await storage.write(kept);
-      await memory.write(changes.filter(([key]) => !isKept(key)));
+      const rest = changes.filter(([key]) => !isKept(key) && !isOfFile(key));
+      if (rest.length > 0) await history.write(rest);
     },
   };
 }
