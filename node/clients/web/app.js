@@ -10,11 +10,11 @@ import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
 import { loaded } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
-import { Code, TimError } from "@timcluster/client";
-import { about, checkServer, hideRewind } from "./shared/server.js";
-import { lastingLogin, lastName, savedAbout, session, theme } from "./shared/storage.js";
+import { TimError } from "@timcluster/client";
+import { about, checkServer, hideRewind, providers, tenant } from "./shared/server.js";
+import { currentLogin, lastingLogin, lastName, savedAbout, session, theme } from "./shared/storage.js";
 import { connect, eraseWork, keepWork } from "./account/session.js";
-import { adoptProvidedName, endSignOn, finishSignOn, savedGrant, signOnRefusal } from "./account/sign_on.js";
+import { continueAfterSignOn, hasEnded, renewSilently, returnFromProvider, savedSignOn } from "./account/sign_on.js";
 import { tabTurn } from "@timcluster/client/app";
 
 /** @import { Chat } from "./chat.js" */
@@ -28,7 +28,7 @@ const TAB_RESPONSE_MS = 500;
 
 /** The server links a manifest if `chat_page.demo` is off. */
 const isWebApp = document.querySelector("link[rel=manifest]") !== null;
-const hasDemo = about.registration && !isWebApp && !about.signOn;
+const hasDemo = about.registration && !isWebApp && !tenant && providers.length === 0;
 
 const { AddressSession } = about.federation ? await import("./account/network.js") : {};
 let view = new AbortController();
@@ -83,27 +83,31 @@ function showPaused(name, isLoading = false) {
   tabTurn(name, signal, { now: isLoading }).then(resume, () => {});
 }
 
+/** Deletes the stored login, which no longer works. @param {string} problem */
+async function discardLogin(problem) {
+  const [login, stays] = [currentLogin(), !session.get()];
+  (stays ? lastingLogin : session).set(undefined);
+  if (!(await renewSilently(login, stays))) showEntrance(problem);
+}
+
 /** @param {TimError} error @param {Chat} [chat] */
-function showEnded(error, chat) {
+async function showEnded(error, chat) {
   // The device may be lost.
   chat?.history?.erase();
+  switchTo("resuming");
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
-  // An administrator's logout cannot revoke a provider's tokens.
-  const isOver = error.code === Code.Token || (error.kind === "loggedOut" && lastingLogin.get()?.grant);
-  if (isOver && !session.get()) lastingLogin.set(undefined);
+  if (await hasEnded(currentLogin(), error)) return discardLogin(describe(error, "login"));
   if (error.kind !== "timeout") session.set(undefined);
-  showEntrance(signOnRefusal(error) ?? describe(error, "login"));
+  showEntrance(describe(error, "login"));
 }
 
 /** @param {string} name */
 function showLoggedOut(name) {
-  const grant = savedGrant(name);
   if (lastingLogin.get()?.name === name) lastingLogin.set(undefined);
   session.set(undefined);
   clearHash();
   showEntrance();
   toast(t`You are logged out.`);
-  if (grant) endSignOn(grant);
 }
 
 /**
@@ -119,7 +123,9 @@ function showMessenger(chat, name) {
   alertWhileAway(chat, client);
   attempt(keepWork(chat));
   updateOfflineData();
-  attempt(adoptProvidedName(chat));
+  attempt(continueAfterSignOn(chat));
+  if (problem) toast(problem);
+  problem = "";
   chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
@@ -127,12 +133,12 @@ function showMessenger(chat, name) {
     if (state === "online") checkServer(client.server);
     if (state !== "closed") return;
     if (chat.ended === "otherTab") return showPaused(name);
-    if (error && chat.ended !== "loggedOut") return showEnded(error, chat);
+    if (error && chat.ended !== "loggedOut") return void showEnded(error, chat);
     for (const each of [chat, address?.chat]) if (each) eraseWork(each);
     showLoggedOut(name);
   });
   // The credential may be lost. Only a session that has used the password can replace it.
-  const hasCredential = () => lastingLogin.get()?.name === name && !savedGrant(name);
+  const hasCredential = () => lastingLogin.get()?.name === name && !savedSignOn(name);
   client.on("rewind", () => void (hasCredential() && stayLoggedIn(client, name).catch(() => {})));
   for (const event of ["online", "pageshow"]) addEventListener(event, () => messenger.resume(), { signal });
   // Otherwise only missing ping responses would reveal it. A server on this computer is still reachable.
@@ -143,10 +149,14 @@ function showMessenger(chat, name) {
   addEventListener("offline", reconnect, { signal });
   signal.addEventListener("abort", () => client.close());
 
-  function logOut() {
+  async function logOut() {
     // Offline, deleting the credential from the browser has to do.
     const timeoutMs = client.state === "online" ? undefined : 1;
-    return attempt(messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs }));
+    const [saved, credential] = [savedSignOn(name), currentLogin()?.credential];
+    const signOn = saved && credential ? { credentials: { credential }, logoutHint: saved.logoutHint } : undefined;
+    const { providerUrl } = await messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs, signOn });
+    if (providerUrl) location.assign(providerUrl);
+    else if (saved) toast(t`You are logged out here. On a shared computer, log out at your provider too.`);
   }
 
   let side = new AbortController();
@@ -156,7 +166,7 @@ function showMessenger(chat, name) {
     side.abort();
     side = new AbortController();
     const network = address && { address, other: () => (shown === chat ? address.chat : chat), show };
-    messengerView(shown, { name, logOut }, AbortSignal.any([signal, side.signal]), network);
+    messengerView(shown, { name, logOut: () => attempt(logOut()) }, AbortSignal.any([signal, side.signal]), network);
   }
   const ended = () => {
     clearHash();
@@ -190,7 +200,10 @@ async function resume() {
 document.documentElement.dataset.theme = theme.get() ?? "";
 translateDocument();
 byId("not-started").remove();
-const problem = await finishSignOn().then(() => "", describe);
+/** Why a sign-on has failed. After a failed link, the earlier login continues. */
+let problem = await returnFromProvider().then(() => "", describe);
 const { name } = savedLogin() ?? {};
-if (name && !problem) showPaused(name, true);
+if (name) showPaused(name, true);
+// A sign-on of version 0.5.0 has no credential.
+else if (currentLogin()?.tenant === tenant) discardLogin(problem);
 else showEntrance(problem);

@@ -1,6 +1,7 @@
 // The dialogs and panels, as one import.
 
 export { callButton } from "./calls/call_button.js";
+export { deleteAccount } from "./account/account_forms.js";
 export { DetailsView } from "./conversations/details_view.js";
 export { compareFingerprints, prepareDevice } from "./encryption/encryption_forms.js";
 export { showDirectory } from "./contacts/directory_view.js";

@@ -5,8 +5,8 @@ import { element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { stayLoggedIn } from "./login.js";
 import { stopNotifications } from "./push.js";
-import { savedGrant, tokenSource } from "./sign_on.js";
-import { joinRequests, lastingLogin, lastName } from "../shared/storage.js";
+import { findProvider, reauthenticate, savedSignOn } from "./sign_on.js";
+import { currentLogin, joinRequests, lastingLogin, lastName } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
 
@@ -57,19 +57,25 @@ export async function exportAccount(client, name, progress) {
 /**
  * @param {Client} client
  * @param {string} name The login name.
+ * @param {boolean} [isProved] Whether the user has just logged in at the provider again for this.
  */
-export function deleteAccount(client, name) {
+export function deleteAccount(client, name, isProved) {
   const warning = t`This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.`;
-  const grant = savedGrant(name);
-  const fields = grant ? [] : [{ name: "password", label: t`Password`, password: "current-password" }];
-  const form = {
-    title: t`Delete your account`,
-    label: t`Delete account`,
-    content: [element("p", {}, warning)],
-    fields,
-  };
+  const signOn = savedSignOn(name);
+  const fields = signOn ? [] : [{ name: "password", label: t`Password`, password: "current-password" }];
+  const content = [element("p", {}, warning)];
+  if (signOn) {
+    const afterwards = findProvider(signOn.provider)?.returnsAfterDeletion
+      ? t`If you log in again later, you get a new, empty account.`
+      : t`You cannot log in here again afterwards, not even as a new account.`;
+    content.push(element("p", {}, afterwards));
+  }
+  const form = { title: t`Delete your account`, label: t`Delete account`, content, fields };
+  if (signOn && !isProved)
+    return showForm({ ...form, label: t`Log in to confirm` }, () => reauthenticate(name, "delete"));
   return showForm({ ...form, context: "password", danger: true }, async (value) => {
-    await client.deleteAccount(grant ? await tokenSource(name, grant)() : value("password"), name);
+    const { token = "", credential = token } = currentLogin() ?? {};
+    await client.deleteAccount(signOn ? credential : value("password"), name);
     lastName.set(undefined);
     joinRequests(client.account).set(undefined);
     toast(t`Your account was deleted.`);

@@ -8,7 +8,7 @@ import { t } from "../shared/i18n.js";
 /** @import { Chat } from "../chat.js" */
 
 /** @param {Chat} chat @param {string} name */
-export async function setDisplayName({ client, people }, name) {
+async function setDisplayName({ client, people }, name) {
   await client.updateProfile({ nickName: [...name].slice(0, NAME_CHARACTERS_MAX).join("") });
   people.refresh(client.account);
 }

@@ -5,36 +5,35 @@ import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
 import { Code, register, requestToken, TimError } from "@timcluster/client";
-import { about, socketUrl } from "../shared/server.js";
-import { lastingLogin, lastName, session } from "../shared/storage.js";
+import { about, providers, socketUrl, tenant } from "../shared/server.js";
+import { currentLogin, lastingLogin, lastName, session } from "../shared/storage.js";
 import { askForDisplayName } from "./display_name.js";
 import { connect } from "./session.js";
-import { beginSignOn, savedGrant, tokenSource } from "./sign_on.js";
+import { labelOf, leaveForProvider } from "./sign_on.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Client, ClientOptions } from "@timcluster/client" */
+/** @import { Account, Client, ClientOptions } from "@timcluster/client" */
+
+const domain = tenant || undefined;
 
 /** @returns {{name: string, credentials: ClientOptions["credentials"]} | undefined} */
 export function savedLogin() {
-  const [brief, lasting] = [session.get(), lastingLogin.get()];
-  const { name = "" } = brief ?? lasting ?? {};
-  const grant = savedGrant(name);
-  if (grant) return { name, credentials: { token: tokenSource(name, grant) } };
-  // Passwords belong to the default tenant.
-  if (about.signOn?.tenant) return undefined;
-  if (brief) return brief.token ? { name, credentials: { name, token: brief.token } } : undefined;
-  return lasting?.credential ? { name, credentials: { credential: lasting.credential } } : undefined;
+  const login = currentLogin();
+  if (!login || (login.tenant ?? "") !== tenant) return undefined;
+  const { name, credential, token, signOn } = login;
+  if (credential) return { name, credentials: { credential } };
+  return token ? { name, credentials: signOn ? { token } : { name, domain, token } } : undefined;
 }
 
 /** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
 export async function stayLoggedIn(client, name) {
   const { credential } = await client.createDeviceCredential();
-  lastingLogin.set({ name, credential });
+  lastingLogin.set({ name, tenant, credential });
 }
 
 /**
  * Only a credential or a token is stored. The password stays in memory, for a data centre that does not know the token.
- * @param {{name: string, password: string}} account
+ * @param {Account} account
  * @param {boolean} stays
  */
 async function logIn(account, stays) {
@@ -57,7 +56,7 @@ async function logIn(account, stays) {
   });
   const chat = await connect(name, token === undefined ? account : { ...account, token });
   lastingLogin.set(undefined);
-  if (token !== undefined) session.set({ name, token });
+  if (token !== undefined) session.set({ name, tenant, token });
   return chat;
 }
 
@@ -68,30 +67,31 @@ function invitationText() {
 }
 
 /**
- * Puts the provider's button in the place of the password fields.
+ * Puts the providers' buttons in the place of the password fields.
  * @param {HTMLElement} form
  * @param {HTMLElement} error
- * @param {import("../shared/server.js").SignOnSettings} settings
  */
-function offerSignOn(form, error, { label, tenant }) {
-  const begin = () => {
-    setText(error, "");
-    beginSignOn(input("stay").checked).catch((cause) => setText(error, describe(cause)));
-  };
-  const text = label ? t`Log in with ${label}` : t`Log in with single sign-on`;
-  const signOn = button(text, begin, { id: "sign-on", className: "primary" });
-  const parts = form.querySelectorAll(":is(label:not(.switch), .buttons):not([hidden])");
+function offerSignOn(form, error) {
+  const buttons = providers.map((provider) => {
+    const begin = () => {
+      setText(error, "");
+      const attempt = { provider: provider.id, stays: input("stay").checked };
+      leaveForProvider(attempt).catch((cause) => setText(error, describe(cause)));
+    };
+    return button(t`Log in with ${labelOf(provider)}`, begin, { className: "sign-on primary" });
+  });
+  const parts = form.querySelectorAll(":is(label:not(.switch), .buttons, #forgotten):not([hidden])");
   for (const part of parts) part.toggleAttribute("hidden", true);
   const showPassword = () => {
     for (const part of parts) part.removeAttribute("hidden");
     usePassword.remove();
-    signOn.className = "";
+    for (const each of buttons) each.classList.remove("primary");
     input("name").focus();
   };
-  const usePassword = button(t`Use a password`, showPassword, { hidden: Boolean(tenant) });
+  const usePassword = button(t`Use a password`, showPassword);
   setText(find(form, "h2", HTMLElement), t`Log in`);
-  byId("resume").before(signOn, usePassword);
-  signOn.focus();
+  byId("resume").before(...buttons, usePassword);
+  buttons[0]?.focus();
 }
 
 /**
@@ -120,12 +120,12 @@ export function loginView(problem, done, resume) {
   name.value = lastName.get() ?? "";
   setText(error, problem);
   (name.value ? password : name).focus();
-  if (about.signOn) offerSignOn(form, error, about.signOn);
+  if (providers.length > 0) offerSignOn(form, error);
   onSubmit(form, async ({ submitter }) => {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";
     setText(error, "");
-    const account = { name: name.value.trim(), password: password.value };
+    const account = { name: name.value.trim(), password: password.value, domain };
     const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
     const isIdle = watchIdle();
     try {

@@ -1,7 +1,8 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
-import { savedGrant } from "./sign_on.js";
+import { offerLinks } from "./link_forms.js";
+import { savedSignOn } from "./sign_on.js";
 import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
@@ -13,6 +14,7 @@ import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
+import { providers } from "../shared/server.js";
 import { playsSound, savedWork, theme } from "../shared/storage.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -51,7 +53,7 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   /** @param {string} id */
   async function removeWithKeys(id) {
     const reason = t`The removed device may know your password. With it, it could log in and replace your keys.`;
-    if ((await removeKeyDevice(chat, id)) && !savedGrant(name)) changePassword(client, name, reason);
+    if ((await removeKeyDevice(chat, id)) && !savedSignOn(name)) changePassword(client, name, reason);
   }
 
   /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
@@ -147,7 +149,9 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   byId("edit-profile").addEventListener("click", () => editProfile(chat));
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
-  if (savedGrant(name)) byId("change-password").hidden = true;
+  if (savedSignOn(name)) byId("change-password").hidden = true;
+  byId("link-login").hidden = chat.isAddress || providers.length === 0;
+  byId("link-login").addEventListener("click", () => offerLinks(byId("link-login"), name));
   byId("leave-host").addEventListener("click", leaveHost);
   setText(byId("my-address"), displayAddress(me));
   link.href = invitation("add", me);

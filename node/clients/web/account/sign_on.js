@@ -1,122 +1,144 @@
-// Single sign-on: the page's side of the redirects, and the stored tokens. provider.js speaks the protocol.
+// Single sign-on: the redirects to the provider and back. The node speaks the protocol, and issues a device credential.
 
-import { Code } from "@timcluster/client";
-import { loaded } from "../on_demand.js";
+import { beginSignOn, Code, finishSignOn, SignOnError } from "@timcluster/client";
+import { panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { about, jwtSetting } from "../shared/server.js";
-import { isSigningOn, lastingLogin, session } from "../shared/storage.js";
-import { askForDisplayName, setDisplayName } from "./display_name.js";
+import { providers, socketUrl, tenant } from "../shared/server.js";
+import { currentLogin, deviceId, pendingSignOn, session, storeLogin } from "../shared/storage.js";
+import { askForDisplayName } from "./display_name.js";
 
-/** @import { TimError } from "@timcluster/client" */
+/** @import { SignOnProvider, SignOnRequest, TimError } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
-/** @import { Grant } from "../shared/storage.js" */
+/** @import { Login } from "../shared/storage.js" */
 
-/** A token is renewed this long before it expires. */
-const MARGIN_MS = 10_000;
+/**
+ * @typedef {object} Attempt
+ * @property {string} provider
+ * @property {boolean} stays
+ * @property {SignOnRequest["prompt"]} [prompt]
+ * @property {"delete" | "linked" | {link: string}} [next] What follows the login.
+ * @property {string} [account] The only account that a silent sign-on or `next` is meant for.
+ */
 
-/** The provider's display name, from its redirect until the node has accepted the login. @type {string | undefined} */
-let newName;
+/** A login that ends sooner than this is not renewed, which rules out a loop of redirects. */
+const RENEWAL_AGE_MIN_MS = 60_000;
+const CHECK_MS = 5000;
+/** The first byte of a request of command 98 in JSON. */
+const JSON_EXTENSION = 0xe2;
 
-const loginSlot = () => (session.get() ? session : lastingLogin);
+/** From the provider's redirect until the login. @type {Attempt["next"] | "name"} */
+let next;
 
-async function provider() {
-  if (!about.signOn) throw new Error(t`The session has ended. Log in again.`);
-  return new (await loaded(import("./provider.js"))).Provider(about.signOn);
+/** Returns the stored sign-on of this login. @param {string} name */
+export function savedSignOn(name) {
+  const login = currentLogin();
+  return login?.name === name ? login.signOn : undefined;
 }
 
-/** Returns the stored tokens, unless they are another user's or belong to another provider. @param {string} name */
-export function savedGrant(name) {
-  const login = loginSlot().get();
-  const grant = login?.name === name ? login.grant : undefined;
-  return grant?.issuer === about.signOn?.issuer && grant?.clientId === about.signOn?.clientId ? grant : undefined;
-}
+/** @param {SignOnProvider} provider */
+export const labelOf = ({ id, label }) => label || (providers.length > 1 ? id : t`single sign-on`);
 
-/** Leaves for the provider. @param {boolean} stays */
-export async function beginSignOn(stays) {
-  const url = await (await provider()).begin({ stays, hash: location.hash === "#login" ? "" : location.hash });
-  isSigningOn.set(true);
+/** @param {string} id */
+export const findProvider = (id) => providers.find((each) => each.id === id);
+
+/** Leaves for the provider. @param {Attempt} attempt @param {SignOnRequest["link"]} [link] */
+export async function leaveForProvider(attempt, link) {
+  const { provider, prompt } = attempt;
+  const { redirectUrl = location.href } = findProvider(provider) ?? {};
+  const [page, target] = [location, new URL(redirectUrl)].map(({ origin, pathname }) => origin + pathname);
+  if (page !== target) {
+    const text = t`This page is at ${String(page)}, but single sign-on returns to ${redirectUrl}.`;
+    throw new Error(t`${text} An administrator should check ${"redirect_url"}.`);
+  }
+  const { url, flow } = await beginSignOn(socketUrl, { provider, tenant, prompt, link });
+  pendingSignOn.set({ ...attempt, flow, hash: location.hash === "#login" ? "" : location.hash });
   // The back button may restore this page without starting it again.
-  addEventListener("pageshow", () => location.reload());
+  addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
   location.assign(url);
 }
 
 /** Call it at start-up. Stores the login if the provider has redirected here, and rejects if the sign-on has failed. */
-export async function finishSignOn() {
-  const [{ href }, page] = [location, new URL(location.href)];
-  const [tenant, isResponse] = [page.searchParams.get("tenant"), page.searchParams.has("state")];
-  const savedTenant = loginSlot().get()?.grant?.tenant;
-  const wasSigningOn = isSigningOn.get();
-  isSigningOn.set(undefined);
-  // Notifications and the installed app open the page without its tenant.
-  if (savedTenant && tenant === null && !wasSigningOn) {
-    page.searchParams.set("tenant", savedTenant);
-    return new Promise(() => location.replace(page));
-  }
-  if (!about.signOn) return;
-  page.search = tenant === null ? "" : String(new URLSearchParams({ tenant }));
-  if (isResponse) history.replaceState(null, "", page);
-  if (!wasSigningOn) return;
+export async function returnFromProvider() {
+  const [response, page, pending] = [location.href, new URL(location.href), pendingSignOn.get()];
+  pendingSignOn.set(undefined);
+  const isResponse = page.searchParams.has("state");
+  page.search = tenant ? String(new URLSearchParams({ tenant })) : "";
+  if (isResponse) history.replaceState(null, "", Object.assign(page, { hash: pending?.hash ?? "" }));
+  if (!pending) return;
+  const { flow, provider, prompt, stays } = pending;
   if (!isResponse) {
     // A provider must not redirect to a URL that it does not know, not even with an error.
-    const [{ redirectUrl }, keys] = [about.signOn, jwtSetting("sign_on.redirect_url, sign_on.client_id")];
+    const url = findProvider(provider)?.redirectUrl ?? "";
     throw new Error(
-      t`Single sign-on was not completed. If the provider showed an error, an administrator should register ${redirectUrl} there, or check ${keys}.`,
+      t`Single sign-on was not completed. If the provider showed an error, an administrator should register ${url} there, or check ${"client_id"}.`,
     );
   }
-  const { grant, subject, displayName, state } = await (await provider()).finish(href);
-  const { stays, hash } = /** @type {{stays: boolean, hash: string}} */ (state);
-  for (const slot of [session, lastingLogin]) slot.set(undefined);
-  (stays ? lastingLogin : session).set({ name: subject, grant });
-  newName = displayName;
-  history.replaceState(null, "", Object.assign(page, { hash }));
+  try {
+    const signedOn = await finishSignOn(socketUrl, { flow, response, device: deviceId() });
+    const { account, credentials, logoutHint, created, displayName } = signedOn;
+    const isExpected = (pending.account ?? account) === account;
+    if (prompt === "none" && !isExpected) throw new Error(t`The session has ended. Log in again.`);
+    storeLogin({ name: account, tenant, ...credentials, signOn: { provider, logoutHint, at: Date.now() } }, stays);
+    if (isExpected) next = pending.next;
+    if (created && !displayName) next = "name";
+  } catch (error) {
+    if (prompt || !(error instanceof SignOnError && error.reason === "reauthenticate")) throw error;
+    await leaveForProvider({ ...pending, prompt: "login" });
+    // The page is unloading.
+    await new Promise(() => {});
+  }
 }
 
-/** Call it after each login. The first one after a sign-on takes over the provider's display name. @param {Chat} chat */
-export async function adoptProvidedName(chat) {
-  const name = newName;
-  newName = undefined;
-  if (name !== undefined) await (name ? setDisplayName(chat, name) : askForDisplayName(chat));
+/** Call it after each login. It continues what the user has signed on for. @param {Chat} chat */
+export async function continueAfterSignOn(chat) {
+  const step = next;
+  next = undefined;
+  if (step === "name") await askForDisplayName(chat);
+  else if (step === "linked") toast(t`Linked. Both logins now open this account.`);
+  else if (step === "delete") (await panels()).deleteAccount(chat.client, chat.me, true);
+  else if (step) await link(step.link, { credential: currentLogin()?.credential ?? "" });
 }
+
+/** Gives the user's identity at a provider to an account. @param {string} provider @param {SignOnRequest["link"]} proof */
+export const link = (provider, proof) =>
+  leaveForProvider({ provider, stays: !session.get(), prompt: "login", next: "linked" }, proof);
+
+/** Has the user prove the current sign-on again. @param {string} account @param {Attempt["next"]} step */
+export function reauthenticate(account, step) {
+  const { provider = "" } = savedSignOn(account) ?? {};
+  return leaveForProvider({ provider, stays: !session.get(), prompt: "login", account, next: step });
+}
+
+/** A session also ends at a login elsewhere. This check opens none, so it does not end that one. @param {Login} login */
+async function isRevoked({ credential }) {
+  if (!credential) return false;
+  const auth = { extend: { "tim.credential": credential, "tim.device": deviceId() } };
+  const request = JSON.stringify({ auth, request: { id: 1, op: "conversations", limit: 1 } });
+  const body = new Blob([Uint8Array.of(JSON_EXTENSION), request]);
+  try {
+    const response = await fetch("tim2", { method: "POST", body, signal: AbortSignal.timeout(CHECK_MS) });
+    return JSON.parse((await response.text()).slice(1)).error?.code === Code.Token;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether the error has ended a login for good. @param {Login | undefined} login @param {TimError} error */
+export const hasEnded = async (login, error) =>
+  error.code === Code.Token || (error.kind === "loggedOut" && login?.signOn !== undefined && isRevoked(login));
 
 /**
- * Returns the SDK's token callback. Once the provider has ended the session, it returns the old token, whose refusal
- * ends the login. A rejection would count as an outage.
- * @param {string} name
- * @param {Grant} first
- * @returns {() => Promise<string>}
+ * Tries to replace an ended login without the user, because some providers end each after a day. The node refuses that
+ * after a logout. Resolves to whether the page is leaving.
+ * @param {Login | undefined} login
+ * @param {boolean} stays
  */
-export function tokenSource(name, first) {
-  /** The SDK asks again only if the node has refused this. @type {string | undefined} */
-  let given;
-  async function next() {
-    const grant = savedGrant(name);
-    const isStale = grant && (grant.token === given || grant.expiresAt < Date.now() + MARGIN_MS);
-    const renewed = isStale ? await (await provider()).refresh(grant) : undefined;
-    // The user may have logged out meanwhile.
-    if (renewed && savedGrant(name)) loginSlot().set({ name, grant: renewed });
-    given = (renewed ?? grant ?? first).token;
-    return given;
-  }
-  // A provider revokes the session if two tabs use the same refresh token.
-  return async () => navigator.locks.request("tim.refresh", next);
-}
-
-/** Explains why the node has refused a token that the provider has just issued. @param {TimError} error */
-export function signOnRefusal(error) {
-  const isNew = newName !== undefined;
-  newName = undefined;
-  if (!isNew || error.code !== Code.Token) return undefined;
-  const keys = jwtSetting("jwks_url, algorithms, account_claim, domain_claim, create_accounts");
-  return t`The server has refused the provider's token. The account may be deleted. Otherwise an administrator should check ${keys}.`;
-}
-
-/** Logs out at the provider, which then returns to this page. @param {Grant} grant */
-export async function endSignOn(grant) {
-  try {
-    const url = await (await provider()).end(grant);
-    if (url) location.assign(url);
-  } catch {
-    toast(t`You are logged out here, but the provider did not respond. Log out there too.`);
-  }
+export async function renewSilently(login, stays) {
+  const { provider = "", at = 0 } = login?.signOn ?? {};
+  if (!findProvider(provider) || Date.now() - at < RENEWAL_AGE_MIN_MS) return false;
+  return leaveForProvider({ provider, stays, prompt: "none", account: login?.name }).then(
+    () => true,
+    () => false,
+  );
 }

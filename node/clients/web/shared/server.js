@@ -2,19 +2,32 @@
 
 import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
-import { savedAbout } from "./storage.js";
+import { currentLogin, dropProviderTokens, pendingSignOn, savedAbout } from "./storage.js";
 
-/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string, signOn?: SignOnSettings}} About */
-/** @typedef {Record<"issuer" | "audience" | "clientId" | "redirectUrl" | "label" | "scope" | "nameClaim" | "parameters", string> & {tenant: string | null, origins: string[]}} SignOnSettings */
+/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
 
 const RETRY_MS = 5000;
 
+/** Notifications and the installed app open the page without its tenant, so it defaults to that of the stored login. */
+function findTenant() {
+  const page = new URL(location.href);
+  const saved = currentLogin()?.tenant;
+  if (saved && !page.searchParams.has("tenant") && !pendingSignOn.get()) {
+    page.searchParams.set("tenant", saved);
+    history.replaceState(null, "", page);
+  }
+  return page.searchParams.get("tenant") ?? "";
+}
+
+dropProviderTokens();
+/** The tenant's domain. */
+export const tenant = findTenant();
+
 /** @returns {Promise<About | undefined>} */
 async function fetchAbout(timeoutMs = 10_000) {
-  const tenant = new URLSearchParams(location.search).get("tenant");
   const url = tenant ? `chat/about?${new URLSearchParams({ tenant })}` : "chat/about";
   try {
     const response = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
@@ -38,11 +51,8 @@ async function firstAbout() {
 
 export const about = await firstAbout();
 
-/** Names a key of the issuer's settings in the server's configuration. @param {string} key */
-export function jwtSetting(key) {
-  const tenant = about.signOn?.tenant ?? null;
-  return tenant === null ? `accounts.jwt.${key}` : `tenants.list.jwt.${key} (domain = "${tenant}")`;
-}
+/** The others are for apps only. */
+export const providers = (about.providers ?? []).filter(({ redirectUrl }) => redirectUrl);
 
 export const hideRewind = () => byId("rewind").replaceChildren();
 

@@ -30,8 +30,13 @@ function slot(area, key) {
 /** @template T @typedef {ReturnType<typeof slot<T>>} Slot */
 
 /**
- * The tokens of single sign-on, and their provider. `token` is for the node, and `expiresAt` is on this computer's clock.
- * @typedef {{issuer: string, clientId: string, tenant: string | null, token: string, expiresAt: number, idToken: string, refreshToken?: string}} Grant
+ * @typedef {object} Login
+ * @property {string} name The login name, or after a sign-on the account's ID.
+ * @property {string} [tenant]
+ * @property {string} [credential]
+ * @property {string} [token]
+ * @property {{provider: string, logoutHint?: string, at: number}} [signOn]
+ * @property {{tenant: string | null}} [grant] The provider's tokens, which version 0.5.0 stored.
  */
 
 /** @type {Slot<string>} */
@@ -40,12 +45,12 @@ export const lastName = slot("localStorage", "tim.name");
 export const theme = slot("localStorage", "tim.theme");
 /** @type {Slot<string>} */
 const device = slot("localStorage", "tim.device");
-/** The login that a reload resumes. @type {Slot<{name: string, token?: string, grant?: Grant}>} */
+/** The login that a reload resumes. @type {Slot<Login>} */
 export const session = slot("sessionStorage", "tim.session");
-/** The login of a user who stays logged in. @type {Slot<{name: string, credential?: string, grant?: Grant}>} */
+/** The login of a user who stays logged in. @type {Slot<Login>} */
 export const lastingLogin = slot("localStorage", "tim.login");
-/** Set while this tab is at the provider's login page. @type {Slot<boolean>} */
-export const isSigningOn = slot("sessionStorage", "tim.signingOn");
+/** Set while this tab is at the provider's login page. @type {Slot<import("../account/sign_on.js").Attempt & {flow: string, hash: string}>} */
+export const pendingSignOn = slot("sessionStorage", "tim.signOn");
 /** The server's settings, for a start without a connection. @type {Slot<import("./server.js").About>} */
 export const savedAbout = slot("localStorage", "tim.about");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
@@ -60,6 +65,33 @@ export const playsSound = slot("localStorage", "tim.sound");
 export const callDevices = slot("localStorage", "tim.callDevices");
 /** The call that a reload would interrupt. @param {string} account @returns {Slot<string>} */
 export const savedCall = (account) => slot("localStorage", `tim.call.${account}`);
+
+export const currentLogin = () => session.get() ?? lastingLogin.get();
+
+/** Replaces any other login. @param {Login} login @param {boolean} stays */
+export function storeLogin(login, stays) {
+  session.set(stays ? undefined : login);
+  lastingLogin.set(stays ? login : undefined);
+}
+
+/** Deletes the provider's tokens that version 0.5.0 stored. The login stays without a secret, and keeps its drafts. */
+export function dropProviderTokens() {
+  for (const [area, login] of /** @type {const} */ ([
+    ["sessionStorage", session],
+    ["localStorage", lastingLogin],
+  ])) {
+    const { name: subject = "", grant } = login.get() ?? {};
+    if (!grant) continue;
+    /** @type {(name: string) => Slot<string>} */
+    const drafts = (name) => slot(area, `tim.drafts.${name}`);
+    const saved = drafts(subject).get();
+    // The app layer's record of the device comes first, and has the account.
+    const name = saved?.match(/\\"account\\":\\"([^\\]+)/)?.[1] ?? subject;
+    drafts(subject).set(undefined);
+    drafts(name).set(saved);
+    login.set({ name, tenant: grant.tenant ?? "", signOn: { provider: "default", at: 0 } });
+  }
+}
 
 /** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
 export const demoKeys = {
