@@ -156,7 +156,8 @@ store_tests() { RUSTC_BOOTSTRAP=1 shared_servers node/store suite -Zunstable-opt
 
 install_tier() {
     step "check disk space" make_room && step "install prerequisites" e2e/install-prerequisites || return
-    [ -z "${TIM_TEST_FULL:-}" ] || step "install push verifiers" e2e/push/install
+    [ -n "${TIM_TEST_FULL:-}" ] || return 0
+    step "install push verifiers" e2e/push/install && step "install Keycloak" e2e/install-keycloak
 }
 
 default_tier() { step "cargo test" cargo_test; }

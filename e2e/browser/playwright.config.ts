@@ -14,7 +14,7 @@ function findChromium(): string {
 }
 
 export default defineConfig({
-  testIgnore: process.env.TIM_TEST_FULL ? [] : "other_browsers.spec.ts",
+  testIgnore: process.env.TIM_TEST_FULL ? [] : ["other_browsers.spec.ts", "keycloak.spec.ts"],
   fullyParallel: true,
   // The third uses the CPU while another waits for a timer or a restart.
   workers: 3,

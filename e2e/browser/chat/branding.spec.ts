@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "../support/fixtures.ts";
-import { choose, hasReceipt, register, say } from "./steps.ts";
+import { choose, hasReceipt, isInstalled, logOut, register, say } from "./steps.ts";
 
 const NAME = 'R&D <b>"chat"</b>';
 const settings = { name: NAME, logo_file: fileURLToPath(new URL("logo.svg", import.meta.url)), demo: false };
@@ -10,7 +10,7 @@ const config = `[chat_page]\n${keys.map(([key, value]) => `${key} = ${JSON.strin
 test.use({ clusterOptions: { prefix: "/im/", config } });
 
 test("a branded page opens on the login form, stays readable, and is a web app", async ({ open, cluster }) => {
-  const tab = await open("chat#try");
+  const tab = await open("chat#try", { initScript: () => sessionStorage.setItem("test.installs", "yes") });
   const { page } = tab;
   await tab.shows("#login h2", "Log in or register");
   await tab.hides("#to-demo");
@@ -43,9 +43,15 @@ test("a branded page opens on the login form, stays readable, and is a web app",
     await tab.saveScreenshot(colorScheme);
   }
 
-  await page.context().setOffline(true);
+  await isInstalled(tab);
+  await cluster.kill();
+  tab.expectedProblems.push(/\b502\b/);
   await page.reload();
-  await tab.shows("h1", "No connection");
-  await page.context().setOffline(false);
-  await tab.shows("#conversations", "Notes to self");
+  await tab.shows(".mine .text", "a note");
+  await tab.at("#brand img").evaluate((logo: HTMLImageElement) => logo.decode());
+  await logOut(tab);
+  await page.reload({ waitUntil: "commit" });
+  await tab.shows("#not-started", "The server is not responding");
+  await cluster.start();
+  await tab.shows("#login h2", "Log in or register");
 });

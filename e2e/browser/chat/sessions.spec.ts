@@ -103,7 +103,10 @@ test.describe("on a server without device credentials", () => {
   });
 });
 
-test("an unsent message survives a reload, and a new password keeps the login", async ({ open, cluster }) => {
+test("an unsent message of a day ago waits for a retry, and a new password keeps the login", async ({
+  open,
+  cluster,
+}) => {
   const [alice] = await users(open, ["alice"]);
   await press(alice, "Account and settings");
   await pick(alice, "Change password");
@@ -119,6 +122,7 @@ test("an unsent message survives a reload, and a new password keeps the login", 
   const url = alice.page.url();
   await alice.page.goto("about:blank");
   await cluster.start();
+  await alice.page.addInitScript("{ const { now } = Date; Date.now = () => now() + 86_400_000 }");
   await alice.goto(url);
   await alice.shows(".note", "The page was closed");
   await actOn(alice, "written offline", "Retry");

@@ -1,204 +1,271 @@
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer } from "node:net";
-import { test as base, expect } from "../support/fixtures.ts";
-import { DISPLAY_NAME, RESOURCE, startProvider } from "../support/provider.ts";
+import * as sdk from "../../../node/clients/typescript/src/index.ts";
+import { NodeWebSocket, webSocketUrl } from "../sdk/steps.ts";
+import { expect } from "../support/fixtures.ts";
+import { RESOURCE, startProvider, type TestProvider } from "../support/provider.ts";
+import {
+  administer,
+  ageLogin,
+  authenticate,
+  test as base,
+  providerEntry,
+  signOn,
+  staffKeys,
+} from "../support/sign_on.ts";
 import type { Tab } from "../support/tab.ts";
-import { addressOf, choose, hasReceipt, logIn, pick, press, reload, say } from "./steps.ts";
+import { addressOf, choose, hasReceipt, histories, logIn, pick, press, reload, say } from "./steps.ts";
 
-interface Fixtures {
-  /** A proxy for the node, because the page's URL must be known before the node starts. */
-  front: { url: string; nodePort: number };
-  provider: Awaited<ReturnType<typeof startProvider>>;
-  openPage: (path: string) => Promise<Tab>;
-}
+/** The section of 0.5.0, for the tenant `bank`. Only the access token has its audience. */
+const releasedSection = (issuer: string, page: string) => `
+  [tenants]
+  enabled = true
+  [[tenants.list]]
+  domain = "blog"
+  [[tenants.list]]
+  domain = "wrong"
+  [[tenants.list]]
+  domain = "bank"
+  [tenants.list.jwt]
+  issuer = "${issuer}"
+  audience = "${RESOURCE}"
+  algorithms = ["RS256"]
+  jwks_url = "${issuer}/jwks"
+  sign_on.client_id = "public"
+  sign_on.redirect_url = "${page}?tenant=bank"
+  sign_on.parameters = "resource=${RESOURCE}"\n`;
 
-/** Each is a tenant with its own client. All but the first have a wrong setting. */
-const TENANTS = ["bank", "slash", "path", "audience", "moved", "unregistered", "algorithm"];
-
-function configuration(issuer: string, pageUrl: string): string {
-  const keys = (tenant: string) => `
-    issuer = "${issuer}${{ slash: "/", path: "/realm" }[tenant] ?? ""}"
-    audience = "${{ audience: "another", bank: RESOURCE }[tenant] ?? (tenant || "chat")}"
-    algorithms = ["${tenant === "algorithm" ? "RS256" : "ES256"}"]
-    jwks_url = "${issuer}/jwks"
-    sign_on.client_id = "${tenant || "chat"}"
-    sign_on.redirect_url = "${tenant === "moved" ? "https://chat.example/chat" : pageUrl}${tenant && `?tenant=${tenant}`}"
-    sign_on.label = "${tenant ? "" : "Example ID"}"
-    sign_on.parameters = "prompt=consent${tenant === "bank" ? `&resource=${RESOURCE}` : ""}"\n`;
-  const tenants = TENANTS.map((name) => `[[tenants.list]]\ndomain = "${name}"\n[tenants.list.jwt]${keys(name)}`);
-  return `[accounts.jwt]${keys("")}[tenants]\nenabled = true\n${tenants.join("")}`;
-}
-
-const test = base.extend<Fixtures>({
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's dependencies from this pattern
-  front: async ({}, use) => {
-    const server = createServer((socket) => {
-      const node = connect(front.nodePort, "127.0.0.1").on("error", () => socket.destroy());
-      socket
-        .on("error", () => node.destroy())
-        .pipe(node)
-        .pipe(socket);
+const test = base.extend<{ partner: TestProvider }>({
+  partner: async ({ front }, use) => {
+    const page = `${front.url}chat`;
+    const partner = await startProvider({
+      public: { redirectUrls: [`${page}?provider=partner`, `${page}?tenant=bank`] },
+      confidential: { redirectUrls: [`${page}?tenant=wrong`], secret: "unknown to the node" },
     });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const front = { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, nodePort: 0 };
-    await use(front);
-    server.close();
+    front.providerUrls.push(partner.issuer);
+    await use(partner);
+    partner.stop();
   },
-  provider: async ({ front }, use) => {
-    const urls = Object.fromEntries(TENANTS.map((name) => [name, `${front.url}chat?tenant=${name}`]));
-    const provider = await startProvider({ ...urls, chat: `${front.url}chat`, unregistered: front.url });
-    await use(provider);
-    provider.stop();
-  },
-  clusterOptions: ({ front, provider }, use) =>
-    use({ admin: true, config: configuration(provider.issuer, `${front.url}chat`) }),
-  openPage: async ({ open, cluster, front, provider }, use) => {
-    front.nodePort = Number(new URL(cluster.url).port);
-    await use(async (path) => {
-      const tab = await open(path, { base: front.url });
-      tab.expectedUrls.push(provider.issuer);
-      return tab;
-    });
+  clusterOptions: ({ front, provider, partner: { issuer }, secretFile }, use) => {
+    const page = `${front.url}chat`;
+    const staff = staffKeys(front.url, provider.issuer, secretFile);
+    const wrong = { tenant: "wrong", issuer, client_id: "public", redirect_url: `${page}?tenant=wrong` };
+    const entries = [
+      providerEntry({
+        ...staff,
+        recheck_seconds: 1,
+        "required_claims.groups": ["chat"],
+        app_redirect_urls: [`${page}/icon.svg`],
+      }),
+      providerEntry({
+        id: "partner",
+        label: "Partner",
+        issuer,
+        client_id: "public",
+        redirect_url: `${page}?provider=partner`,
+      }),
+      providerEntry({ ...wrong, id: "unregistered" }),
+      providerEntry({ ...wrong, id: "secret", client_id: "confidential" }),
+      providerEntry({
+        ...wrong,
+        id: "moved",
+        client_id: "moved",
+        redirect_url: "https://chat.example/chat?tenant=wrong",
+      }),
+      providerEntry({
+        ...wrong,
+        id: "path",
+        issuer: `${issuer}/realm`,
+        redirect_url: `${wrong.redirect_url}&provider=path`,
+      }),
+    ];
+    return use({ admin: true, config: entries.join("") + releasedSection(issuer, page) });
   },
 });
 
-/** The provider shows this button only without a session. */
-async function signOn(tab: Tab, button = "Authenticate"): Promise<void> {
-  await tab.at("#sign-on").click();
-  await press(tab, button);
+const stored = (tab: Tab) => tab.page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));
+
+async function inSettings(tab: Tab, ...buttons: string[]): Promise<void> {
+  await press(tab, "Account and settings");
+  for (const name of buttons) await pick(tab, name);
 }
 
-/** Makes the stored token one that has expired while the page was closed. */
-function spoilToken(tab: Tab): Promise<void> {
-  return tab.page.evaluate(() => {
-    const login = JSON.parse(localStorage["tim.login"]);
-    Object.assign(login.grant, { token: "a.b.c", expiresAt: 0 });
-    localStorage["tim.login"] = JSON.stringify(login);
-  });
-}
-
-/** Reconnects, and damages that login's token. The node refuses it as it does an expired one. */
-function reconnectWithSpoiltToken(): void {
-  const { send } = WebSocket.prototype;
-  WebSocket.prototype.send = function (frame: Uint8Array<ArrayBuffer>) {
-    const start = String.fromCharCode(...frame).indexOf('"eyJ');
-    if (start >= 0) {
-      frame[start + 1]++;
-      WebSocket.prototype.send = send;
-    }
-    send.call(this, frame);
-  };
-  dispatchEvent(new Event("offline"));
-}
-
-test("a user signs on, gets the provider's name, stays logged in and logs out", async ({
+test("a sign-on outlasts an outage of the provider, and ends with each withdrawal", async ({
   openPage,
   provider,
-  front,
+  cluster,
 }) => {
+  provider.user("dana").name = "Dana <b>Ødegård</b>";
   const tab = await openPage("chat");
-  await tab.shows("#sign-on", "Log in with Example ID");
+  await expect(tab.at(".sign-on")).toHaveText(["Log in with Example ID", "Log in with Partner"]);
   await tab.review("sign-on");
-  expect(tab.requests.filter((url) => /provider/.test(url) || url.startsWith(provider.issuer))).toEqual([]);
-  await signOn(tab);
+  await signOn(tab, "dana");
   await choose(tab, "Notes to self");
   expect(new URL(tab.page.url()).search).toBe("");
-  expect(tab.requests).toContainEqual(expect.stringContaining("code_challenge_method=S256"));
   const account = await addressOf(tab);
-  // The page stores the name after its login, which a reload would interrupt.
-  await expect(tab.at("#my-name")).toHaveText(DISPLAY_NAME);
+  await expect(tab.at("#my-name")).toHaveText("Dana <b>Ødegård</b>");
+  expect(tab.requests).not.toContain(`${provider.issuer}/token`);
+  expect(await stored(tab)).not.toMatch(/eyJ[\w-]+\.eyJ/);
 
+  provider.state.outageStatus = 500;
+  await expect.poll(() => provider.state.failures).toBeGreaterThan(0);
   await reload(tab);
-  expect(provider.state.refreshes).toBe(0);
-  await spoilToken(tab);
-  await reload(tab);
-  expect(provider.state.refreshes).toBe(1);
-  // The provider rotates refresh tokens, so this needs the new one.
-  await tab.page.evaluate(reconnectWithSpoiltToken);
-  await expect.poll(() => provider.state.refreshes).toBe(2);
   await say(tab, "still here");
-  await hasReceipt(tab, "still here", /Sent|Delivered|Read/);
+  await hasReceipt(tab, "still here", /Sent|Read/);
+  provider.state.outageStatus = 0;
 
-  await press(tab, "Account and settings");
-  await tab.shows("#my-name", DISPLAY_NAME);
-  await tab.hides("#change-password");
-  await press(tab, "Log out");
-  await press(tab, "End session");
-  await tab.shows("#sign-on", "Log in");
-  expect(provider.state.revocations).toBe(1);
-  expect(await tab.page.evaluate(() => JSON.stringify([localStorage, sessionStorage]))).not.toMatch(/token/i);
-
-  // In a tenant, the same user has another account. Only the access token has this tenant's audience.
-  await tab.goto("chat?tenant=bank");
-  await tab.hides("#password");
-  await signOn(tab);
-  expect(await addressOf(tab)).not.toBe(account);
-  await spoilToken(tab);
-  await tab.page.goto(`${front.url}chat`, { waitUntil: "commit" });
-  await tab.shows("#connection", "Online");
-  await expect(tab.page).toHaveURL(/tenant=bank/);
-  expect(provider.state.refreshes).toBe(3);
-
-  provider.state.isDisabled = true;
-  tab.expectedProblems.push(/status of 400/);
-  await spoilToken(tab);
-  await tab.page.reload();
+  // A lost laptop still has its session at the provider, which helps neither the silent attempt nor the button.
+  await ageLogin(tab);
+  await tab.page.goto("about:blank");
+  await administer(cluster, "DELETE", `accounts/${account}/sessions`);
+  await tab.page.goto(`${tab.base}chat`, { waitUntil: "commit" });
   await tab.shows("#login .error", "Log in again");
+  expect(tab.requests).toContainEqual(expect.stringContaining("prompt=none"));
+  await expect.poll(() => histories(tab)).toEqual([]);
+  await signOn(tab, "dana");
+  await tab.shows("#conversations", "still here");
 
-  provider.state.isDisabled = false;
-  await tab.at("#stay").uncheck();
-  await signOn(tab, "Continue");
-  await press(tab, "Account and settings");
-  expect(await tab.page.evaluate(() => JSON.stringify(localStorage))).not.toMatch(/token/i);
-  await tab.at("#delete-account").click();
-  await tab.click("dialog[open]:not(#settings) button", "Delete account");
-  await tab.shows("button", "End session");
+  provider.user("dana").isDisabled = true;
+  await tab.shows("#login .error", /./);
+  expect(await stored(tab)).not.toContain("credential");
 });
 
-test("a wrong issuer, audience, redirect or algorithm names its setting", async ({ openPage }) => {
+test("a refusal says why, and a deleted user returns as a new account", async ({ openPage, provider, cluster }) => {
   const tab = await openPage("chat");
-  tab.expectedProblems.push(/status of 400/, /realm\/\.well-known|net::ERR_FAILED/);
+  await tab.click(".sign-on", "Example ID");
+  await press(tab, "Cancel");
+  await tab.shows("#login .error", "cancelled");
+  provider.user("erin").groups = [];
+  await signOn(tab, "erin");
+  await tab.shows("#login .error", "You have no access");
+
+  provider.user("erin").groups = ["chat"];
+  await tab.at("#stay").uncheck();
+  await tab.click(".sign-on", "Example ID");
+  const first = await addressOf(tab);
+  expect(await tab.page.evaluate(() => JSON.stringify(localStorage))).not.toContain("credential");
+  expect(await histories(tab)).toEqual([]);
+  await inSettings(tab, "Delete account…");
+  await tab.shows("dialog", "a new, empty account");
+  await pick(tab, "Log in to confirm");
+  await authenticate(tab, "erin");
+  await pick(tab, "Delete account");
+  await tab.shows("#toast", "Your account was deleted");
+  await tab.page.context().clearCookies();
+  await signOn(tab, "erin");
+  const second = await addressOf(tab);
+  expect(second).not.toBe(first);
+
+  await administer(cluster, "PUT", `accounts/${second}/block`, { seconds: 3600 });
+  await tab.page.context().clearCookies();
+  await signOn(tab, "erin");
+  await tab.shows("#login .error", /banned until .*\d{4}/);
+});
+
+test("a password account links two providers, and logs out at the provider", async ({ openPage, cluster }) => {
+  const { account } = await administer(cluster, "POST", "accounts", { name: "dave@example.org", password: "secret" });
+  const tab = await openPage("chat");
+  await press(tab, "Use a password");
+  await tab.shows("#forgotten", "An administrator");
+  await logIn(tab, "dave@example.org");
+  await tab.shows("dialog h2", "Choose your name");
+  await pick(tab, "Save");
+  await expect(tab.at("#my-name")).toHaveText("dave");
+  await inSettings(tab, "Link a login", "Example ID");
+  await tab.enter("dialog [type=password]", "wrong");
+  await tab.shows("dialog .error", "password is wrong");
+  await tab.review("link");
+  await tab.enter("dialog [type=password]", "secret");
+  await authenticate(tab, "dave");
+  await tab.shows("#toast", "Linked");
+  expect(await addressOf(tab)).toBe(account);
+
+  await inSettings(tab, "Link a login", "Partner", "Continue");
+  await authenticate(tab, "dave");
+  await tab.page.waitForEvent("request", (request) => request.url().includes("client_id=public"));
+  await authenticate(tab, "david");
+  await tab.shows("#toast", "Linked");
+  await inSettings(tab, "Log out");
+  await press(tab, "End session");
+  await tab.shows(".sign-on", "Partner");
+  expect(await stored(tab)).not.toContain("credential");
+  await signOn(tab, "david", "Partner");
+  expect(await addressOf(tab)).toBe(account);
+});
+
+test("the settings and drafts of 0.5.0 stay and its tokens go, and a password logs in to its tenant", async ({
+  openPage,
+  cluster,
+}) => {
+  const tab = await openPage("chat?tenant=bank");
+  await signOn(tab, "frank", "single sign-on");
+  await choose(tab, "Notes to self");
+  await tab.at("textarea").fill("half a thought");
+  await expect.poll(() => stored(tab)).toContain("half a thought");
+  await tab.page.evaluate(() => {
+    const key = `tim.drafts.${JSON.parse(localStorage["tim.login"]).name}`;
+    localStorage["tim.drafts.user|17"] = localStorage[key];
+    localStorage.removeItem(key);
+    localStorage["tim.login"] = JSON.stringify({ name: "user|17", grant: { tenant: "bank", refreshToken: "old" } });
+  });
+  await tab.page.goto(`${tab.base}chat`, { waitUntil: "commit" });
+  await tab.shows("#conversations", "Draft: half a thought");
+  await expect(tab.page).toHaveURL(/tenant=bank/);
+  expect(await stored(tab)).not.toMatch(/refreshToken|user\|17/);
+
+  const writer = { name: "writer", password: "secret", domain: "blog" };
+  const { account } = await administer(cluster, "POST", "accounts", writer);
+  await tab.goto("chat?tenant=blog");
+  await tab.at("#stay").uncheck();
+  await logIn(tab, "writer");
+  await reload(tab);
+  expect(await addressOf(tab)).toBe(account);
+});
+
+test("a wrong issuer, redirect or client secret names its setting", async ({ openPage }) => {
+  const tab = await openPage("chat?tenant=wrong");
+  tab.expectedProblems.push(/status of (400|502|503)/);
+  tab.expectsWebSocket = false;
   const goBack = async () => {
     await tab.shows("h1", "invalid_redirect_uri");
     await tab.page.goBack();
   };
   const cases: [string, RegExp, (() => Promise<void>)?][] = [
-    ["slash", /issuer is ".*\d", not ".*\/".*tenants.list.jwt.issuer \(domain = "slash"\)/],
-    ["path", /No OpenID provider responds.*jwt.issuer/],
-    ["moved", /returns to https:\/\/chat.example.*jwt.sign_on.redirect_url/],
-    ["unregistered", /register http.*tenant=unregistered.*jwt.sign_on.redirect_url/, goBack],
-    ["audience", /for "audience", not "another".*jwt.audience/, () => press(tab, "Authenticate")],
-    ["algorithm", /refused the provider's token.*algorithms/, () => press(tab, "Continue")],
+    ["path", /providers.*issuer/],
+    ["moved", /returns to https:\/\/chat.example.*redirect_url/],
+    ["unregistered", /register http.*tenant=wrong/, goBack],
+    ["secret", /client_secret_file/, () => authenticate(tab, "gina")],
   ];
-  for (const [tenant, error, atProvider] of cases) {
-    await tab.goto(`chat?tenant=${tenant}`);
-    await tab.at("#sign-on").click();
+  for (const [id, error, atProvider] of cases) {
+    await tab.click(".sign-on", id);
     await atProvider?.();
     await tab.shows("#login .error", error);
   }
-  await tab.page.setViewportSize({ width: 390, height: 600 });
+  await tab.page.setViewportSize({ width: 390, height: 700 });
   await tab.review("sign-on-error");
 });
 
-test("passwords still work, and an account without a display name chooses one", async ({
+test("an app signs on through the SDK, until the user logs out at the provider", async ({
   openPage,
   cluster,
-  request,
+  provider,
+  front,
 }) => {
-  const [accounts, headers] = [
-    `${cluster.adminUrl}api/v1/accounts`,
-    { authorization: `Bearer ${cluster.tokens?.admin}` },
-  ];
-  const { account } = await (
-    await request.post(accounts, { headers, data: { name: "dave@example.org", password: "secret" } })
-  ).json();
-  const nickname = async () =>
-    (await (await request.get(`${accounts}/${account}/profile`, { headers })).json()).nickname;
-  const tab = await openPage("chat");
-  await press(tab, "Use a password");
-  await logIn(tab, "dave@example.org");
-  await tab.shows("dialog h2", "Choose your name");
-  expect(await nickname()).toBeFalsy();
-  await pick(tab, "Save");
-  await expect.poll(nickname).toBe("dave");
+  const [url, redirectUrl, id] = [webSocketUrl(cluster), `${front.url}chat/icon.svg`, "phone"];
+  expect(await sdk.signOnProviders(url)).toMatchObject([{ id: "staff" }, { id: "partner" }]);
+  await expect(sdk.beginSignOn(url, { redirectUrl: front.url })).rejects.toMatchObject({ reason: "invalid" });
+  const { flow, url: loginPage } = await sdk.beginSignOn(url, { redirectUrl });
+  const browser = await openPage(loginPage);
+  browser.expectsWebSocket = false;
+  browser.expectedProblems.push(/status of 404/);
+  await authenticate(browser, "hana");
+  await browser.page.waitForURL(/icon\.svg\?/);
+  const { credentials, ...details } = await sdk.finishSignOn(url, { flow, response: browser.page.url(), device: id });
+  const client = new sdk.Client({ url, credentials, device: { id }, extensions: true, WebSocket: NodeWebSocket });
+  await client.connect();
+  expect(details).toMatchObject({ account: client.account, displayName: "Hana", created: true });
+
+  // Without the token endpoint, only the back channel can end the session.
+  provider.state.outageStatus = 503;
+  await browser.goto(`${provider.issuer}/session/end`);
+  await press(browser, "End session");
+  await expect.poll(() => client.state).toBe("closed");
 });

@@ -37,6 +37,16 @@ export async function reload(tab: Tab): Promise<void> {
   await tab.shows("#connection", "Online");
 }
 
+/** Waits until the service worker has cached the page. */
+export const isInstalled = (tab: Tab) =>
+  expect.poll(() => tab.page.evaluate(() => navigator.serviceWorker.controller?.state)).toBe("activated");
+
+/** Returns the names of the databases that hold messages. */
+export async function histories(tab: Tab): Promise<string[]> {
+  const all = await tab.page.evaluate(() => indexedDB.databases());
+  return all.flatMap(({ name }) => (name?.startsWith("tim.history.") ? name : []));
+}
+
 /** Registers through the SDK, which is cheaper than the forms. `start` hands the device over to a new tab. */
 async function prepareUser(open: Open, name: string) {
   const [url, credentials, id] = [webSocketUrl(open.cluster), { name, password: "secret" }, "web-prepared"];

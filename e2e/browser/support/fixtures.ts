@@ -20,6 +20,17 @@ interface Fixtures {
   open: Open;
 }
 
+/** Runs in the page. Caching all its files in every profile would be slow, so a test opts in through `sessionStorage`. */
+function skipOfflineWorker(): void {
+  const container = globalThis.ServiceWorkerContainer?.prototype;
+  if (!container) return;
+  const { register } = container;
+  container.register = function (url, options) {
+    const isSkipped = options?.scope === "chat" && !sessionStorage["test.installs"];
+    return isSkipped ? Promise.reject(new Error("skipped")) : register.call(this, url, options);
+  };
+}
+
 export const test = base.extend<Fixtures>({
   clusterOptions: [{}, { option: true }],
   cluster: async ({ clusterOptions }, use, info) => {
@@ -32,6 +43,7 @@ export const test = base.extend<Fixtures>({
     const tabs: Tab[] = [];
     const open: OpenPath = async (path, { base = cluster.url, sameProfileAs, initScript, ...options } = {}) => {
       const context = sameProfileAs?.page.context() ?? (await browser.newContext(options));
+      if (!sameProfileAs) await context.addInitScript(skipOfflineWorker);
       if (initScript) await context.addInitScript(initScript);
       const tab = new Tab(await context.newPage(), base);
       tabs.push(tab);

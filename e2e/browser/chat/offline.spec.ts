@@ -1,0 +1,69 @@
+import { expect, test } from "../support/fixtures.ts";
+import {
+  actOn,
+  choose,
+  friends,
+  hasReceipt,
+  histories,
+  isInstalled,
+  logOut,
+  receives,
+  reload,
+  say,
+  users,
+} from "./steps.ts";
+
+test("without a server, a reload shows the chats, and sends what was queued once it is back", async ({
+  open,
+  cluster,
+}) => {
+  const [alice, bob] = await friends(open);
+  await alice.page.evaluate(() => sessionStorage.setItem("test.installs", "yes"));
+  await reload(alice);
+  await isInstalled(alice);
+  await say(bob, "see you at **noon**");
+  await receives(alice, "see you at noon");
+  await say(alice, "wrong chat");
+  await hasReceipt(alice, "wrong chat", "Read");
+  await cluster.kill();
+  alice.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
+  await alice.shows("#connection", "Reconnecting");
+  await actOn(alice, "wrong chat", "Edit");
+  await say(alice, "fine");
+  await alice.shows("#conversations .preview", "You: fine");
+  await say(alice, "before the reload");
+  await hasReceipt(alice, "before the reload", "Sending");
+  alice.page.on("dialog", (dialog) => dialog.accept());
+
+  await alice.goto("chat");
+  await choose(alice, "bob");
+  await alice.shows(".theirs .text strong", "noon");
+  await say(alice, "after the reload");
+  const texts = ["see you at noon", "fine", "before the reload", "after the reload"];
+  await expect(alice.at(".text")).toHaveText(texts);
+  await alice.shows("#connection", "Reconnecting");
+  await alice.saveScreenshot("offline");
+  await cluster.start();
+  await expect(bob.at(".text")).toHaveText(texts);
+  await alice.shows("#peer-state", "online");
+  await expect(alice.at("#toast")).toBeEmpty();
+
+  expect(await histories(alice)).toEqual(["tim.history.alice"]);
+  await logOut(alice);
+  await expect.poll(() => histories(alice)).toEqual([]);
+});
+
+test("a full IndexedDB stops no message, and keeps no outdated history", async ({ open }) => {
+  const [alice] = await users(open, ["alice"]);
+  await choose(alice, "Notes to self");
+  await alice.page.evaluate(() => {
+    IDBObjectStore.prototype.put = () => {
+      throw new DOMException("full", "QuotaExceededError");
+    };
+  });
+  await say(alice, "no room");
+  await hasReceipt(alice, "no room", "Sent");
+  await expect.poll(() => histories(alice)).toEqual([]);
+  await reload(alice);
+  await expect(alice.at(".text")).toHaveText(["no room"]);
+});
