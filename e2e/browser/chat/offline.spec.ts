@@ -26,7 +26,7 @@ test("without a server, a reload shows the chats, and sends what was queued once
   await say(alice, "wrong chat");
   await hasReceipt(alice, "wrong chat", "Read");
   await cluster.kill();
-  alice.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
+  alice.expectedProblems.push(/Failed to load resource: net::ERR_/);
   await alice.shows("#connection", "Reconnecting");
   await actOn(alice, "wrong chat", "Edit");
   await say(alice, "fine");

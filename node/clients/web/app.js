@@ -5,16 +5,14 @@ import { attempt, describe } from "./shared/errors.js";
 import { t, translateDocument } from "./shared/i18n.js";
 import { alertWhileAway } from "./account/alerts.js";
 import { eraseOtherHistories } from "./account/history.js";
-import { loginView, savedLogin, stayLoggedIn } from "./account/login.js";
 import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
-import { loaded } from "./on_demand.js";
+import { loaded, panels, signOn } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
-import { TimError } from "@timcluster/client";
+import { Code, TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind, providers, tenant } from "./shared/server.js";
-import { currentLogin, lastingLogin, lastName, savedAbout, session, theme } from "./shared/storage.js";
-import { connect, eraseWork, keepWork } from "./account/session.js";
-import { continueAfterSignOn, hasEnded, renewSilently, returnFromProvider, savedSignOn } from "./account/sign_on.js";
+import { currentLogin, lastingLogin, lastName, savedAbout, savedSignOn, session, theme } from "./shared/storage.js";
+import { connect, eraseWork, keepWork, savedLogin, stayLoggedIn } from "./account/session.js";
 import { tabTurn } from "@timcluster/client/app";
 
 /** @import { Chat } from "./chat.js" */
@@ -31,6 +29,7 @@ const isWebApp = document.querySelector("link[rel=manifest]") !== null;
 const hasDemo = about.registration && !isWebApp && !tenant && providers.length === 0;
 
 const { AddressSession } = about.federation ? await import("./account/network.js") : {};
+const signOns = providers.length > 0 ? await signOn() : undefined;
 let view = new AbortController();
 
 /** Ends the current view and removes its text. Returns the new view's lifetime. @param {string} name */
@@ -69,7 +68,7 @@ function showEntrance(problem = "") {
   const signal = switchTo(isDemo ? "demo" : "login");
   updateOfflineData();
   if (isDemo) attempt(loaded(import("./demo/demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
-  else loginView(problem, showMessenger, resume);
+  else attempt(panels().then(({ loginView }) => signal.aborted || loginView(problem, showMessenger, resume)));
   addEventListener("hashchange", () => showEntrance(), { signal });
 }
 
@@ -83,11 +82,11 @@ function showPaused(name, isLoading = false) {
   tabTurn(name, signal, { now: isLoading }).then(resume, () => {});
 }
 
-/** Deletes the stored login, which no longer works. @param {string} problem */
+/** Deletes the stored login, which no longer works. @param {string} [problem] */
 async function discardLogin(problem) {
   const [login, stays] = [currentLogin(), !session.get()];
   (stays ? lastingLogin : session).set(undefined);
-  if (!(await renewSilently(login, stays))) showEntrance(problem);
+  if (!(await signOns?.renewSilently(login, stays))) showEntrance(problem);
 }
 
 /** @param {TimError} error @param {Chat} [chat] */
@@ -96,7 +95,9 @@ async function showEnded(error, chat) {
   chat?.history?.erase();
   switchTo("resuming");
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
-  if (await hasEnded(currentLogin(), error)) return discardLogin(describe(error, "login"));
+  const login = currentLogin();
+  const isRevoked = error.kind === "loggedOut" && login?.signOn && (await signOns?.isRevoked(login));
+  if (error.code === Code.Token || isRevoked) return discardLogin(describe(error, "login"));
   if (error.kind !== "timeout") session.set(undefined);
   showEntrance(describe(error, "login"));
 }
@@ -123,9 +124,13 @@ function showMessenger(chat, name) {
   alertWhileAway(chat, client);
   attempt(keepWork(chat));
   updateOfflineData();
-  attempt(continueAfterSignOn(chat));
-  if (problem) toast(problem);
-  problem = "";
+  if (signOns) attempt(signOns.continueAfterSignOn(chat));
+  // The next login repeats a failed check.
+  Promise.all([panels(), messenger.online()])
+    .then(([all]) => all.replaceTemporaryPassword(client, name))
+    .catch(() => {});
+  if (linkProblem) toast(linkProblem);
+  linkProblem = "";
   chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
@@ -153,8 +158,8 @@ function showMessenger(chat, name) {
     // Offline, deleting the credential from the browser has to do.
     const timeoutMs = client.state === "online" ? undefined : 1;
     const [saved, credential] = [savedSignOn(name), currentLogin()?.credential];
-    const signOn = saved && credential ? { credentials: { credential }, logoutHint: saved.logoutHint } : undefined;
-    const { providerUrl } = await messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs, signOn });
+    const ended = saved && credential ? { credentials: { credential }, logoutHint: saved.logoutHint } : undefined;
+    const { providerUrl } = await messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs, signOn: ended });
     if (providerUrl) location.assign(providerUrl);
     else if (saved) toast(t`You are logged out here. On a shared computer, log out at your provider too.`);
   }
@@ -200,9 +205,10 @@ async function resume() {
 document.documentElement.dataset.theme = theme.get() ?? "";
 translateDocument();
 byId("not-started").remove();
-/** Why a sign-on has failed. After a failed link, the earlier login continues. */
-let problem = await returnFromProvider().then(() => "", describe);
+const problem = await signOns?.returnFromProvider().then(() => "", describe);
 const { name } = savedLogin() ?? {};
+/** After a failed link, the earlier login continues, and shows this once. */
+let linkProblem = name && problem;
 if (name) showPaused(name, true);
 // A sign-on of version 0.5.0 has no credential.
 else if (currentLogin()?.tenant === tenant) discardLogin(problem);

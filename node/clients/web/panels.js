@@ -1,7 +1,9 @@
 // The dialogs and panels, as one import.
 
 export { callButton } from "./calls/call_button.js";
-export { deleteAccount } from "./account/account_forms.js";
+export { deleteAccount, replaceTemporaryPassword } from "./account/account_forms.js";
+export { askForDisplayName } from "./account/display_name.js";
+export { loginView } from "./account/login.js";
 export { DetailsView } from "./conversations/details_view.js";
 export { compareFingerprints, prepareDevice } from "./encryption/encryption_forms.js";
 export { showDirectory } from "./contacts/directory_view.js";
@@ -10,3 +12,5 @@ export { forms } from "./contacts/forms.js";
 export { showForward, showHidden, showPins, showSearch } from "./conversations/pickers.js";
 export { shareLogin } from "./account/push_login.js";
 export { settingsView } from "./account/settings_view.js";
+// biome-ignore lint/style/noRestrictedImports: only lazy_forward.ts uses it, for the SDK itself
+export { forwardedContent } from "../typescript/src/forward.ts";

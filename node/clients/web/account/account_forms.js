@@ -3,10 +3,11 @@
 import { showForm } from "../shared/dialogs.js";
 import { element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { stayLoggedIn } from "./login.js";
+import { stayLoggedIn } from "./session.js";
 import { stopNotifications } from "./push.js";
-import { findProvider, reauthenticate, savedSignOn } from "./sign_on.js";
-import { currentLogin, joinRequests, lastingLogin, lastName } from "../shared/storage.js";
+import { signOn as signOnFlow } from "../on_demand.js";
+import { findProvider } from "../shared/server.js";
+import { currentLogin, joinRequests, lastingLogin, lastName, savedSignOn } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
 
@@ -32,6 +33,12 @@ export function changePassword(client, name, reason = t`Your other sessions end.
       if (lastingLogin.get()?.name === name) await stayLoggedIn(client, name).catch(() => {});
     },
   );
+}
+
+/** Call it after each login. @param {Client} client @param {string} name */
+export async function replaceTemporaryPassword(client, name) {
+  if (savedSignOn(name) || !(await client.hasTemporaryPassword())) return;
+  await changePassword(client, name, t`An administrator set your password. Choose one that only you know.`);
 }
 
 /**
@@ -63,7 +70,8 @@ export function deleteAccount(client, name, isProved) {
   const warning = t`This deletes your account, your contacts and the messages that you sent. It cannot be undone. Export your data first if you want to keep it.`;
   const signOn = savedSignOn(name);
   const fields = signOn ? [] : [{ name: "password", label: t`Password`, password: "current-password" }];
-  const content = [element("p", {}, warning)];
+  const reported = t`Reported messages stay with the administrators until they have handled the report.`;
+  const content = [element("p", {}, warning, " ", reported)];
   if (signOn) {
     const afterwards = findProvider(signOn.provider)?.returnsAfterDeletion
       ? t`If you log in again later, you get a new, empty account.`
@@ -72,7 +80,9 @@ export function deleteAccount(client, name, isProved) {
   }
   const form = { title: t`Delete your account`, label: t`Delete account`, content, fields };
   if (signOn && !isProved)
-    return showForm({ ...form, label: t`Log in to confirm` }, () => reauthenticate(name, "delete"));
+    return showForm({ ...form, label: t`Log in to confirm` }, async () =>
+      (await signOnFlow()).reauthenticate(name, "delete"),
+    );
   return showForm({ ...form, context: "password", danger: true }, async (value) => {
     const { token = "", credential = token } = currentLogin() ?? {};
     await client.deleteAccount(signOn ? credential : value("password"), name);

@@ -3,18 +3,20 @@
 import { showForm, showMenu } from "../shared/dialogs.js";
 import { element } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { providers } from "../shared/server.js";
-import { labelOf, link, reauthenticate, savedSignOn } from "./sign_on.js";
+import { labelOf, providers } from "../shared/server.js";
+import { savedSignOn } from "../shared/storage.js";
+import { link, reauthenticate } from "./sign_on.js";
 
 /** @import { SignOnProvider } from "@timcluster/client" */
 
 const PASSWORD = { name: "password", label: t`Password`, password: "current-password" };
+const PASSWORD_ENDS = t`The password then stops working, unless this server keeps passwords.`;
 
 /** @param {string} text @param {import("../shared/dialogs.js").Field[]} fields */
 const form = (text, fields) => ({
   title: t`Link a login`,
   label: t`Continue`,
-  content: [element("p", {}, text)],
+  content: [text, ...(fields.includes(PASSWORD) ? [PASSWORD_ENDS] : [])].map((each) => element("p", {}, each)),
   fields,
 });
 

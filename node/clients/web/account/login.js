@@ -5,31 +5,14 @@ import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
 import { Code, register, requestToken, TimError } from "@timcluster/client";
-import { about, providers, socketUrl, tenant } from "../shared/server.js";
-import { currentLogin, lastingLogin, lastName, session } from "../shared/storage.js";
+import { about, labelOf, providers, socketUrl, tenant } from "../shared/server.js";
+import { lastingLogin, lastName, session } from "../shared/storage.js";
 import { askForDisplayName } from "./display_name.js";
-import { connect } from "./session.js";
-import { labelOf, leaveForProvider } from "./sign_on.js";
+import { connect, savedLogin, stayLoggedIn } from "./session.js";
+import { signOn } from "../on_demand.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Account, Client, ClientOptions } from "@timcluster/client" */
-
-const domain = tenant || undefined;
-
-/** @returns {{name: string, credentials: ClientOptions["credentials"]} | undefined} */
-export function savedLogin() {
-  const login = currentLogin();
-  if (!login || (login.tenant ?? "") !== tenant) return undefined;
-  const { name, credential, token, signOn } = login;
-  if (credential) return { name, credentials: { credential } };
-  return token ? { name, credentials: signOn ? { token } : { name, domain, token } } : undefined;
-}
-
-/** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
-export async function stayLoggedIn(client, name) {
-  const { credential } = await client.createDeviceCredential();
-  lastingLogin.set({ name, tenant, credential });
-}
+/** @import { Account } from "@timcluster/client" */
 
 /**
  * Only a credential or a token is stored. The password stays in memory, for a data centre that does not know the token.
@@ -76,7 +59,9 @@ function offerSignOn(form, error) {
     const begin = () => {
       setText(error, "");
       const attempt = { provider: provider.id, stays: input("stay").checked };
-      leaveForProvider(attempt).catch((cause) => setText(error, describe(cause)));
+      signOn()
+        .then(({ leaveForProvider }) => leaveForProvider(attempt))
+        .catch((cause) => setText(error, describe(cause)));
     };
     return button(t`Log in with ${labelOf(provider)}`, begin, { className: "sign-on primary" });
   });
@@ -125,7 +110,7 @@ export function loginView(problem, done, resume) {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";
     setText(error, "");
-    const account = { name: name.value.trim(), password: password.value, domain };
+    const account = { name: name.value.trim(), password: password.value, domain: tenant || undefined };
     const [isNew, stays] = [submitter?.id === "register", input("stay").checked];
     const isIdle = watchIdle();
     try {

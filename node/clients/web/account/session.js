@@ -5,12 +5,13 @@ import { Messenger, webStorage } from "@timcluster/client/app";
 import { Chat } from "../chat.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { showRewind, socketUrl } from "../shared/server.js";
-import { deviceId, LoginArea, savedCall, savedWork } from "../shared/storage.js";
+import { showRewind, socketUrl, tenant } from "../shared/server.js";
+import { currentLogin, deviceId, lastingLogin, LoginArea, savedCall, savedWork } from "../shared/storage.js";
 import { PAGE_MESSAGES } from "../thread/thread.js";
 import { deviceName } from "./device_name.js";
 import { History } from "./history.js";
 
+/** @import { Client } from "@timcluster/client" */
 /** @import { MessengerOptions } from "@timcluster/client/app" */
 
 const TERMTYP_BROWSER = 2;
@@ -19,6 +20,21 @@ const RESEND_WITHIN_MS = 86_400_000;
 /** Waiting this long keeps a revoked login from showing its messages first. */
 const LOGIN_WAIT_MS = 3000;
 const EVICTABLE = t`This browser may delete your keys and private chats, for example after a week without a visit.`;
+
+/** @returns {{name: string, credentials: MessengerOptions["credentials"]} | undefined} */
+export function savedLogin() {
+  const login = currentLogin();
+  if (!login || (login.tenant ?? "") !== tenant) return undefined;
+  const { name, credential, token, signOn } = login;
+  if (credential) return { name, credentials: { credential } };
+  return token ? { name, credentials: signOn ? { token } : { name, domain: tenant || undefined, token } } : undefined;
+}
+
+/** Stores a device credential. The client must have just used the password. @param {Client} client @param {string} name */
+export async function stayLoggedIn(client, name) {
+  const { credential } = await client.createDeviceCredential();
+  lastingLogin.set({ name, tenant, credential });
+}
 
 /** Returns the name of the session of an account's network address. @param {string} account */
 export const addressSession = (account) => `address of ${account}`;

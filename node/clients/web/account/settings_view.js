@@ -1,8 +1,7 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
-import { offerLinks } from "./link_forms.js";
-import { savedSignOn } from "./sign_on.js";
+import { loaded } from "../on_demand.js";
 import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
@@ -15,7 +14,7 @@ import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
 import { providers } from "../shared/server.js";
-import { playsSound, savedWork, theme } from "../shared/storage.js";
+import { playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { EncryptionStatus } from "@timcluster/client" */
@@ -151,7 +150,9 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
   if (savedSignOn(name)) byId("change-password").hidden = true;
   byId("link-login").hidden = chat.isAddress || providers.length === 0;
-  byId("link-login").addEventListener("click", () => offerLinks(byId("link-login"), name));
+  byId("link-login").addEventListener("click", () =>
+    loaded(import("./link_forms.js")).then(({ offerLinks }) => offerLinks(byId("link-login"), name), report),
+  );
   byId("leave-host").addEventListener("click", leaveHost);
   setText(byId("my-address"), displayAddress(me));
   link.href = invitation("add", me);

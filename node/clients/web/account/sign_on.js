@@ -4,11 +4,11 @@ import { beginSignOn, Code, finishSignOn, SignOnError } from "@timcluster/client
 import { panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
-import { providers, socketUrl, tenant } from "../shared/server.js";
-import { currentLogin, deviceId, pendingSignOn, session, storeLogin } from "../shared/storage.js";
-import { askForDisplayName } from "./display_name.js";
+import { findProvider, socketUrl, tenant } from "../shared/server.js";
+import { currentLogin, deviceId, pendingSignOn, savedSignOn, session, storeLogin } from "../shared/storage.js";
+import { explained } from "./sign_on_errors.js";
 
-/** @import { SignOnProvider, SignOnRequest, TimError } from "@timcluster/client" */
+/** @import { SignOnRequest } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
 /** @import { Login } from "../shared/storage.js" */
 
@@ -30,18 +30,6 @@ const JSON_EXTENSION = 0xe2;
 /** From the provider's redirect until the login. @type {Attempt["next"] | "name"} */
 let next;
 
-/** Returns the stored sign-on of this login. @param {string} name */
-export function savedSignOn(name) {
-  const login = currentLogin();
-  return login?.name === name ? login.signOn : undefined;
-}
-
-/** @param {SignOnProvider} provider */
-export const labelOf = ({ id, label }) => label || (providers.length > 1 ? id : t`single sign-on`);
-
-/** @param {string} id */
-export const findProvider = (id) => providers.find((each) => each.id === id);
-
 /** Leaves for the provider. @param {Attempt} attempt @param {SignOnRequest["link"]} [link] */
 export async function leaveForProvider(attempt, link) {
   const { provider, prompt } = attempt;
@@ -51,7 +39,9 @@ export async function leaveForProvider(attempt, link) {
     const text = t`This page is at ${String(page)}, but single sign-on returns to ${redirectUrl}.`;
     throw new Error(t`${text} An administrator should check ${"redirect_url"}.`);
   }
-  const { url, flow } = await beginSignOn(socketUrl, { provider, tenant, prompt, link });
+  const { url, flow } = await beginSignOn(socketUrl, { provider, tenant, prompt, link }).catch((error) =>
+    Promise.reject(explained(error)),
+  );
   pendingSignOn.set({ ...attempt, flow, hash: location.hash === "#login" ? "" : location.hash });
   // The back button may restore this page without starting it again.
   addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
@@ -83,7 +73,7 @@ export async function returnFromProvider() {
     if (isExpected) next = pending.next;
     if (created && !displayName) next = "name";
   } catch (error) {
-    if (prompt || !(error instanceof SignOnError && error.reason === "reauthenticate")) throw error;
+    if (prompt || !(error instanceof SignOnError && error.reason === "reauthenticate")) throw explained(error);
     await leaveForProvider({ ...pending, prompt: "login" });
     // The page is unloading.
     await new Promise(() => {});
@@ -94,8 +84,8 @@ export async function returnFromProvider() {
 export async function continueAfterSignOn(chat) {
   const step = next;
   next = undefined;
-  if (step === "name") await askForDisplayName(chat);
-  else if (step === "linked") toast(t`Linked. Both logins now open this account.`);
+  if (step === "name") await (await panels()).askForDisplayName(chat);
+  else if (step === "linked") toast(t`Linked. This login now opens your account.`);
   else if (step === "delete") (await panels()).deleteAccount(chat.client, chat.me, true);
   else if (step) await link(step.link, { credential: currentLogin()?.credential ?? "" });
 }
@@ -111,7 +101,7 @@ export function reauthenticate(account, step) {
 }
 
 /** A session also ends at a login elsewhere. This check opens none, so it does not end that one. @param {Login} login */
-async function isRevoked({ credential }) {
+export async function isRevoked({ credential }) {
   if (!credential) return false;
   const auth = { extend: { "tim.credential": credential, "tim.device": deviceId() } };
   const request = JSON.stringify({ auth, request: { id: 1, op: "conversations", limit: 1 } });
@@ -123,10 +113,6 @@ async function isRevoked({ credential }) {
     return false;
   }
 }
-
-/** Whether the error has ended a login for good. @param {Login | undefined} login @param {TimError} error */
-export const hasEnded = async (login, error) =>
-  error.code === Code.Token || (error.kind === "loggedOut" && login?.signOn !== undefined && isRevoked(login));
 
 /**
  * Tries to replace an ended login without the user, because some providers end each after a day. The node refuses that

@@ -1,9 +1,8 @@
 // Turns errors into sentences for users. The codes follow in brackets, for `tim explain`.
 
 import { toast } from "./dom.js";
-import { dateAndTime } from "./format.js";
 import { language, t } from "./i18n.js";
-import { SignOnError, TimError } from "@timcluster/client";
+import { TimError } from "@timcluster/client";
 
 /** @import { Conversation } from "@timcluster/client" */
 /** @import { TimelineItem } from "@timcluster/client/app" */
@@ -85,29 +84,6 @@ const UNREADABLE = new Map([
   ["identityChanged", t`The sender's identity has changed. Accept the new one to read this message.`],
 ]);
 
-/** By the reason of a refused sign-on. */
-const SIGN_ON = new Map([
-  ["reauthenticate", t`The session has ended. Log in again.`],
-  ["wrongPassword", t`The name or password is wrong, or the account is blocked.`],
-  ["denied", t`The login was cancelled, or the provider has refused it.`],
-  ["notAllowed", t`You have no access to this chat. Ask an administrator for it.`],
-  ["banned", t`Your account is banned. Ask an administrator if that is a mistake.`],
-  ["deleted", t`Your account was deleted. Ask an administrator for a new one.`],
-  ["rateLimited", t`The server is busy. Try again in a moment.`],
-]);
-/** A ban without an end has one in a far future. */
-const BAN_SHOWN_MAX_MS = 50 * 365 * 86_400_000;
-
-/** @param {SignOnError} error */
-function describeSignOn({ reason = "", message, timCode, until, setting }) {
-  const hasEnd = reason === "banned" && until && until < Date.now() + BAN_SHOWN_MAX_MS;
-  const known = hasEnd ? t`Your account is banned until ${dateAndTime.format(until)}.` : SIGN_ON.get(reason);
-  const text = known ?? t`Single sign-on failed: ${message.slice(timCode?.length).trim()}.`;
-  const advised =
-    !known && setting && !text.includes(setting) ? t`${text} An administrator should check ${setting}.` : text;
-  return timCode ? `${advised} (${timCode})` : advised;
-}
-
 const outdatedText = () => t`The server may have lost the message that this refers to. Check the chat and try again.`;
 
 /**
@@ -135,7 +111,6 @@ export const whyUnreadable = ({ reason, explanation }) =>
  */
 export function describe(error, context) {
   if (!(error instanceof TimError)) return error instanceof Error ? error.message : String(error);
-  if (error instanceof SignOnError) return describeSignOn(error);
   if (error.kind === "loggedOut") {
     return t`You were logged out by a login elsewhere, a password change or an administrator.`;
   }

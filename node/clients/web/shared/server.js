@@ -76,3 +76,9 @@ export async function checkServer(mark) {
   }
   return nodes.find((node) => String(node.mark) === mark)?.name ?? t`a node`;
 }
+
+/** @param {import("@timcluster/client").SignOnProvider} provider */
+export const labelOf = ({ id, label }) => label || (providers.length > 1 ? id : t`single sign-on`);
+
+/** @param {string} id */
+export const findProvider = (id) => providers.find((each) => each.id === id);

@@ -68,6 +68,12 @@ export const savedCall = (account) => slot("localStorage", `tim.call.${account}`
 
 export const currentLogin = () => session.get() ?? lastingLogin.get();
 
+/** Returns the stored sign-on of this login. @param {string} name */
+export function savedSignOn(name) {
+  const login = currentLogin();
+  return login?.name === name ? login.signOn : undefined;
+}
+
 /** Replaces any other login. @param {Login} login @param {boolean} stays */
 export function storeLogin(login, stays) {
   session.set(stays ? undefined : login);

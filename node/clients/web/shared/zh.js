@@ -411,7 +411,12 @@ export default {
   "Other users see this name. You can change it in the settings.": "其他用户会看到这个名字。你可以在设置中修改。",
   "single sign-on": "单点登录",
   "Single sign-on failed: {0}.": "单点登录失败：{0}。",
-  "Linked. Both logins now open this account.": "已关联。两种登录方式现在都会进入此账号。",
+  "Linked. This login now opens your account.": "已关联。此登录方式现在会进入你的账号。",
+  "The password then stops working, unless this server keeps passwords.": "此后密码将失效，除非本服务器保留密码登录。",
+  "An administrator set your password. Choose one that only you know.":
+    "你的密码由管理员设置，请改为只有你知道的密码。",
+  "Reported messages stay with the administrators until they have handled the report.":
+    "被举报的消息会由管理员保留，直到举报处理完毕。",
   "Link a login": "关联登录方式",
   "Confirm your current login, and then log in with {0}. That login will open this account instead of any other.":
     "请先验证当前的登录方式，再使用 {0} 登录。此后该登录方式将进入此账号，而不再进入其他账号。",

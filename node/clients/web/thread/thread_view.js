@@ -70,7 +70,8 @@ function restriction(chat, summary) {
   const add = () => attempt(chat.apply(chat.client.addFriend(account)), "friend");
   if (contact === "outgoing") return { text: t`Your friend request is pending. You can write once it is accepted.` };
   if (contact === "incoming") return { text: t`Wants to be your friend`, actions: [{ label: t`Accept`, run: add }] };
-  if (contact !== "none") return undefined;
+  // After an offline start, the tenant's settings are unknown.
+  if (contact !== "none" || !chat.synced) return undefined;
   return { text: t`Only friends can message each other.`, actions: [{ label: t`Send request`, run: add }] };
 }
 
