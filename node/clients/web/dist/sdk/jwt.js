@@ -1,0 +1,1 @@
+import{fromBase64 as a,fromUtf8 as i}from"./platform.js";const o=5e3;function p(n){try{const[,r=""]=n.split("."),{exp:t,iat:e=0}=JSON.parse(i(a(r.replace(/-/g,"+").replace(/_/g,"/"))));return Math.min(t*1e3,Date.now()+(t-e)*1e3)-o||1/0}catch{return 1/0}}export{p as renewalTime};
