@@ -114,10 +114,25 @@ export interface DirectoryOptions {
   limit?: number;
 }
 
+export interface DirectoryPage {
+  /** The `token` for the next page. Undefined on the last one. */
+  next?: string;
+  /** Set while the server is still indexing existing names, so that matches may be missing. */
+  partial?: boolean;
+}
+
 export interface Person {
   account: string;
   /** The display name. Its owner chooses it, and it is not unique. */
   name: string;
+}
+
+export interface PeoplePage extends DirectoryPage {
+  people: Person[];
+}
+
+export interface OpenRoomPage extends DirectoryPage {
+  rooms: OpenRoom[];
 }
 
 export interface OpenRoom {

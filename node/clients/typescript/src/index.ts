@@ -19,6 +19,8 @@ export type {
   IceServers,
   Limits,
   OpenRoom,
+  OpenRoomPage,
+  PeoplePage,
   Person,
   PushInfo,
   RoomInvitation,

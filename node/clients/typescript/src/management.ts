@@ -9,8 +9,8 @@ import {
   type DirectorySettings,
   type IceServers,
   type Limits,
-  type OpenRoom,
-  type Person,
+  type OpenRoomPage,
+  type PeoplePage,
   type PushInfo,
   type RoomInvitation,
   required,
@@ -146,15 +146,15 @@ export class Management extends Messaging {
    * Finds people by the start of any words of their display names. A blank text lists all. A page can be short or empty
    * although it has `next`. Requests are rate limited, so wait for a pause in the user's typing.
    */
-  async searchPeople(text = "", { token, limit }: DirectoryOptions = {}): Promise<{ people: Person[]; next?: string }> {
+  async searchPeople(text = "", { token, limit }: DirectoryOptions = {}): Promise<PeoplePage> {
     const page = await this.request("searchPeople", { text, token, limit });
-    return { people: page.people ?? [], next: page.token };
+    return { people: page.people ?? [], next: page.token, partial: page.partial };
   }
 
   /** Like `searchPeople`, for the rooms that `joinRoom` enters without approval. It includes this account's. */
-  async searchRooms(text = "", { token, limit }: DirectoryOptions = {}): Promise<{ rooms: OpenRoom[]; next?: string }> {
+  async searchRooms(text = "", { token, limit }: DirectoryOptions = {}): Promise<OpenRoomPage> {
     const page = await this.request("searchRooms", { text, token, limit });
-    return { rooms: page.openRooms ?? [], next: page.token };
+    return { rooms: page.openRooms ?? [], next: page.token, partial: page.partial };
   }
 
   /** Returns the ID of the account with exactly this login name. `domain` defaults to this account's. */

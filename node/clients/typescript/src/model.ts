@@ -154,7 +154,7 @@ export interface Profile {
   photoTidAlbum?: string[];
   /** Set if the server vouches that the account is a bot. */
   readonly bot?: boolean;
-  /** Set if the account has been deleted. Its messages may remain. */
+  /** Set if the account has been deleted. Its messages may remain. It needs the option `extensions`. */
   readonly deleted?: boolean;
   extend?: Record<string, string>;
   /** Unix nanoseconds. */

@@ -18,14 +18,14 @@ const CHARACTERS_MAX = 64;
 export class DirectorySearch {
   /** They stay until the results of the next text arrive. @type {Item[]} */
   found = [];
-  /** @type {{text: string, token?: string, error?: string, isBusy?: boolean}} */
+  /** @type {{text: string, token?: string, error?: string, isBusy?: boolean, isPartial?: boolean}} */
   #query = { text: "" };
   #timer = 0;
   #fetch;
   #changed;
 
   /**
-   * @param {(text: string, options: {token?: string, limit: number}) => Promise<[Item[], next?: string]>} fetch
+   * @param {(text: string, options: {token?: string, limit: number}) => Promise<[Item[], next?: string, isPartial?: boolean]>} fetch
    * @param {() => void} changed
    */
   constructor(fetch, changed) {
@@ -49,6 +49,7 @@ export class DirectorySearch {
   /** Returns the note to show beside the results. @param {string} none For a search without results. */
   note(none) {
     if (this.error) return this.error;
+    if (this.#query.isPartial) return t`The server is still indexing names, so some may be missing.`;
     if (this.found.length > 0 || this.canProceed) return "";
     return this.isBusy ? t`Searching…` : none;
   }
@@ -78,7 +79,7 @@ export class DirectorySearch {
     query.isBusy = true;
     try {
       for (let requests = 0; requests < REQUESTS_MAX && query === this.#query; requests++) {
-        [added, query.token] = await this.#fetch(query.text, { token: query.token, limit: PAGE_SIZE });
+        [added, query.token, query.isPartial] = await this.#fetch(query.text, { token: query.token, limit: PAGE_SIZE });
         if (added.length > 0 || !query.token) break;
       }
       query.error = undefined;
@@ -96,9 +97,9 @@ export class DirectorySearch {
 export const peopleSearch = (chat) =>
   new DirectorySearch(
     async (text, options) => {
-      const { people, next } = await chat.messenger.contacts.searchPeople(text, options);
+      const { people, next, partial } = await chat.messenger.contacts.searchPeople(text, options);
       for (const { account, name } of people) chat.people.noteName(account, name);
-      return [people, next];
+      return [people, next, partial];
     },
     () => chat.changed(),
   );
@@ -107,8 +108,8 @@ export const peopleSearch = (chat) =>
 export const roomSearch = (chat) =>
   new DirectorySearch(
     async (text, options) => {
-      const { rooms, next } = await chat.messenger.rooms.searchRooms(text, options);
-      return [rooms, next];
+      const { rooms, next, partial } = await chat.messenger.rooms.searchRooms(text, options);
+      return [rooms, next, partial];
     },
     () => chat.changed(),
   );

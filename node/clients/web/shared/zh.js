@@ -33,6 +33,7 @@ export default {
   "Find people and rooms": "查找用户和群聊",
   "Name of a person or room": "用户或群聊的名称",
   People: "用户",
+  "The server is still indexing names, so some may be missing.": "服务器仍在为名称建立索引，结果可能不完整。",
   "Open rooms": "公开群聊",
   "No person found.": "没有找到用户。",
   "No open room found.": "没有找到公开群聊。",
