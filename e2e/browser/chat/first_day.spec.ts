@@ -1,0 +1,234 @@
+// Plays docs/how-to/first-day.md. The manifest, the command and the provider's settings come from that page, and a step
+// can use only the controls that its section names. Nobody enters an ID or calls the API.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test as base, expect } from "../support/fixtures.ts";
+import { freePort } from "../support/port.ts";
+import { startProvider, type TestProvider } from "../support/provider.ts";
+import { authenticate, CLIENT_SECRET } from "../support/sign_on.ts";
+import type { Tab } from "../support/tab.ts";
+import { actOn, choose, hasReceipt, message, pick, press, receives, reload, say } from "./steps.ts";
+
+const GUIDE = readFileSync(new URL("../../../docs/how-to/first-day.md", import.meta.url), "utf8");
+const DESKTOP = { width: 1280, height: 720 };
+const PHONE = { width: 390, height: 720 };
+const SIGN_ON = "Log in with Acme ID";
+
+interface Company {
+  provider: TestProvider;
+  /** The console, signed in. */
+  admin: Tab;
+  openChat: (sameProfileAs?: Tab) => Promise<Tab>;
+}
+
+function extract(text: string, pattern: RegExp): string {
+  expect(text).toMatch(pattern);
+  return pattern.exec(text)?.[1] ?? "";
+}
+
+const test = base.extend<{ company: Company }>({
+  company: async ({ open, cluster }, use, info) => {
+    const guide = GUIDE.replaceAll("5080", String(await freePort()));
+    const client = { redirectUrls: [extract(guide, /\| Redirect URL.*`(.*)`/)], secret: CLIENT_SECRET };
+    const provider = await startProvider({ [extract(guide, /\| Client ID \| `(.*?)`/)]: client });
+    const cwd = mkdtempSync(join(tmpdir(), "first-day-"));
+    const manifest = extract(guide, /```yaml\n(.*?)```/s)
+      .replace("https://id.example.org", provider.issuer)
+      .replace("/path/to", cwd)
+      .replace(/recheck_seconds: \d+/, "recheck_seconds: 2");
+    writeFileSync(join(cwd, "company.yaml"), manifest);
+    writeFileSync(join(cwd, "client-secret"), `${CLIENT_SECRET}\n`);
+    const up = spawn(cluster.cli, extract(guide, /```sh\ntim (.*)/).split(" "), { cwd, env: { HOME: cwd } });
+    const exit = once(up, "exit");
+    let output = "";
+    for (const stream of [up.stdout, up.stderr]) stream.on("data", (text) => (output += text));
+    const tabs: Tab[] = [];
+    async function openPrinted(path: string, sameProfileAs?: Tab): Promise<Tab> {
+      const pattern = path === "chat" ? /(http:\S+)\/chat\s/ : /ADMIN\n.*(http:\S+)\n/;
+      await expect.poll(() => output).toMatch(pattern);
+      const tab = await open(path, { base: `${extract(output, pattern)}/`, viewport: DESKTOP, sameProfileAs });
+      tab.expectedUrls.push(provider.issuer);
+      // The browser logs each refused sign-on, and each name that the console first tries as an ID.
+      tab.expectedProblems.push(path === "chat" ? /status of 40[13]/ : /status of 40[04]/);
+      tab.expectsWebSocket = false;
+      tabs.push(tab);
+      return tab;
+    }
+    try {
+      const admin = await openPrinted("console");
+      await admin.enter("#token", readFileSync(join(cwd, extract(guide, /the token in `(.*?)`/)), "utf8"));
+      await use({ provider, admin, openChat: (sameProfileAs) => openPrinted("chat", sameProfileAs) });
+      if (info.errors.length > 0) {
+        console.error(output, readFileSync(join(cwd, ".tim/company/logs/company-0.log"), "utf8").slice(-4000));
+        for (const [index, tab] of tabs.entries())
+          if (!tab.page.isClosed()) await tab.saveScreenshot(`failed-${index}`);
+      }
+    } finally {
+      await Promise.allSettled(tabs.map(({ page }) => page.close()));
+      up.kill("SIGINT");
+      await exit;
+      provider.stop();
+      rmSync(cwd, { recursive: true, force: true });
+    }
+  },
+});
+
+/** The text of the section that is being played. */
+let section = "";
+
+function play<Result>(heading: string, steps: () => Promise<Result>): Promise<Result> {
+  section = extract(GUIDE, new RegExp(`\n## ${heading}\n(.*?)\n## `, "s"));
+  return test.step(heading, steps);
+}
+
+function named(control: string): string {
+  expect(section).toContain(`**${control}**`);
+  return control;
+}
+
+/** Checks that the view fits a phone and a desktop, and saves a screenshot of each. */
+async function look(tab: Tab, name: string): Promise<void> {
+  for (const size of [PHONE, DESKTOP]) {
+    await tab.page.setViewportSize(size);
+    const fits = (all: Element[]) => all.every((each) => each.scrollWidth <= each.clientWidth);
+    await tab.saveScreenshot(`${name}-${size.width}`);
+    expect(await tab.at("html, dialog[open]").evaluateAll(fits), `${name} at ${size.width}`).toBe(true);
+  }
+}
+
+async function signOn(tab: Tab, user: string): Promise<void> {
+  await press(tab, named(SIGN_ON));
+  await authenticate(tab, user);
+}
+
+/** Returns the names in the search's results. */
+async function search(tab: Tab, text: string) {
+  await tab.page.getByLabel("Name of a person or room").fill(text);
+  await expect(tab.at(".results [aria-busy]")).toHaveCount(0);
+  return tab.at(".results .name");
+}
+
+async function confirmInConsole(admin: Tab, label: string, option?: string): Promise<void> {
+  await press(admin, named(label));
+  if (option) await admin.at("dialog select").selectOption({ label: named(option) });
+  await pick(admin, label);
+  await expect(admin.at("dialog, #page[aria-busy]")).toHaveCount(0);
+}
+
+async function openAccount(admin: Tab, name: string): Promise<void> {
+  await admin.click("nav a", named("Accounts"));
+  await admin.at("#page [name=name]").fill(name);
+  await press(admin, named("Find"));
+  await expect(admin.at("#page tbody a")).toHaveCount(1);
+  await look(admin, "accounts");
+  await admin.at("#page tbody a").click();
+  await admin.shows("#page h2", "Devices");
+}
+
+async function joinAll({ provider, openChat }: Company): Promise<Tab[]> {
+  const tabs = [];
+  for (const [user, name] of Object.entries({ alice: "Alice Martin", bob: "Bob Müller", carol: "Carol 王小明" })) {
+    provider.user(user).name = name;
+    const tab = await openChat();
+    if (user === "alice") await look(tab, "login");
+    await signOn(tab, user);
+    await choose(tab, "General");
+    await say(tab, `Hello, I am ${name}.`);
+    await hasReceipt(tab, name, /Sent|Read/);
+    tabs.push(tab);
+  }
+  await expect(tabs[0].at(".author")).toHaveText(["Bob Müller", "Carol 王小明"]);
+  await look(tabs[0], "general");
+  return tabs;
+}
+
+async function findEachOther(alice: Tab, bob: Tab, carol: Tab): Promise<void> {
+  await press(alice, named("Find people and rooms"));
+  await expect(await search(alice, "")).toHaveText(["Bob Müller", "Carol 王小明", "General"]);
+  await look(alice, "find");
+  await (await search(alice, "mul")).click();
+  await look(alice, "person");
+  await pick(alice, named("Send a message"));
+  await alice.shows("#peer", "Bob");
+  await say(alice, "Lunch at noon?");
+  await bob.click(".author button", "Alice");
+  await pick(bob, named("Send a message"));
+  await receives(bob, "Lunch at noon?");
+  await say(bob, "Gladly.");
+  await receives(alice, "Gladly.");
+  await look(alice, "direct");
+
+  await press(carol, named("New chat"));
+  await pick(carol, named("Create a room"));
+  await carol.page.getByLabel("Room name").fill("Book club");
+  await carol.page.getByLabel(named("Anyone can find and join it")).check();
+  await look(carol, "create-room");
+  await pick(carol, named("Create"));
+  await carol.shows("#peer", "Book club");
+  await press(bob, named("Find people and rooms"));
+  await (await search(bob, "club")).click();
+  await pick(bob, named("Join"));
+  await bob.shows("#conversation .titles", /Book club.*2 members/);
+  for (const tab of [alice, bob, carol]) await choose(tab, "General");
+}
+
+async function handleReport(admin: Tab, reporter: Tab, author: Tab): Promise<void> {
+  await say(author, "Cheap watches for sale!");
+  await actOn(reporter, "Cheap watches", named("Report"));
+  await reporter.page.getByLabel("Reason").selectOption("spam");
+  await look(reporter, "report");
+  await pick(reporter, named("Send report"));
+  await reporter.shows("#toast", "Your report was sent.");
+  await admin.click("nav a", named("Reports"));
+  await admin.shows("nav a", /Reports\s*1/);
+  await admin.shows("blockquote", "Cheap watches for sale!");
+  await look(admin, "reports");
+  await confirmInConsole(admin, "Delete message");
+  await receives(reporter, "This message was deleted.");
+  await confirmInConsole(admin, "Resolve");
+  await admin.shows("#page", "There are no open reports.");
+}
+
+/** The laptop's page is closed during the logout, and its browser keeps the provider's cookie. */
+async function loseLaptop({ admin, openChat }: Company, alice: Tab, bob: Tab): Promise<void> {
+  await bob.page.close();
+  await openAccount(admin, "bob");
+  await look(admin, "account");
+  await confirmInConsole(admin, "Log out");
+  await say(alice, "The door code is 4711.");
+  const laptop = await openChat(bob);
+  await laptop.shows("#login .error", /./);
+  await look(laptop, "lost-laptop");
+  await press(laptop, named(SIGN_ON));
+  await expect(laptop.page.getByRole("button", { name: "Authenticate" })).toBeVisible();
+
+  const replacement = await openChat();
+  await signOn(replacement, "bob");
+  await choose(replacement, "General");
+  await receives(replacement, "The door code is 4711.");
+}
+
+async function leave({ admin, provider }: Company, alice: Tab, carol: Tab): Promise<void> {
+  provider.user("carol").isDisabled = true;
+  await carol.shows("#login .error", /./);
+  await look(carol, "leaver");
+  await openAccount(admin, "小明");
+  await confirmInConsole(admin, "Delete account", "Keep for their recipients");
+  await reload(alice);
+  await expect(message(alice, "I am Carol").locator(".author")).toHaveText("Deleted account");
+  await look(alice, "deleted");
+  await press(alice, "Find people and rooms");
+  await expect(alice.at("[aria-label=People] .name")).toHaveText(["Bob Müller"]);
+}
+
+test("a company's first day works as its guide says", async ({ company }) => {
+  const [alice, bob, carol] = await play("Join", () => joinAll(company));
+  await play("Find each other", () => findEachOther(alice, bob, carol));
+  await play("Handle a report", () => handleReport(company.admin, alice, carol));
+  await play("Lock out a lost laptop", () => loseLaptop(company, alice, bob));
+  await play("Remove a person who leaves", () => leave(company, alice, carol));
+});
