@@ -76,6 +76,8 @@ pub enum Feature {
     ListRows,
     /// Data centres vote on new accounts, and block an ID that was created for two names.
     NameVotes,
+    /// The name index of the people directory, and unlisted people.
+    NameIndex,
     /// Reports keep names, edits and a copy of the reported file.
     ReportEvidence,
     /// An import stores a member's mute and the time of a message's edit.
@@ -124,6 +126,7 @@ impl Feature {
             | Self::TokenSuffixes
             | Self::ListRows
             | Self::NameVotes
+            | Self::NameIndex
             | Self::ImportedViews
             | Self::Jobs => FeatureLevel(5),
         }

@@ -57,6 +57,7 @@ pub mod journal;
 pub mod mailbox;
 pub mod map;
 pub mod mutation;
+pub mod name_search;
 pub mod placement;
 pub mod presence;
 pub mod push;

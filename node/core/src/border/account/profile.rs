@@ -24,6 +24,9 @@ pub const MAX_BYTES: usize = 64 << 10;
 
 /// The number of the Thrift field that lists the stamps.
 const STAMPS_ID: i16 = i16::MAX;
+/// The number of the Thrift field that hides the account from the people directory. `TimUserBean` lacks it, so no client reads or
+/// overwrites it with a profile.
+const UNLISTED_ID: i16 = i16::MAX - 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Field<'a> {
@@ -123,6 +126,40 @@ pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer
         .0
         .extend(Fields::decode(given, after).unwrap_or_default().0);
     fields.fits().then(|| fields.encode(after))
+}
+
+/// Returns the nickname of a stored profile, or else its name.
+#[must_use]
+pub fn display_name(stored: &[u8]) -> Option<String> {
+    let bean = TimUserBean::decode_payload(&Bytes::copy_from_slice(stored), Encoding::Thrift).ok()?;
+    bean.nick_name
+        .into_iter()
+        .chain(bean.name)
+        .find(|name| !name.is_empty())
+}
+
+/// Returns whether a stored profile hides its account from the people directory.
+#[must_use]
+pub fn is_unlisted(stored: &[u8]) -> bool {
+    let mut fields = RawFields::new(stored);
+    std::iter::from_fn(|| fields.next_field().ok()?)
+        .any(|field| field.id == UNLISTED_ID && field.kind == Kind::True)
+}
+
+/// Returns the argument of [`update`] that sets [`is_unlisted`].
+#[must_use]
+pub fn listing(is_unlisted: bool) -> Vec<u8> {
+    let mut writer = thrift::Writer::new();
+    writer.field(0, UNLISTED_ID, if is_unlisted { Kind::True } else { Kind::False });
+    writer.stop();
+    writer.into_bytes()
+}
+
+/// Returns a stored profile that is unlisted. If it has no space for that, it loses its other fields.
+#[must_use]
+pub fn unlisted(stored: &[u8]) -> Vec<u8> {
+    let listing = listing(true);
+    update(stored, &listing, None).unwrap_or(listing)
 }
 
 /// Returns a stored profile without the times of its changes, for comparing it or for showing it to another cluster.
