@@ -352,6 +352,17 @@ impl Database {
         }))
     }
 
+    /// Decrypts both columns. Returns `None` if the account is deleted or damaged.
+    pub(crate) fn account_with_profile(
+        &self,
+        key: &RowKey,
+        credential: Sealed,
+        profile: Sealed,
+    ) -> Result<Option<Account>, StoreError> {
+        let stored = unless_damaged(self.opened_account(key, (credential, profile, 0)))?;
+        Ok(stored.flatten().map(|stored| stored.account))
+    }
+
     /// Decrypts a credential column. Returns `None` if the account is deleted or damaged.
     pub(crate) fn account_without_profile(
         &self,

@@ -5,6 +5,7 @@
 //! a scan which starts at level 4 misses nothing.
 
 mod backfill;
+pub mod names;
 mod page;
 mod write;
 

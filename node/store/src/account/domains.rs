@@ -3,6 +3,7 @@
 use sea_orm::Value;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
+use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
 
 use crate::admit::Admitted;
@@ -20,6 +21,27 @@ pub struct AccountPosition {
     pub slot: Slot,
     /// The key of a row.
     pub key: [u8; 16],
+}
+
+impl AccountPosition {
+    /// Returns the text with which a client continues a list.
+    #[must_use]
+    pub fn token(self) -> String {
+        format!("{:x}-{:x}", self.slot.0, u128::from_be_bytes(self.key))
+    }
+
+    /// Parses the result of [`Self::token`].
+    #[must_use]
+    pub fn from_token(token: &str) -> Option<Self> {
+        let (slot, key) = token.split_once('-')?;
+        let slot = u32::from_str_radix(slot, 16)
+            .ok()
+            .filter(|slot| *slot < SLOT_COUNT)?;
+        Some(Self {
+            slot: Slot(slot),
+            key: u128::from_str_radix(key, 16).ok()?.to_be_bytes(),
+        })
+    }
 }
 
 /// A row of [`Database::scan_accounts`].

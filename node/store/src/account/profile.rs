@@ -63,6 +63,7 @@ impl Transaction {
         };
         self.write_account(&after, stamps.as_ref(), stored.version + 1)
             .await?;
+        self.index_renaming(&stored.account.profile, &after).await?;
         if writer.is_some() {
             self.owe_account(id, None).await?;
         }

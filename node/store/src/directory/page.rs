@@ -27,7 +27,8 @@ impl Database {
         after: AccountPosition,
         limit: usize,
     ) -> Result<(Vec<Indexed>, Slot), StoreError> {
-        let (text, values) = &self.page_query(filter, after, limit);
+        let columns = format!("{}, {SUBJECTS}", DIRECTORY.column_list());
+        let (text, values) = &self.page_query(&columns, filter, after, limit);
         self.read(async |transaction| {
             let range = transaction
                 .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
@@ -51,7 +52,13 @@ impl Database {
     }
 
     /// The primary key has the same order as the indexes, and a planner would choose it if it takes the tenant for a large one.
-    fn page_query(&self, filter: Filter<'_>, after: AccountPosition, limit: usize) -> (String, Vec<Value>) {
+    pub(super) fn page_query(
+        &self,
+        columns: &str,
+        filter: Filter<'_>,
+        after: AccountPosition,
+        limit: usize,
+    ) -> (String, Vec<Value>) {
         let (column, value, partial): (_, Value, _) = match filter {
             Filter::All(kind) => ("kind", (kind as i16).into(), ""),
             Filter::Within(kind, tenant) => (
@@ -83,8 +90,7 @@ impl Database {
             ),
         };
         let text = format!(
-            "SELECT {}, {SUBJECTS} FROM tim_directory d {rows}{partial} ORDER BY {column}, slot, subject LIMIT {limit}",
-            DIRECTORY.column_list()
+            "SELECT {columns} FROM tim_directory d {rows}{partial} ORDER BY {column}, slot, subject LIMIT {limit}"
         );
         (text, values)
     }

@@ -1,5 +1,6 @@
 //! Keeps the index in step with accounts and rooms.
 
+use tim_core::border::account::profile::display_name;
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -84,8 +85,9 @@ impl Database {
 impl Transaction {
     /// Keeps stored rows with the same or a higher version.
     pub(crate) async fn write_index(&mut self, rows: &[IndexRow]) -> Result<(), StoreError> {
-        let rows = rows.iter().map(IndexRow::encode).collect();
-        self.upsert(rows).await
+        let encoded = rows.iter().map(IndexRow::encode).collect();
+        self.upsert(encoded).await?;
+        self.flag_names(rows).await
     }
 
     /// Writes the rows of accounts and rooms that this transaction has written.
@@ -121,10 +123,36 @@ impl Transaction {
         let row = self.database.index_row_of(after, version);
         let previous = before.and_then(|before| self.database.index_row_of(before, version));
         let Some(mut row) = row.filter(|row| Some(*row) != previous) else {
-            return Ok(());
+            return match before {
+                Some(before) => self.index_renaming(&before.profile, after).await,
+                None => Ok(()),
+            };
         };
         row.is_pending = before.is_some() || after.domain.is_some();
         self.index_subjects(vec![row]).await
+    }
+
+    /// Flags an account for the name index if its display name differs from that in its `former` profile.
+    #[tim_macros::boxed]
+    pub(crate) async fn index_renaming(
+        &mut self,
+        former: &[u8],
+        account: &Account,
+    ) -> Result<(), StoreError> {
+        if !self.database.flags_names() || display_name(former) == display_name(&account.profile) {
+            return Ok(());
+        }
+        let key = (
+            placement::slot(account.id.as_bytes()),
+            self.database.keys().account(&account.id),
+        );
+        // Without a row, the scan that adds it also flags it.
+        let Some(stored) = self.lock::<entity::Directory>(key).await? else {
+            return Ok(());
+        };
+        let mut row = IndexRow::decode(&stored);
+        row.version += 1;
+        self.write_index(&[row]).await
     }
 
     /// Deletes a row, given the values of its key. A repeated deletion must not unlist the ID's next owner.
@@ -134,7 +162,8 @@ impl Transaction {
             Kind::People as i16,
             Kind::Bots as i16
         );
-        self.run(DIRECTORY.delete(), text, key).await.map(drop)
+        self.run(DIRECTORY.delete(), text, key.clone()).await?;
+        self.delete_terms(key).await
     }
 
     async fn unsettle_rooms(

@@ -267,6 +267,8 @@ mod tests {
                 "tim_logged_record",
                 "tim_mailbox",
                 "tim_mailbox_entry",
+                "tim_name_scan",
+                "tim_name_term",
                 "tim_name_vote",
                 "tim_outbox",
                 "tim_owed",

@@ -332,4 +332,20 @@ entities! {
         columns: { sealed: Sealed },
         code: 110, layout: ByKey, invalidates: Nothing,
     }
+
+    /// The name index of the people directory. `term` is a keyed hash of a tenant and of word prefixes in a display name or topic.
+    /// The value 1 flags a subject that has changed, and 0 replaces a deletion in a range that is being copied.
+    NameTerm, name_term, NAME_TERM = "tim_name_term" {
+        key: { slot: RowSlot, subject: KeyedId, ordinal: i16 },
+        columns: { term: i64 },
+        code: 120, layout: ByKey, invalidates: Nothing,
+        unique: "tim_name_term_order"(term, slot, subject, ordinal) over All,
+    }
+
+    /// One row with the progress of the scan that builds the name index. `settings` is a keyed hash of the settings that it follows.
+    NameScan, name_scan, NAME_SCAN = "tim_name_scan" {
+        key: { slot: RowSlot, scan: KeyedId },
+        columns: { settings: KeyedId, changed_ms: i64, began_ms: i64, next_slot: RowSlot, complete: Flag },
+        code: 121, layout: ByKey, invalidates: Nothing,
+    }
 }

@@ -34,14 +34,19 @@ pub(crate) struct IndexRow {
 }
 
 impl IndexRow {
-    /// Returns the row of a room, unless the change from `before` leaves it in its lists.
+    /// Returns the row of a room, unless the change from `before` leaves its lists and its terms as they are.
     pub(crate) fn of_room(
         (slot, subject): (Slot, RowKey),
         before: Option<&Room>,
         room: &Room,
         version: i64,
     ) -> Option<Self> {
-        let is_same = |before: &Room| before.founder == room.founder && before.cancelled == room.cancelled;
+        let is_same = |before: &Room| {
+            before.founder == room.founder
+                && before.cancelled == room.cancelled
+                && before.private == room.private
+                && (room.private || before.profile.topic == room.profile.topic)
+        };
         (!before.is_some_and(is_same)).then_some(Self {
             slot,
             subject,

@@ -221,6 +221,19 @@ impl StorageKeys {
         self.keyed(b"tenant list", &[&[kind], domain.as_bytes()])
     }
 
+    /// The hash of a term in `tim_name_term`.
+    pub(crate) fn name_term(&self, bearer: u8, domain: &str, term: &str) -> RowKey {
+        self.keyed(b"name term", &[&[bearer], domain.as_bytes(), term.as_bytes()])
+    }
+
+    /// The hash from which the ID of a default room derives.
+    pub(crate) fn default_room(&self, domain: &str, name: &str, generation: u8) -> RowKey {
+        self.keyed(
+            b"default room",
+            &[domain.as_bytes(), name.as_bytes(), &[generation]],
+        )
+    }
+
     /// The key of an attachment.
     pub(crate) fn attachment(&self, id: tim_core::id::MessageKey) -> RowKey {
         self.keyed(b"attachment", &[&id.0])

@@ -57,6 +57,8 @@ pub(crate) struct Shared {
     /// The hash of the rule that derives account IDs; `None` for a store that creates no accounts.
     pub(crate) account_rule: Option<RowKey>,
     features: FeatureGate,
+    /// See [`Store::flag_changed_names`].
+    pub(crate) flags_names: AtomicBool,
     /// The newest key generation that any database has shown as active.
     pub(crate) ticket_key: AtomicU32,
     pub(crate) skipped_entries: AtomicU64,
@@ -175,6 +177,7 @@ impl Store {
             announce,
             account_rule,
             features: FeatureGate::default(),
+            flags_names: AtomicBool::new(false),
             ticket_key: AtomicU32::new(1),
             skipped_entries: AtomicU64::default(),
             state_cache: StateCache::default(),

@@ -281,7 +281,7 @@ async fn page_millis(database: &Database, filter: Filter<'_>, slot: u32) -> f64 
     begun.elapsed().as_secs_f64() * 1_000.0
 }
 
-fn quartiles(values: impl Iterator<Item = f64>) -> String {
+pub(crate) fn quartiles(values: impl Iterator<Item = f64>) -> String {
     let mut values = Vec::from_iter(values);
     values.sort_by(f64::total_cmp);
     let [low, median, high] = [1, 2, 3].map(|quarter| values[values.len() * quarter / 4]);

@@ -48,6 +48,7 @@ mod marks;
 mod member_state;
 mod message_index;
 mod model;
+mod names;
 mod old_snapshot;
 mod online_migration;
 mod outbox;

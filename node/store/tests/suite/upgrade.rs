@@ -170,7 +170,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 43] = [
+const TABLES: [&str; 45] = [
     "binding",
     "bootstrap",
     "fence",
@@ -214,6 +214,8 @@ const TABLES: [&str; 43] = [
     "segment_progress",
     "job",
     "name_vote",
+    "name_term",
+    "name_scan",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

@@ -46,6 +46,7 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         if level >= FeatureLevel(5) {
             crate::lists::is_as_filled(&database).await;
             vote::is_as_filled(&database).await;
+            crate::names::is_as_filled(&fresh).await;
         }
         let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
         assert!(events.iter().all(|event| event.happened.is_some()));
@@ -66,6 +67,7 @@ async fn fill_a_database_of_each_new_level() {
         report::fill(&database).await;
         crate::lists::fill(&database).await;
         vote::fill(&database).await;
+        crate::names::fill(&fresh).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {
