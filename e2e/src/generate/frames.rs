@@ -3,9 +3,10 @@
 use super::{cell, page_head};
 use std::fmt::Write as _;
 use tim_client::wire::complete::{
-    TimAttachment, TimConversation, TimDevice, TimEvent, TimFetch, TimGrant, TimHistoryItem, TimHost, TimIce,
-    TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview, TimNetwork, TimPush,
-    TimReaction, TimReceipt, TimRequest, TimResponse, TimSessionName,
+    TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant, TimHistoryItem,
+    TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview,
+    TimNetwork, TimOpenRoom, TimPerson, TimPush, TimReaction, TimReceipt, TimRequest, TimResponse,
+    TimSessionName,
 };
 use tim_client::wire::extension;
 use tim_client::wire::extension::mailbox::{
@@ -342,6 +343,13 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
         TimIce::FIELDS,
     ),
     ("TimIceServer", "A STUN or TURN server.", TimIceServer::FIELDS),
+    (
+        "TimDirectory",
+        "The settings of the [directory](directory.md).",
+        TimDirectory::FIELDS,
+    ),
+    ("TimPerson", "A person in the directory.", TimPerson::FIELDS),
+    ("TimOpenRoom", "A room in the directory.", TimOpenRoom::FIELDS),
     (
         "TimInvitation",
         "An open invitation to a room.",

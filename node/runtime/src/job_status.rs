@@ -25,12 +25,13 @@ pub enum Kind {
     JournalTrimming,
     KeyRotation,
     AccountIndex,
+    NameIndex,
     SegmentIndex,
     OnlineMigration,
 }
 
 impl Kind {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::AccountDeletion,
         Self::Retention,
         Self::FileCollection,
@@ -38,6 +39,7 @@ impl Kind {
         Self::JournalTrimming,
         Self::KeyRotation,
         Self::AccountIndex,
+        Self::NameIndex,
         Self::SegmentIndex,
         Self::OnlineMigration,
     ];
@@ -52,6 +54,7 @@ impl Kind {
             Self::JournalTrimming => "journal trimming",
             Self::KeyRotation => "key rotation",
             Self::AccountIndex => "account index",
+            Self::NameIndex => "name index",
             Self::SegmentIndex => "segment index",
             Self::OnlineMigration => "online migration",
         }

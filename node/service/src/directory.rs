@@ -1,11 +1,16 @@
-//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::directory).
+//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::directory), and searches them by name.
 
 mod erasure;
 mod indexing;
+mod name_index;
+mod search;
+
+pub(crate) use search::Candidate;
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::limits::KeyedLimiter;
 use futures::future::{join, join_all};
 use std::sync::Arc;
 use tim_core::conversation::Room;
@@ -23,6 +28,7 @@ pub struct Directory {
     access: Arc<AccessControl>,
     /// Notified when a request has left the index incomplete.
     wanted: Notify,
+    search_rates: KeyedLimiter<AccountId>,
 }
 
 /// A page of a list.
@@ -58,11 +64,15 @@ pub struct ListedRoom {
 
 impl Directory {
     pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
+        if runtime.config.has_directory() {
+            runtime.databases.store().flag_changed_names();
+        }
         Self {
             runtime: Arc::clone(runtime),
             accounts: Arc::clone(accounts),
             access: Arc::clone(access),
             wanted: Notify::new(),
+            search_rates: KeyedLimiter::default(),
         }
     }
 

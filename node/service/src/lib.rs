@@ -13,6 +13,7 @@ pub mod bots;
 mod chat;
 mod command;
 mod content;
+pub mod default_rooms;
 pub mod directory;
 mod draft;
 mod error;

@@ -7,6 +7,7 @@ pub mod attachments;
 mod calls;
 mod conversations;
 mod devices;
+mod directory;
 mod dispatch;
 mod encryption;
 mod fetch;

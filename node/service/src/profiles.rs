@@ -9,6 +9,7 @@ use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::id::AccountId;
 use tim_store::{Account, ProfileUpdate};
 use tim_wire::extension::message::BOT;
+use tim_wire::extension::profile::DELETED;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
 /// Returns the stored profile with the account's creation time, and with the mark of a bot only if it is one. An unreadable profile
@@ -17,6 +18,9 @@ pub fn profile(account: &Account) -> TimUserBean {
     let stored = TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift);
     let mut shown = stored.unwrap_or_default();
     shown.create_time = Some(account.created_ns);
+    if let Some(extend) = &mut shown.extend {
+        extend.remove(DELETED);
+    }
     if is_bot(account) {
         let extend = shown.extend.get_or_insert_default();
         extend.insert(BOT.to_owned(), "1".to_owned());

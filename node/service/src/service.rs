@@ -4,6 +4,7 @@ use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
+use crate::default_rooms::DefaultRooms;
 use crate::directory::Directory;
 use crate::events::Events;
 use crate::history::History;
@@ -42,6 +43,7 @@ pub struct Service {
     pub streams: Arc<Streams>,
     pub importer: Importer,
     pub directory: Arc<Directory>,
+    pub default_rooms: Arc<DefaultRooms>,
     pub history: History,
     pub lists: Arc<Lists>,
     pub search: Search,
@@ -83,6 +85,7 @@ impl Service {
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
             directory: Arc::new(Directory::new(&runtime, &accounts, &access)),
+            default_rooms: Arc::new(DefaultRooms::new(&runtime, &send_path)),
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),
             presence: Presence::new(&runtime, &accounts, &access, &addresses),

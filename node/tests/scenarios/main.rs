@@ -49,6 +49,7 @@ mod accounts {
 
     mod account_deletion;
     mod credentials;
+    mod directory;
     mod external_records;
     mod find_account;
     mod issuer_accounts;

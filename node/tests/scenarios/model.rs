@@ -26,6 +26,7 @@ mod imports;
 mod lists;
 mod mailboxes;
 mod partition;
+mod people;
 mod permissions;
 mod promises;
 mod reads;

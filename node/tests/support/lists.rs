@@ -49,6 +49,24 @@ impl Administered {
             .collect()
     }
 
+    /// Searches for an `account` or a `room` in small pages, and returns the sorted IDs.
+    pub async fn search_list(&self, item: &str, domain: Option<&str>, text: &str) -> Vec<String> {
+        let text = Vec::from_iter(text.bytes().map(|byte| format!("%{byte:02X}"))).concat();
+        let domain = domain
+            .map(|domain| format!("&domain={domain}"))
+            .unwrap_or_default();
+        let pages = self
+            .pages(
+                &format!("/{item}s?limit=3&search={text}{domain}"),
+                &format!("{item}s"),
+            )
+            .await;
+        let rows = pages.iter().flat_map(|page| page.as_array().unwrap());
+        let mut ids = Vec::from_iter(rows.map(|row| row[item].as_str().unwrap().to_owned()));
+        ids.sort();
+        ids
+    }
+
     /// Returns a tenant's records.
     pub async fn export_tenant(&self, domain: &str) -> Vec<Value> {
         let pages = self

@@ -7,7 +7,9 @@ use crate::access::{Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
 use serde::{Deserialize, Serialize};
+use tim_core::border::account::profile::{display_name, is_unlisted};
 use tim_core::conversation::Room;
+use tim_core::name_search::{NameQuery, TEXT_BYTES_MAX};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_node_service::directory::{ListedAccount, Selection};
@@ -24,6 +26,8 @@ const PAGE_MAX: u32 = 200;
 pub(super) struct PageQuery {
     /// The tenant; empty for the default one. A list without it has all tenants.
     pub(super) domain: Option<String>,
+    /// Keeps those whose display name or topic has words that start with these, and sorts each page by name.
+    search: Option<String>,
     /// Page size, 1 to 200. Default: 50.
     limit: Option<u32>,
     /// `next` of the previous page.
@@ -38,6 +42,8 @@ pub(super) struct NameOrPage {
     name: Option<String>,
     /// The tenant; empty for the default one. A list without it has all tenants.
     domain: Option<String>,
+    /// Keeps those whose display name or topic has words that start with these, and sorts each page by name.
+    search: Option<String>,
     /// Page size, 1 to 200. Default: 50.
     limit: Option<u32>,
     /// `next` of the previous page.
@@ -57,6 +63,9 @@ pub(super) struct AccountItem {
     display_name: Option<String>,
     /// Whether it is a bot.
     bot: bool,
+    /// Set if the person has chosen to stay out of the people directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unlisted: Option<bool>,
     /// Creation time, in Unix milliseconds.
     created_unix_millis: i64,
     /// The end of its block, in Unix milliseconds.
@@ -124,17 +133,42 @@ impl NameOrPage {
         let Self {
             name,
             domain,
+            search,
             limit,
             after,
         } = self;
         if name.is_some() && (limit.is_some() || after.is_some()) {
             return Err(Problem::field("name", "cannot be combined with limit or after"));
         }
-        Ok((name, PageQuery { domain, limit, after }))
+        if name.is_some() && search.is_some() {
+            return Err(Problem::field("name", "cannot be combined with search"));
+        }
+        Ok((
+            name,
+            PageQuery {
+                domain,
+                search,
+                limit,
+                after,
+            },
+        ))
     }
 }
 
 impl PageQuery {
+    /// Returns `None` without a search, or for a blank one.
+    fn name_query(&self) -> Result<Option<NameQuery>, Problem> {
+        let text = self.search.as_deref().filter(|text| !text.trim().is_empty());
+        let too_long = || {
+            Problem::field(
+                "search",
+                &format!("longer than {TEXT_BYTES_MAX} bytes; shorten it"),
+            )
+        };
+        text.map(|text| NameQuery::new(text).ok_or_else(too_long))
+            .transpose()
+    }
+
     fn selection<'a>(&self, tenant: Option<&'a Tenant>) -> Result<Selection<'a>, Problem> {
         let limit = self.limit.unwrap_or(PAGE_DEFAULT);
         if !(1..=PAGE_MAX).contains(&limit) {
@@ -158,11 +192,8 @@ impl From<ListedAccount> for AccountItem {
             account: listed.account.id.to_string(),
             domain: listed.account.domain.unwrap_or_default(),
             bot: profile.is_bot(),
-            display_name: profile
-                .nick_name
-                .into_iter()
-                .chain(profile.name)
-                .find(|name| !name.is_empty()),
+            unlisted: is_unlisted(&listed.account.profile).then_some(true),
+            display_name: display_name(&listed.account.profile),
             created_unix_millis: listed.account.created_ns / 1_000_000,
             blocked_until_unix_millis: listed.blocked_until_ms,
         }
@@ -186,11 +217,12 @@ impl RoomItem {
 
 async fn accounts(caller: &Caller<Read>, kind: Kind, query: &PageQuery) -> Result<AccountPage, Problem> {
     let tenant = query.domain.as_deref().map(Tenant::new);
-    let page = caller
-        .service
-        .directory
-        .accounts(kind, query.selection(tenant.as_ref())?)
-        .await?;
+    let (directory, selection) = (&caller.service.directory, query.selection(tenant.as_ref())?);
+    let search = query.name_query()?;
+    let page = match &search {
+        Some(search) => directory.search_accounts(kind, search, selection).await?,
+        None => directory.accounts(kind, selection).await?,
+    };
     Ok(AccountPage {
         accounts: page.items.into_iter().map(AccountItem::from).collect(),
         next: page.next.map(token),
@@ -259,11 +291,12 @@ pub(super) async fn rooms(
                 next: None,
             });
         }
-        let page = caller
-            .service
-            .directory
-            .rooms(query.selection(tenant.as_ref())?)
-            .await?;
+        let (directory, selection) = (&caller.service.directory, query.selection(tenant.as_ref())?);
+        let search = query.name_query()?;
+        let page = match &search {
+            Some(search) => directory.search_rooms(search, selection).await?,
+            None => directory.rooms(selection).await?,
+        };
         Ok(RoomPage {
             rooms: page
                 .items

@@ -7,8 +7,6 @@ use crate::problem::Problem;
 use axum::Json;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_core::id::Slot;
-use tim_core::placement::SLOT_COUNT;
 use tim_node_service::accounts::Inferred;
 use tim_node_service::messenger::Chat;
 use tim_node_service::tenants;
@@ -113,21 +111,11 @@ impl From<Inferred> for InferredDomain {
 }
 
 pub fn token(position: AccountPosition) -> String {
-    format!("{:x}-{:x}", position.slot.0, u128::from_be_bytes(position.key))
+    position.token()
 }
 
 pub fn position(after: Option<&str>) -> Result<AccountPosition, Problem> {
-    let parse = |token: &str| {
-        let (slot, key) = token.split_once('-')?;
-        let slot = u32::from_str_radix(slot, 16)
-            .ok()
-            .filter(|slot| *slot < SLOT_COUNT)?;
-        Some(AccountPosition {
-            slot: Slot(slot),
-            key: u128::from_str_radix(key, 16).ok()?.to_be_bytes(),
-        })
-    };
-    let position = after.map_or(Some(AccountPosition::default()), parse);
+    let position = after.map_or(Some(AccountPosition::default()), AccountPosition::from_token);
     position.ok_or_else(|| Problem::field("after", "not the next of a previous page; omit it to start again"))
 }
 

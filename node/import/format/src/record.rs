@@ -89,6 +89,9 @@ pub struct Account {
     /// Whether it is a bot, which has no password.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bot: bool,
+    /// Whether the people directory omits it. It applies only to a new account. Since version 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unlisted: bool,
     /// `true` blocks it indefinitely, and `false` lifts such a block.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deactivated: Option<bool>,
@@ -117,6 +120,7 @@ impl Account {
             created_at: None,
             profile: None,
             bot: false,
+            unlisted: false,
             deactivated: None,
             blocked_until: None,
             deleted: false,

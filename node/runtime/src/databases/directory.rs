@@ -4,10 +4,12 @@
 
 use super::Databases;
 use super::forward::forward;
+use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
+use tim_store::directory::names::{NameScan, Named, Source, Term};
 use tim_store::directory::{Filter, Indexed, Kind};
 use tim_store::{AccountPosition, Listed};
 
@@ -24,6 +26,11 @@ forward! {
     fn index_slots(from: Slot) -> Slot => write_slot(from);
     fn settle_indexed(settled: &[(Indexed, Option<Tenant>)]) -> () => write_slot(settled[0].0.position.slot);
     fn unsettle_rooms(rooms: &[ConversationId]) -> Vec<()> => each(|room| &room.0[..]);
+    pub fn named_in_range(source: Source<'_>, after: AccountPosition, limit: usize) -> (Vec<Named>, Slot)
+        => read_slot(after.slot);
+    pub fn replace_terms(subjects: &[(Named, BTreeSet<Term>)]) -> () => write_slot(subjects[0].0.position.slot);
+    pub fn name_scan() -> Option<NameScan> => read_slot(Slot(0));
+    pub fn replace_name_scan(expected: Option<NameScan>, scan: NameScan) -> bool => write_slot(Slot(0));
     pub fn block_ends(accounts: &[AccountId]) -> Vec<i64> => each(AccountId::as_bytes);
 }
 

@@ -4,6 +4,7 @@ use super::{AccessControl, Pace};
 use crate::error::Error;
 use crate::listing::list_both;
 use crate::principal::Principal;
+use crate::tenants::settings::tenant_for;
 use tim_core::authorisation::{self, Basis};
 use tim_core::conversation::Refusal;
 use tim_core::id::{AccountId, Mid, RoomId};
@@ -39,7 +40,7 @@ impl AccessControl {
                 Some(mid) => Some(Box::pin(self.was_sent_within_room(sender, to, mid)).await),
                 None => None,
             },
-            has_policy: self.accounts.users.decides_messaging(),
+            has_policy: self.has_messaging_policy(from).await?,
         };
         match authorisation::basis(request) {
             Basis::Friendship => return Ok(false),
@@ -49,6 +50,18 @@ impl AccessControl {
             Basis::Administrator => Box::pin(self.introduce(sender, to)).await?,
         }
         Ok(true)
+    }
+
+    /// Returns whether the configuration or the user source, instead of friendship, decides whom an account may message.
+    pub(crate) async fn has_messaging_policy(&self, from: &Principal) -> Result<bool, Error> {
+        let config = &self.runtime.config;
+        let has_policy = self.accounts.users.decides_messaging() && !self.accounts.is_address(&from.account);
+        if !has_policy || config.tenants.list.is_empty() {
+            return Ok(has_policy);
+        }
+        let tenant = tenant_for(&self.runtime, from).await?;
+        let own = tenant.and_then(|tenant| config.tenants.find(tenant.as_str())?.allow_non_friend_messages);
+        Ok(own.unwrap_or(config.accounts.strangers_may_write))
     }
 
     /// A database error counts as `false`: a friend's burn is retried later and must not fail here.

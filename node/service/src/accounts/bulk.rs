@@ -4,7 +4,7 @@
 
 use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
 use bytes::Bytes;
-use tim_core::border::account::profile::MAX_BYTES;
+use tim_core::border::account::profile::{MAX_BYTES, is_unlisted, unlisted};
 use tim_core::placement;
 use tim_import_format::{self as format, Profile};
 use tim_store::{Account, BOT_CREDENTIAL};
@@ -18,6 +18,7 @@ pub(crate) const DEACTIVATED_UNTIL_MS: i64 = 7_258_118_400_000;
 pub(crate) struct Wanted {
     password_hash: Option<String>,
     profile: Option<TimUserBean>,
+    is_unlisted: bool,
     /// An account without a password may belong to an issuer, whose login would have locked one.
     pub(crate) locks: bool,
 }
@@ -122,6 +123,7 @@ impl Wanted {
         Ok(Self {
             password_hash,
             profile,
+            is_unlisted: record.unlisted,
             locks: false,
         })
     }
@@ -137,6 +139,9 @@ impl Wanted {
             domain: name.domain().map(str::to_owned),
         };
         self.apply(&mut account);
+        if self.is_unlisted {
+            account.profile = unlisted(&account.profile);
+        }
         account
     }
 
@@ -149,6 +154,9 @@ impl Wanted {
             let remarked = marked(present.clone());
             if remarked != *wanted && (remarked == present || present == TimUserBean::default()) {
                 account.profile = wanted.encode_payload(Encoding::Thrift).to_vec();
+                if is_unlisted(&stored) {
+                    account.profile = unlisted(&account.profile);
+                }
                 followed.is_changed = true;
             } else if remarked != *wanted {
                 followed.kept = Some("profile: it was set or changed in this cluster, and stays");

@@ -52,7 +52,7 @@ impl Directory {
         }
     }
 
-    async fn backfill(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+    pub(super) async fn backfill(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let databases = &self.runtime.databases;
         loop {
             let percent = databases.advance_index().await?;

@@ -9,6 +9,7 @@ use crate::directory::ListedAccount;
 use crate::error::Error;
 use crate::history::item::item;
 use std::collections::{BTreeMap, BTreeSet};
+use tim_core::border::account::profile::is_unlisted;
 use tim_core::conversation::{Entry, Room};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
@@ -50,7 +51,15 @@ impl Output<'_> {
         self.meet(peers.values().cloned().collect::<BTreeSet<_>>())
             .await?;
         if resume.is_none() {
-            self.add(&records::account(&runtime.ids, listed));
+            let unlisted = is_unlisted(&listed.account.profile);
+            self.add(&records::account(
+                &runtime.ids,
+                listed,
+                unlisted && self.has_views,
+            ));
+            if unlisted && !self.has_views {
+                self.warn("unlisted people whom an import lists, because version 2 lacks that setting");
+            }
             if self.has_views {
                 self.count_waiting(placement::system_conversation(me), me, Seq(0))
                     .await?;

@@ -48,7 +48,7 @@ fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BT
     (!extend.is_empty()).then_some(extend)
 }
 
-pub(super) fn account(ids: &IdScheme, listed: &ListedAccount) -> Record {
+pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool) -> Record {
     let (account, bot) = (&listed.account, is_bot(&listed.account));
     let shown = profiles::profile(account);
     let profile = Profile {
@@ -70,6 +70,7 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount) -> Record {
         created_at: (account.created_ns > 0).then_some(Time(account.created_ns)),
         profile: (profile != Profile::default()).then_some(profile),
         bot,
+        unlisted,
         deactivated: is_deactivated.then_some(true),
         blocked_until: listed
             .blocked_until_ms

@@ -2,8 +2,8 @@
 
 use super::operation::{Handler, Reply};
 use super::{
-    accounts, attachments, calls, conversations, devices, encryption, history, invitations, moderation,
-    network, pins, push, receipts, reports, search, streams, typing,
+    accounts, attachments, calls, conversations, devices, directory, encryption, history, invitations,
+    moderation, network, pins, push, receipts, reports, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -32,6 +32,7 @@ const FEATURES: &[Feature] = &[
     feature::<calls::Request>(),
     feature::<conversations::Request>(),
     feature::<devices::Request>(),
+    feature::<directory::Request>(),
     feature::<encryption::Request>(),
     feature::<history::Request>(),
     feature::<invitations::Request>(),

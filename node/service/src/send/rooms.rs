@@ -42,8 +42,18 @@ impl SendPath {
         topic: String,
         private: bool,
     ) -> Result<Draft, Error> {
-        self.accounts.refuse_room_changes(&from.account)?;
         let room = self.new_room_id(from)?;
+        self.create_room_with_id(from, room, topic, private).await
+    }
+
+    pub(crate) async fn create_room_with_id(
+        &self,
+        from: &Principal,
+        room: RoomId,
+        topic: String,
+        private: bool,
+    ) -> Result<Draft, Error> {
+        self.accounts.refuse_room_changes(&from.account)?;
         let profile = RoomProfile {
             topic: Some(topic),
             ..RoomProfile::default()

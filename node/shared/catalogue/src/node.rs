@@ -772,4 +772,14 @@ causes! {
         remedy: "if it repeats, follow the remedy of the error that the message names",
         severity: Retried,
     }
+
+    DEFAULT_ROOM_NOT_JOINED = "TIM-N250" {
+        name: "default_room_not_joined",
+        reason: "DefaultRoomNotJoined",
+        what: "A person was not joined to a default room.",
+        why: "The room is missing, private, closed, full or of another tenant, or its database has failed.",
+        meaning: "The login has succeeded. The node tries again at the person's next login.",
+        remedy: "correct the named entry of directory.default_rooms or directory.default_room_ids, or reopen the room",
+        severity: Retried,
+    }
 }

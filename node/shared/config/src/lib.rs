@@ -14,6 +14,7 @@ mod backup;
 mod calls;
 mod chat_page;
 mod data_center;
+mod directory;
 mod drain;
 mod federation;
 mod identity;
@@ -66,6 +67,7 @@ pub use backup::{Backup, is_backup_name};
 pub use calls::Calls;
 pub use chat_page::ChatPage;
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
+pub use directory::Directory;
 pub use drain::Drain;
 pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
 pub use identity::Identity;
@@ -143,6 +145,8 @@ pub struct NodeConfig {
     pub reports: Reports,
     /// Message search.
     pub search: Search,
+    /// The directory of people and open rooms, and default rooms.
+    pub directory: Directory,
     /// Messages that grow piece by piece.
     pub streamed_messages: StreamedMessages,
     /// Mailboxes, which carry the messages of private contacts.
@@ -199,6 +203,7 @@ impl NodeConfig {
         self.rooms.validate()?;
         self.reports.validate()?;
         self.search.validate()?;
+        self.directory.validate()?;
         self.streamed_messages.validate()?;
         self.mailboxes.validate()?;
         self.admin.validate()?;

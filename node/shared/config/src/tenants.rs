@@ -1,6 +1,8 @@
 //! Isolation of login domains from each other, and the settings of single tenants.
 
-use crate::{Accounts, Apns, Fcm, JsonWebTokens, LoadError, Push, Registration, SendHook, WebPush, Webhooks};
+use crate::{
+    Accounts, Apns, Directory, Fcm, JsonWebTokens, LoadError, Push, Registration, SendHook, WebPush, Webhooks,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -25,8 +27,9 @@ pub struct Tenants {
     /// Latency that one tenant's load may cause for the messages of another, as a percentage of their latency without it,
     /// from 120 to 10000. Nodes delay the requests of busy tenants to stay below it. 0 disables this.
     pub slowdown_percent_max: u32,
-    /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`, `webhook_queue`
-    /// and the tables `jwt` (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks` except
+    /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`, `webhook_queue`,
+    /// `allow_non_friend_messages` and the tables `directory` (keys of `directory`),
+    /// `jwt` (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks` except
     /// `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`, `ca_file`, `requests_max`,
     /// `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`, `stored_bytes_per_account_max`,
     /// `attachment_bytes_per_account_max`).
@@ -42,6 +45,8 @@ pub struct TenantSettings {
     pub domain: String,
     /// Replaces `accounts.registration`.
     pub registration: Option<Registration>,
+    /// Replaces `accounts.allow_non_friend_messages`.
+    pub allow_non_friend_messages: Option<bool>,
     /// Number of the tenant's webhook queue in the databases. By default, it derives from the domain.
     pub webhook_queue: Option<u16>,
     /// Replaces `[accounts.jwt]`.
@@ -52,6 +57,8 @@ pub struct TenantSettings {
     pub send_hook: Option<SendHook>,
     /// Replaces the providers of `[push]`.
     pub push: Option<TenantPush>,
+    /// Replaces `[directory]`.
+    pub directory: Option<Directory>,
     /// Limits of the tenant and of its accounts.
     #[serde(default)]
     pub quotas: TenantQuotas,
@@ -232,6 +239,9 @@ impl TenantSettings {
         if let Some(push) = &self.push {
             push.within(&Push::default()).validate()?;
             require("push.web, push.apns or push.fcm", push.is_enabled(), push)?;
+        }
+        if let Some(directory) = &self.directory {
+            directory.validate()?;
         }
         self.validate_webhooks()?;
         self.quotas.validate()

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::{Encoding, WireStruct as _};
 
+pub use crate::extension::directory::{TimDirectory, TimOpenRoom, TimPerson};
 pub use crate::extension::fetch::TimFetch;
 pub use crate::extension::request::{TimRequest, report};
 pub use crate::extension::response::{

@@ -5,6 +5,7 @@
 //!
 //! The structs keep the fields of version 0.4.0, and skip later ones. The client's methods return the data of those.
 
+pub(crate) mod directory;
 mod encryption;
 pub(crate) mod fetch;
 pub mod mailbox;
@@ -64,6 +65,14 @@ pub mod login {
     pub const CREDENTIAL: &str = "tim.credential";
     /// In a registration: the invitation code, if the server needs one.
     pub const INVITATION_CODE: &str = "tim.invitationCode";
+}
+
+pub mod profile {
+    //! Additions to `TimUserBean`.
+
+    /// Key of `extend`, set by the server: the account has been deleted. Only sessions with
+    /// [`EXTENSIONS`](super::login::EXTENSIONS) receive it.
+    pub const DELETED: &str = "tim.deleted";
 }
 
 pub mod room {

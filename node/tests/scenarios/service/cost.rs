@@ -1,6 +1,7 @@
-//! The number of statements of an idle node, and of relationship changes.
+//! The number of statements of an idle node, of relationship changes and of directory searches.
 
-use super::{create_room, membership, roster, start, user};
+use super::{create_room, membership, roster, start, start_with, user};
+use crate::support::messenger::request;
 use crate::support::receiver::Receiver;
 use futures::future::join_all;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use tim_node_runtime::databases::BotWebhooks;
 use tim_node_service::accounts::deletion;
 use tim_node_service::{Command, Error, Principal, Service};
 use tim_wire::TimUserBean;
+use tim_wire::complete::{TimRequest, op};
 use tokio::time::sleep;
 
 async fn statements(service: &Service, work: impl Future) -> u64 {
@@ -125,4 +127,45 @@ async fn deleted_sender_enters_no_list_in_a_shared_transaction() {
         service.runtime.databases.list_length(&bob.account).await.unwrap(),
         0
     );
+}
+
+#[tim_macros::scenario]
+async fn directory_search_takes_the_same_statements_among_more_people() {
+    let (service, _node) = start_with(|config| config.directory.enabled = true).await;
+    let alice = user(&service, "alice").await;
+    let mut counts = Vec::new();
+    for numbers in [0..6_usize, 6..120] {
+        for number in numbers {
+            // Half of the people have each word of the only Anna Wang.
+            let name = if number == 0 {
+                "Anna Wang"
+            } else {
+                ["Anna Berg", "Ben Wang"][number % 2]
+            };
+            let profile = TimUserBean {
+                nick_name: Some(name.to_owned()),
+                ..TimUserBean::default()
+            };
+            let person = user(&service, &format!("user{number}")).await;
+            service.update_profile(&person.account, &profile).await.unwrap();
+        }
+        for (text, results) in [("", 2), ("an", 2), ("wang anna", 1), ("zoe", 0)] {
+            let search = TimRequest {
+                text: Some(text.to_owned()),
+                limit: Some(2),
+                ..request(op::SEARCH_PEOPLE)
+            };
+            // The first searches index the new names, and background jobs add their statements to some.
+            let mut fewest = u64::MAX;
+            for _ in 0..4 {
+                fewest = fewest
+                    .min(statements(&service, service.extension(&alice, search.clone(), usize::MAX)).await);
+            }
+            let page = service.extension(&alice, search, usize::MAX).await.unwrap();
+            assert_eq!(page.people.unwrap().len(), results, "{text}");
+            counts.push(fewest);
+        }
+    }
+    println!("statements among 6 and 120 people: {counts:?}");
+    assert_eq!(counts[..4], counts[4..]);
 }

@@ -46,6 +46,9 @@ pub(super) trait Subject: 'static {
         ids: Vec<Self::Id>,
     ) -> BoxFuture<'static, Result<Vec<Found<Self::Bean>>, Error>>;
 
+    /// Removes what only sessions with the messenger extensions receive.
+    fn remove_extensions(_: &mut Self::Bean) {}
+
     /// Builds one frame of the response.
     fn answer(found: BTreeMap<String, Self::Bean>) -> TimNodes;
 }
@@ -119,7 +122,11 @@ fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_
                 let frame_bytes_max = connection.live.as_ref().map_or(usize::MAX, |live| {
                     live.frame_bytes_max.min(live.form().field_bytes_max)
                 });
+                let has_extensions = connection.live.as_ref().is_some_and(|live| live.extensions);
                 for found in &mut found {
+                    if !has_extensions {
+                        S::remove_extensions(&mut found.bean);
+                    }
                     shorten::<S>(found, frame_bytes_max);
                 }
                 let bytes_of = |found: &Found<S::Bean>| found.id.len() + found.bytes + AROUND_BYTES;

@@ -169,6 +169,7 @@ fn accepted(
     }
     let answer = success(&edge, &live);
     connection.out.push(frames::ack(&answer, encoding));
+    edge.service.default_rooms.logged_in(&live.principal());
     connection.live = Some(Box::new(live));
     connection.grant = Some(logged_in.grant);
     connection.logged_in();

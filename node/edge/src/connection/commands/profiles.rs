@@ -13,6 +13,7 @@ use tim_node_service::network::Part;
 use tim_node_service::profiles::profile;
 use tim_node_service::{Error, Service};
 use tim_store::AccountRow;
+use tim_wire::extension::profile::DELETED;
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, ErrorCode, TimAck, TimNodes, TimUserBean};
 
@@ -82,7 +83,7 @@ impl Subject for Profiles {
                         bean: profile(&account),
                         bytes: account.profile.len(),
                     }),
-                    AccountRow::Deleted => told.push(without_profile(&id)),
+                    AccountRow::Deleted => told.push(deleted(&id)),
                     AccountRow::Missing => missing.push(id),
                 }
             }
@@ -91,6 +92,12 @@ impl Subject for Profiles {
             }
             Ok(told)
         })
+    }
+
+    fn remove_extensions(profile: &mut TimUserBean) {
+        if profile.is_deleted() {
+            profile.extend = None;
+        }
     }
 
     fn answer(found: BTreeMap<String, TimUserBean>) -> TimNodes {
@@ -111,6 +118,13 @@ fn without_profile(id: &AccountId) -> Found<TimUserBean> {
         bean: TimUserBean::default(),
         bytes: 0,
     }
+}
+
+fn deleted(id: &AccountId) -> Found<TimUserBean> {
+    let mut found = without_profile(id);
+    found.bean.extend = Some(BTreeMap::from([(DELETED.to_owned(), "1".to_owned())]));
+    found.bytes = DELETED.len();
+    found
 }
 
 /// Returns those of `ids` that exist in the external user database.

@@ -175,6 +175,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: Mis
         message_id: _,
         offset: _,
         include_hidden: _,
+        unlisted: _,
         allow_partial: _,
         mention_everyone: _,
         reason: _,

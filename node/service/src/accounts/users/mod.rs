@@ -38,7 +38,7 @@ const PERMISSION_TTL: Duration = Duration::from_secs(10);
 /// The source of users.
 #[derive(Debug)]
 pub enum Users {
-    /// The cluster's own accounts. The cache is present if non-friends may message each other.
+    /// The cluster's own accounts. The cache is present if non-friends may message each other in any tenant.
     Own(Option<Permissions>),
     /// Any name may log in without a password.
     Anyone(Permissions),
@@ -69,7 +69,9 @@ impl Users {
     pub(super) fn new(config: &NodeConfig, health: &Arc<HealthRegistry>) -> Self {
         match config.accounts.users {
             tim_config::Users::Own => {
-                let strangers_may_write = config.accounts.strangers_may_write;
+                let mut tenants = config.tenants.list.iter();
+                let strangers_may_write = config.accounts.strangers_may_write
+                    || tenants.any(|tenant| tenant.allow_non_friend_messages == Some(true));
                 Self::Own(strangers_may_write.then(|| Permissions::kept(PERMISSION_TTL)))
             }
             tim_config::Users::Anyone => {

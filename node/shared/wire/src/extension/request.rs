@@ -24,7 +24,7 @@ wire_struct! {
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `invitations`, `receipts`, `search`: the token from the previous response. `putKeys`: the token from `keys`.
+        /// `conversations`, `invitations`, `receipts` and searches: the token from the previous response. `putKeys`: the token from `keys`.
         /// `joinByLink`, `previewLink`: the token from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is pinned.
@@ -81,7 +81,7 @@ wire_struct! {
         optional 33 "rooms" rooms: Vec<String>,
         /// `history`: only newer messages are returned, oldest first. 0 starts at the beginning.
         optional 34 "after" after: i64,
-        /// `search`: the words to find. `appendMessage`: the piece.
+        /// `search`, `searchPeople`, `searchRooms`: the words to find. `appendMessage`: the piece.
         optional 35 "text" text: String,
         /// `configureRoom`: whether only the founder and the managers can send.
         optional 36 "announcement" announcement: bool,
@@ -119,6 +119,8 @@ wire_struct! {
         optional 50 "shortToken" short_token: bool,
         /// `report`: the text of a plain message as the reporter saw it, at most 16,384 bytes. It is kept if the message has been edited or deleted.
         optional 60 "seenText" seen_text: String,
+        /// `setUnlisted`: whether searches of the directory omit the caller.
+        optional 55 "unlisted" unlisted: bool,
     }
 }
 
@@ -265,6 +267,14 @@ pub mod op {
         DELETE_MAILBOX = "deleteMailbox";
         /// Reports the message `mid`, or without it the `peer` or the `room`, to the administrators.
         REPORT = "report";
+        /// Returns the settings of the `directory` for the caller.
+        DIRECTORY = "directory";
+        /// Sets whether the caller is `unlisted`, and returns the settings of the `directory`.
+        SET_UNLISTED = "setUnlisted";
+        /// Returns the `people` whose display names have words that start with those of `text`.
+        SEARCH_PEOPLE = "searchPeople";
+        /// Returns the `openRooms` whose topics have words that start with those of `text`.
+        SEARCH_ROOMS = "searchRooms";
     }
 }
 

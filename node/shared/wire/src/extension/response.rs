@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::directory::{TimDirectory, TimOpenRoom, TimPerson};
 use super::mailbox::{TimMailbox, TimMailboxInfo, TimMailboxTokens};
 use super::{TimGrant, TimKeyRecord, TimNetwork};
 use crate::wire_struct::wire_struct;
@@ -79,6 +80,7 @@ wire_struct! {
         /// `previewLink`: the room.
         optional 32 "linkPreview" link_preview: TimLinkPreview,
         /// `conversations` with `allowPartial`: some conversations were skipped, so sync again later.
+        /// `searchPeople`, `searchRooms`: some names are not indexed yet.
         optional 33 "partial" partial: bool,
     }
     since "0.6.0" {
@@ -88,6 +90,12 @@ wire_struct! {
         optional 35 "tokenSuffix" token_suffix: String,
         /// `info`: an administrator has set the password, and the user should replace it.
         optional 50 "temporaryPassword" temporary_password: bool,
+        /// `directory`, `setUnlisted`: the settings.
+        optional 40 "directory" directory: TimDirectory,
+        /// `searchPeople`: the page.
+        optional 41 "people" people: Vec<TimPerson>,
+        /// `searchRooms`: the page.
+        optional 42 "openRooms" open_rooms: Vec<TimOpenRoom>,
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::extension::message::BOT;
+use crate::extension::profile::DELETED;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
@@ -39,5 +40,13 @@ impl TimUserBean {
     #[must_use]
     pub fn is_bot(&self) -> bool {
         self.extend.as_ref().is_some_and(|keys| keys.contains_key(BOT))
+    }
+
+    /// Returns whether the server has flagged the account as deleted.
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        self.extend
+            .as_ref()
+            .is_some_and(|keys| keys.contains_key(DELETED))
     }
 }

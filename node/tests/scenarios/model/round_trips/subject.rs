@@ -179,6 +179,8 @@ impl<'a> Subject<'a> {
         self.app.prepare("live", &Values::new()).await;
         // The first list of a cluster builds its index.
         self.app.send("root", "GET:/accounts", &Values::new()).await;
+        // A search first indexes the names that have changed.
+        self.app.send("me", "searchPeople {}", &Values::new()).await;
         for line in section("sends") {
             self.line(&line, page::name(&line)).await;
             self.line(&line, super::SEND.to_owned()).await;

@@ -63,7 +63,7 @@ fn every_reference_resolves() {
 const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
     cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
     mediaType mentions messages muted name newest nickname number operation password photos picture \
-    pinned private provider readNumber removeMembers replyTo seconds show size temporary text token topic \
+    pinned private provider readNumber removeMembers replyTo search seconds show size temporary text token topic \
     displayName note outcome report state confirm dryRun offset trimStart \
     untilUnixMillis untilUnixSeconds url uses webhookUrl";
 
