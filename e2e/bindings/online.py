@@ -90,6 +90,8 @@ class Online(unittest.IsolatedAsyncioTestCase):
                 await timeline.next()
             [item] = [found.item for found in await carol.search("paid")]
             self.assertEqual((item.udtype, item.data, item.extend), (7, b"\0\1", {"order": "42"}))
+            await carol.set_unlisted(True)
+            self.assertTrue((await carol.directory()).is_unlisted)
             self.assertTrue((await carol.logout(False, AMPLE_MILLIS)).device_removed)
 
     async def test_example_bot_answers_after_a_kill_and_the_removal_of_its_device(self) -> None:

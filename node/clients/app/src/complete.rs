@@ -348,4 +348,7 @@ pub struct Profile {
     /// The app's own keys.
     #[cfg_attr(feature = "uniffi", uniffi(default))]
     pub extend: HashMap<String, String>,
+    /// Whether the account has been deleted.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_deleted: bool,
 }

@@ -67,6 +67,7 @@ pub use logging::{LogLevel, Logger, set_logger};
 pub use media::Thumbnail;
 pub use messenger::account::{Logout, ServerInfo};
 pub use messenger::contacts::ProfileChange;
+pub use messenger::directory::{DirectorySettings, OpenRoom, OpenRoomPage, PeoplePage, Person};
 pub use messenger::events::StoredEvent;
 pub use messenger::network::{Hosting, JoinMode, Network};
 pub use messenger::reports::{Report, ReportReason};

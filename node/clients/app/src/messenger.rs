@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 pub(crate) mod contacts;
+pub(crate) mod directory;
 pub(crate) mod events;
 mod keys;
 pub(crate) mod network;

@@ -74,6 +74,16 @@ async fn files_receipts_streams_contacts_and_fetches_work() {
 }
 
 #[tim_macros::scenario]
+async fn directory_and_default_rooms_work() {
+    let config = "[directory]\nenabled = true\nsearches_per_minute = 0\ndefault_rooms = [\"General\"]";
+    let cluster = Box::pin(TestCluster::start_with(1, &["d0"], config)).await;
+    Box::pin(histories::directory::colleagues_find_each_other(&[
+        cluster.port(0)
+    ]))
+    .await;
+}
+
+#[tim_macros::scenario]
 async fn media_pins_forwarding_rooms_profiles_and_the_account_work() {
     let nodes = Box::pin(Nodes::start(1)).await;
     Box::pin(features::content_and_management(&nodes.ports())).await;

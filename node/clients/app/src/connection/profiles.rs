@@ -65,6 +65,7 @@ fn profile(account: String, bean: TimUserBean) -> Profile {
     Profile {
         account,
         is_bot: bean.is_bot(),
+        is_deleted: bean.is_deleted(),
         name: bean.nick_name.unwrap_or_default(),
         avatar: bean.cover.unwrap_or_default(),
         area: bean.area.unwrap_or_default(),

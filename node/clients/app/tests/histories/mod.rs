@@ -6,6 +6,7 @@ pub(crate) mod calls;
 mod content;
 pub(crate) mod deployments;
 mod device;
+pub(crate) mod directory;
 pub(crate) mod features;
 pub(crate) mod gaps;
 mod management;

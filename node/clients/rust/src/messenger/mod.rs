@@ -34,6 +34,7 @@
 
 mod account;
 mod attachments;
+mod directory;
 mod fetch;
 mod forward;
 mod growing;
@@ -63,6 +64,7 @@ use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, Reque
 pub use attachments::TransferError;
 #[doc(hidden)]
 pub use attachments::shorten_name;
+pub use directory::{DirectoryPage, DirectorySettings, OpenRoom, Person};
 pub use fetch::Fetcher;
 pub use forward::ForwardError;
 pub(crate) use forward::{forwarded, forwarded_keys};
