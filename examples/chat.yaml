@@ -22,3 +22,4 @@ spec:
     inline:
       sessions: {per_account_max: 10} # The default is one session per account, as in upstream tim.
       rooms: {invitations_need_consent: true} # Otherwise any account can reach any other by adding it to a room.
+      directory: {enabled: true} # Every account can list and search display names and open rooms.
