@@ -1,6 +1,6 @@
 //! Accounts and passwords.
 
-use crate::{JsonWebTokens, LoadError, LoginCallback, UserDatabase, Users};
+use crate::{JsonWebTokens, LoadError, LoginCallback, Provider, UserDatabase, Users};
 use serde::{Deserialize, Serialize};
 
 /// Section `[accounts]`: account IDs and authentication.
@@ -41,6 +41,9 @@ pub struct Accounts {
     pub database: UserDatabase,
     /// Login with JSON Web Tokens.
     pub jwt: JsonWebTokens,
+    /// OpenID Connect providers for single sign-on. Each has an `id`, an `issuer`, a `client_id` and a `redirect_url`.
+    /// The guide to single sign-on lists the optional keys.
+    pub providers: Vec<Provider>,
     /// Login authorisation callback.
     pub callback: LoginCallback,
     /// Password hashing.
@@ -143,6 +146,7 @@ impl Default for Accounts {
             find_by_name: true,
             database: UserDatabase::default(),
             jwt: JsonWebTokens::default(),
+            providers: Vec::new(),
             callback: LoginCallback::default(),
             passwords: Passwords::default(),
             deletion: Deletion::default(),

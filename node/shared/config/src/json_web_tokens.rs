@@ -1,7 +1,7 @@
 //! Login with JSON Web Tokens from an external issuer.
 
 use crate::secrets::{Inbound, Revocations};
-use crate::{AccountIds, LoadError, SignOn};
+use crate::{AccountIds, LoadError, RequiredClaims, SignOn};
 use serde::{Deserialize, Serialize};
 
 /// How a JSON Web Token is signed.
@@ -64,12 +64,17 @@ pub struct JsonWebTokens {
     pub account_claim: String,
     /// Claim that contains the account's domain. If empty, no domain is used.
     pub domain_claim: String,
+    /// Claims that a token must have, each with one of the listed values, such as `{ groups = ["chat"] }`.
+    pub required_claims: RequiredClaims,
+    /// Refuses a token whose `auth_time`, or else `iat`, is older than the account's last forced logout, block or new
+    /// password. This always applies to an issuer that is also a sign-on provider.
+    pub revocable: bool,
     /// Creates missing accounts on first login.
     pub create_accounts: bool,
     /// Lets clients register accounts with a password although an issuer is set. Anyone can then use the name of one of
     /// the issuer's users until that user first logs in.
     pub allow_registration: bool,
-    /// Keeps an account's existing password valid after a JWT login. By default, the login locks the password and ends
+    /// Keeps an account's existing password valid after a JWT login or a sign-on. By default, the login locks the password and ends
     /// the account's other sessions, unless an administrator set the password while an issuer was configured.
     pub keep_passwords: bool,
     /// Allowed clock skew, in seconds.
@@ -94,6 +99,8 @@ impl Default for JsonWebTokens {
             revocations: Revocations::default(),
             account_claim: String::from("sub"),
             domain_claim: String::new(),
+            required_claims: RequiredClaims::new(),
+            revocable: false,
             create_accounts: true,
             allow_registration: false,
             keep_passwords: false,
@@ -135,6 +142,7 @@ impl JsonWebTokens {
                 valid,
             ));
         }
+        crate::providers::validate_claims("accounts.jwt.required_claims", &self.required_claims)?;
         self.validate_keys()
     }
 

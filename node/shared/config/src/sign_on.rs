@@ -1,4 +1,4 @@
-//! Single sign-on on the chat page, which gets its JSON Web Tokens through OpenID Connect.
+//! The `sign_on` table of a JWT section, which is a short form of a [`crate::Provider`].
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 const LABEL_CHARACTERS_MAX: usize = 60;
 /// Each one lengthens the page's content security policy.
 const ORIGINS_MAX: u64 = 8;
-const SECURE: &str = "http:// only for localhost and 127.0.0.1";
-/// The parameters of an authorization request that the page sets.
+pub(crate) const SECURE: &str = "http:// only for localhost and 127.0.0.1";
+/// The parameters of an authorization request that the node sets.
 const OWN_PARAMETERS: [&str; 9] = [
     "client_id",
     "code_challenge",
@@ -39,6 +39,7 @@ pub struct SignOn {
     /// Further parameters of the authorization request, as a query string such as `prompt=consent&audience=chat`.
     pub parameters: String,
     /// Origins of the provider's token, user info and revocation endpoints, if they differ from the issuer's. At most 8.
+    /// Only a chat page of 0.5.0 calls them, during an upgrade.
     pub extra_origins: Vec<String>,
 }
 
@@ -92,15 +93,10 @@ impl SignOn {
                 ));
             }
         }
-        if secure_origin(issuer).is_none() || issuer.contains('?') || issuer.contains("/.well-known/") {
-            let valid =
-                format!("for single sign-on, the provider's https:// URL without /.well-known/…; {SECURE}");
-            return Err(LoadError::invalid("accounts.jwt.issuer", issuer, &valid));
-        }
+        validate_issuer("accounts.jwt.issuer", issuer)?;
         // With one URL for two providers, one of them could obtain the other's authorization codes (RFC 9700, section 4.4).
         let page = page_path(domain);
-        let prefix = self.redirect_url.strip_suffix(page.as_str());
-        if !prefix.is_some_and(|prefix| secure_origin(prefix).is_some() && !prefix.contains('?')) {
+        if !is_page(&self.redirect_url, &page) {
             let valid = format!("the chat page's URL, https://HOST{page}; {SECURE}");
             return Err(invalid("redirect_url", &self.redirect_url, &valid));
         }
@@ -119,31 +115,56 @@ impl SignOn {
                 ));
             }
         }
-        self.validate_texts()
+        validate_texts("accounts.jwt.sign_on", &self.label, &self.scope, &self.parameters)
     }
+}
 
-    fn validate_texts(&self) -> Result<(), LoadError> {
-        if self.label.chars().count() > LABEL_CHARACTERS_MAX || self.label.contains(char::is_control) {
-            let valid = format!("one line of up to {LABEL_CHARACTERS_MAX} characters");
-            return Err(invalid("label", &self.label.escape_debug().to_string(), &valid));
-        }
-        if !self.scope.split(' ').any(|scope| scope == "openid") {
-            return Err(invalid(
-                "scope",
-                &self.scope,
-                "scopes separated by spaces, including openid",
-            ));
-        }
-        let is_free = |pair: &str| {
-            let name = pair.split_once('=').map_or("", |(name, _)| name);
-            !name.is_empty() && name.bytes().all(is_unreserved) && !OWN_PARAMETERS.contains(&name)
-        };
-        if !self.parameters.split_terminator('&').all(is_free) {
-            let valid = format!("NAME=VALUE&…, without {}", OWN_PARAMETERS.join(", "));
-            return Err(invalid("parameters", &self.parameters, &valid));
-        }
-        Ok(())
+pub(crate) fn validate_issuer(key: &str, issuer: &str) -> Result<(), LoadError> {
+    if secure_origin(issuer).is_none() || issuer.contains('?') || issuer.contains("/.well-known/") {
+        let valid =
+            format!("for single sign-on, the provider's https:// URL without /.well-known/…; {SECURE}");
+        return Err(LoadError::invalid(key, issuer, &valid));
     }
+    Ok(())
+}
+
+pub(crate) fn validate_texts(
+    section: &str,
+    label: &str,
+    scope: &str,
+    parameters: &str,
+) -> Result<(), LoadError> {
+    let invalid =
+        |key: &str, value: &str, valid: &str| LoadError::invalid(&format!("{section}.{key}"), value, valid);
+    if label.chars().count() > LABEL_CHARACTERS_MAX || label.contains(char::is_control) {
+        let valid = format!("one line of up to {LABEL_CHARACTERS_MAX} characters");
+        return Err(invalid("label", &label.escape_debug().to_string(), &valid));
+    }
+    if !scope.split(' ').any(|scope| scope == "openid") {
+        return Err(invalid(
+            "scope",
+            scope,
+            "scopes separated by spaces, including openid",
+        ));
+    }
+    if !is_query(parameters, &OWN_PARAMETERS) {
+        let valid = format!("NAME=VALUE&…, without {}", OWN_PARAMETERS.join(", "));
+        return Err(invalid("parameters", parameters, &valid));
+    }
+    Ok(())
+}
+
+pub(crate) fn is_query(text: &str, reserved: &[&str]) -> bool {
+    text.split_terminator('&').all(|pair| {
+        let name = pair.split_once('=').map_or("", |(name, _)| name);
+        !name.is_empty() && name.bytes().all(is_unreserved) && !reserved.contains(&name)
+    })
+}
+
+/// Returns whether a URL is secure and ends in the path and query `page`.
+pub(crate) fn is_page(url: &str, page: &str) -> bool {
+    url.strip_suffix(page)
+        .is_some_and(|prefix| secure_origin(prefix).is_some() && !prefix.contains('?'))
 }
 
 fn invalid(key: &str, value: &str, valid: &str) -> LoadError {
@@ -155,7 +176,7 @@ fn is_unreserved(byte: u8) -> bool {
 }
 
 /// Returns the path and query of a tenant's chat page.
-fn page_path(domain: &str) -> String {
+pub(crate) fn page_path(domain: &str) -> String {
     if domain.is_empty() {
         return "/chat".to_owned();
     }
@@ -166,8 +187,8 @@ fn page_path(domain: &str) -> String {
     format!("/chat?tenant={}", encoded.collect::<String>())
 }
 
-/// Returns a URL's origin if it has TLS or is on loopback. Browsers offer the hash for PKCE only to such pages.
-fn secure_origin(url: &str) -> Option<&str> {
+/// Returns a URL's origin if it has TLS or is on loopback.
+pub(crate) fn secure_origin(url: &str) -> Option<&str> {
     let (scheme, rest) = url.split_once("://")?;
     let authority = rest.split('/').next()?;
     let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));

@@ -55,6 +55,10 @@ pub(super) fn grants(config: &NodeConfig, template: &Value, mounts: &[Mount]) ->
         let keys = (&jwt.jwks_url, origin(&jwt.jwks_file), origin(&jwt.secret_file));
         grants.push((Grant::Issuer(domain), hash(&(&jwt.issuer, &jwt.audience, keys))));
     }
+    for provider in &config.accounts.providers {
+        let definition = (&provider.issuer, &provider.client_id, &provider.required_claims);
+        grants.push((Grant::Provider(&provider.tenant, &provider.id), hash(&definition)));
+    }
     grants
         .into_iter()
         .map(|(grant, hash)| (grant.to_string(), hash))

@@ -83,6 +83,10 @@ impl NodeConfig {
             calls.turn_secret_file,
         ));
         files.extend(self.tenants.list.iter_mut().flat_map(of_tenant));
+        for provider in &mut self.accounts.providers {
+            let key = provider.setting("client_secret_file");
+            files.push((key, SecretFile::from(&mut provider.client_secret_file)));
+        }
         files.retain(|(_, file)| !file.path().as_os_str().is_empty());
         files
     }

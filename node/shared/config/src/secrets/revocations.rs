@@ -15,6 +15,8 @@ pub enum Grant<'a> {
     TokensFile,
     /// The JWT issuer of a tenant's domain, or with `None` the cluster's.
     Issuer(Option<&'a str>),
+    /// An entry of `accounts.providers`, by its tenant and ID.
+    Provider(&'a str, &'a str),
     /// All keys of `data_center.link_key_file`.
     LinkKey,
 }
@@ -29,6 +31,11 @@ impl fmt::Display for Grant<'_> {
             Self::Issuer(Some(domain)) => {
                 write!(formatter, "tenants.list.jwt \"{}\"", domain.escape_default())
             }
+            Self::Provider(tenant, id) => write!(
+                formatter,
+                "accounts.providers \"{id}@{}\"",
+                tenant.escape_default()
+            ),
             Self::LinkKey => formatter.write_str("data_center.link_key_file"),
         }
     }
