@@ -4,6 +4,7 @@
 //! the search starts at a hash of the device ID. If they do, one device loses it and registers again at its next login.
 
 pub mod credential;
+pub mod sign_on;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::DeviceClass;
 use crate::placement;
 use credential::Credentials;
+use sign_on::SignOns;
 
 /// The maximum length of a device ID in bytes.
 pub const ID_BYTES_MAX: usize = 64;
@@ -106,6 +108,9 @@ pub struct DeviceList {
     /// Encoded separately, because 0.2.0 refuses a longer list.
     #[serde(skip)]
     pub credentials: Credentials,
+    /// Encoded separately too.
+    #[serde(skip)]
+    pub sign_ons: SignOns,
 }
 
 impl DeviceList {
@@ -222,6 +227,8 @@ impl DeviceList {
             }
         }
         merged.credentials.merge(&other.credentials);
+        merged.sign_ons.merge(&other.sign_ons);
+        merged.prune_sign_ons();
         merged
     }
 
@@ -289,6 +296,7 @@ impl DeviceList {
                 self.credentials.revoke(*class, changed_ms);
             }
         }
+        self.prune_sign_ons();
     }
 
     /// Writes a class's register and returns the new `changed_ms`.

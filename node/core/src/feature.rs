@@ -74,6 +74,8 @@ pub enum Feature {
     TokenSuffixes,
     /// Each bot's webhook and each invitation code has a row of its own.
     ListRows,
+    /// Credentials from a sign-on at an OpenID Connect provider, and the links of its identities to accounts.
+    SignOn,
     /// Data centres vote on new accounts, and block an ID that was created for two names.
     NameVotes,
     /// The name index of the people directory, and unlisted people.
@@ -128,6 +130,7 @@ impl Feature {
             | Self::NameVotes
             | Self::NameIndex
             | Self::ImportedViews
+            | Self::SignOn
             | Self::Jobs => FeatureLevel(5),
         }
     }

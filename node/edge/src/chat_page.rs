@@ -6,7 +6,8 @@
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
-use crate::sign_on::{self, Provider};
+use crate::older_page::{self, Provider};
+use crate::sign_on::{self, Offer};
 use crate::static_file::{StaticFile, digest};
 use axum::body::Bytes;
 use axum::extract::State;
@@ -80,6 +81,7 @@ struct About<'a> {
     page: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     sign_on: Option<Provider<'a>>,
+    providers: Vec<Offer<'a>>,
 }
 
 /// A node, and the number that identifies it in login responses.
@@ -104,6 +106,7 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
         non_friend_messages: edge.runtime.config.accounts.strangers_may_write,
         nodes: nodes.collect(),
         page: VERSION.as_str(),
+        providers: sign_on::offers(&edge, &uri),
         sign_on: Provider::of(&edge.runtime.config, &uri),
     };
     (HEADERS, Json(about)).into_response()
@@ -141,7 +144,7 @@ fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> Meth
             let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
             let urls = members.map(|member| member.client_url);
             let has_mailboxes = edge.runtime.config.mailboxes.enabled;
-            let sources = sign_on::sources(&edge.runtime.config, &uri)
+            let sources = older_page::sources(&edge.runtime.config, &uri)
                 + mailbox_sources(content_type, &asked, has_mailboxes);
             let policy = match path {
                 LOGO_PATH => HeaderValue::from_static(LOGO_POLICY),

@@ -1,11 +1,11 @@
 //! The routes of the client port: the WebSocket on `/tim` and `/`, registration, tokens and fetches on `/tim2`, the list of data
-//! centres on `/route`, attachments, a landing page, and the chat page.
+//! centres on `/route`, attachments, single sign-on, a landing page, and the chat page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::upgrade::Upgrade;
-use crate::{attachments, chat_page, pages, registration, route};
+use crate::{attachments, chat_page, pages, registration, route, sign_on};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri, header};
@@ -27,7 +27,7 @@ const READ_BUFFER_BYTES: usize = 128;
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
 /// Timeout for reading a request body.
-const BODY_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const BODY_LIMIT: Duration = Duration::from_secs(10);
 
 pub fn router(edge: Arc<Edge>) -> Router {
     let routes = Router::new()
@@ -39,6 +39,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
             get(route::get).layer(CorsLayer::new().allow_origin(Any)),
         )
         .merge(attachments::router())
+        .merge(sign_on::router())
         .fallback(not_found);
     let routes = if edge.runtime.config.listeners.chat_page {
         routes.merge(chat_page::router(&edge.branding))
@@ -50,7 +51,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
 
 /// Allows pages of any origin to register and request tokens, just as they may connect. Cookies are not used, so a
 /// browser adds no credential that the page lacks.
-fn pages_of_others() -> CorsLayer {
+pub(crate) fn pages_of_others() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(Any)
         .allow_methods([Method::POST])

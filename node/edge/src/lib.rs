@@ -11,6 +11,7 @@ mod edge;
 mod fetch;
 mod fetch_limit;
 mod http;
+mod older_page;
 mod outbox;
 mod pages;
 mod partial_frame;

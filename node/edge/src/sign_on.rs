@@ -1,86 +1,175 @@
-//! The settings with which the chat page logs in at an OpenID Connect provider. The node only verifies the resulting token.
+//! The routes below `/sign-on`. They use no cookies, so pages of any origin may call them.
 
-use axum::extract::Query;
-use axum::http::Uri;
+use crate::edge::Edge;
+use axum::body::{Body, Bytes};
+use axum::extract::{Query, State};
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Extension, Json, Router};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tim_config::NodeConfig;
+use serde_json::json;
+use std::sync::Arc;
+use tim_node_runtime::listener::Arrival;
+use tim_node_service::accounts::Requester;
+use tim_node_service::accounts::sign_on::{Failure, Kind};
 
-#[derive(Deserialize)]
-struct PageQuery {
+/// Enough for a logout hint whose ID token lists many groups.
+const BODY_BYTES_MAX: usize = 32 << 10;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Parameters {
     tenant: String,
+    provider: String,
 }
 
-/// The field `signOn` of `/chat/about`. See [`tim_config::SignOn`].
-#[derive(Debug, Serialize)]
+fn parameters(uri: &Uri) -> Parameters {
+    Query::<Parameters>::try_from_uri(uri)
+        .map(|query| query.0)
+        .unwrap_or_default()
+}
+
+/// What a login form needs to know about a provider.
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Provider<'a> {
-    /// The entry of `tenants.list` that has the settings, or `None` for `[accounts.jwt]`.
-    tenant: Option<&'a str>,
-    issuer: &'a str,
-    audience: &'a str,
-    client_id: &'a str,
-    redirect_url: &'a str,
+pub(crate) struct Offer<'a> {
+    id: &'a str,
     label: &'a str,
-    scope: &'a str,
-    name_claim: &'a str,
-    parameters: &'a str,
-    origins: Vec<&'a str>,
+    redirect_url: &'a str,
+    returns_after_deletion: bool,
 }
 
-impl<'a> Provider<'a> {
-    /// Returns the provider of the tenant in a request's query, if it has its own issuer, and else that of the default tenant.
-    pub(crate) fn of(config: &'a NodeConfig, uri: &Uri) -> Option<Self> {
-        let own = |domain: &str| {
-            let entry = config.tenants.find(domain)?;
-            Some((Some(entry.domain.as_str()), entry.jwt.as_ref()?))
+/// Returns the providers of the tenant in a request's query.
+pub(crate) fn offers<'a>(edge: &'a Edge, uri: &Uri) -> Vec<Offer<'a>> {
+    let providers = edge.service.accounts.sign_on_providers(&parameters(uri).tenant);
+    let offers = providers.into_iter().map(|provider| Offer {
+        id: &provider.id,
+        label: &provider.label,
+        redirect_url: &provider.redirect_url,
+        returns_after_deletion: provider.return_after_deletion && provider.create_accounts,
+    });
+    offers.collect()
+}
+
+pub(crate) fn router() -> Router<Arc<Edge>> {
+    let cors = crate::http::pages_of_others;
+    Router::new()
+        .route("/sign-on/providers", get(providers).layer(cors()))
+        .route("/sign-on/begin", post(begin).layer(cors()))
+        .route("/sign-on/finish", post(finish).layer(cors()))
+        .route("/sign-on/end", post(end).layer(cors()))
+        .route("/sign-on/back-channel-logout", post(back_channel_logout))
+}
+
+struct Refused(Failure);
+
+impl From<Failure> for Refused {
+    fn from(failure: Failure) -> Self {
+        Self(failure)
+    }
+}
+
+impl IntoResponse for Refused {
+    fn into_response(self) -> Response {
+        let Self(failure) = self;
+        let status = match failure.kind {
+            Kind::Invalid => StatusCode::BAD_REQUEST,
+            Kind::Reauthenticate | Kind::WrongPassword => StatusCode::UNAUTHORIZED,
+            Kind::Denied | Kind::NotAllowed | Kind::Banned { .. } | Kind::Deleted => StatusCode::FORBIDDEN,
+            Kind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            Kind::Misconfigured => StatusCode::BAD_GATEWAY,
+            Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
-        let query = Query::<PageQuery>::try_from_uri(uri).ok();
-        let found = query.and_then(|query| own(&query.tenant)).or_else(|| own(""));
-        let (tenant, jwt) = found.unwrap_or((None, &config.accounts.jwt));
-        let sign_on = &jwt.sign_on;
-        sign_on.is_enabled().then(|| Self {
-            tenant,
-            issuer: &jwt.issuer,
-            audience: &jwt.audience,
-            client_id: &sign_on.client_id,
-            redirect_url: &sign_on.redirect_url,
-            label: &sign_on.label,
-            scope: &sign_on.scope,
-            name_claim: &sign_on.name_claim,
-            parameters: &sign_on.parameters,
-            origins: sign_on.origins(&jwt.issuer),
-        })
-    }
-}
-
-/// Returns the provider's sources for `connect-src`, each after a space. A page cannot call another tenant's provider.
-pub(crate) fn sources(config: &NodeConfig, uri: &Uri) -> String {
-    Provider::of(config, uri).map_or_else(String::new, |provider| format!(" {}", provider.origins.join(" ")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::{from_value, json};
-
-    #[test]
-    fn a_page_reaches_only_the_provider_of_its_tenant() {
-        let jwt = |issuer: &str| json!({"issuer": issuer, "sign_on": {"client_id": "chat"}});
-        let config: NodeConfig = from_value(json!({
-            "accounts": {"jwt": jwt("https://all.example/realm")},
-            "tenants": {"list": [
-                {"domain": "r&d", "jwt": jwt("https://own.example")},
-                {"domain": "off", "jwt": {}},
-            ]},
-        }))
-        .unwrap();
-        for (uri, expected) in [
-            ("/chat", " https://all.example"),
-            ("/chat?tenant=unknown", " https://all.example"),
-            ("/chat?tenant=r%26d&code=1", " https://own.example"),
-            ("/chat?tenant=off", ""),
-        ] {
-            assert_eq!(sources(&config, &Uri::from_static(uri)), expected, "{uri}");
+        let mut body = json!({"error": failure.kind.name(), "message": failure.to_string()});
+        if let Kind::Banned { until_ms } = failure.kind {
+            body["until"] = json!(until_ms);
         }
+        if let Some(setting) = failure.setting {
+            body["setting"] = json!(setting);
+        }
+        (status, respond(body)).into_response()
     }
+}
+
+fn respond(body: impl Serialize) -> Response {
+    ([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response()
+}
+
+async fn read(body: Body) -> Result<Bytes, Failure> {
+    match tokio::time::timeout(
+        crate::http::BODY_LIMIT,
+        axum::body::to_bytes(body, BODY_BYTES_MAX),
+    )
+    .await
+    {
+        Ok(Ok(bytes)) => Ok(bytes),
+        _ => Err(Failure::new(
+            Kind::Invalid,
+            format!("the request is incomplete, or exceeds {BODY_BYTES_MAX} bytes"),
+        )),
+    }
+}
+
+fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, Failure> {
+    serde_json::from_slice(json)
+        .map_err(|error| Failure::new(Kind::Invalid, format!("cannot decode the request: {error}")))
+}
+
+async fn providers(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
+    respond(json!({"providers": offers(&edge, &uri)}))
+}
+
+async fn begin(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    body: Body,
+) -> Result<Response, Refused> {
+    let request = decode(&read(body).await?)?;
+    let _busy = arrival.busy();
+    let requester = Requester::client(arrival.remote.ip());
+    Ok(respond(
+        edge.service.accounts.begin_sign_on(request, requester).await?,
+    ))
+}
+
+async fn finish(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    body: Body,
+) -> Result<Response, Refused> {
+    let request = decode(&read(body).await?)?;
+    let _busy = arrival.busy();
+    let requester = Requester::client(arrival.remote.ip());
+    Ok(respond(edge.service.finish_sign_on(request, requester).await?))
+}
+
+async fn end(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    body: Body,
+) -> Result<Response, Refused> {
+    let request = decode(&read(body).await?)?;
+    let _busy = arrival.busy();
+    let requester = Requester::client(arrival.remote.ip());
+    Ok(respond(
+        edge.service.accounts.end_sign_on(request, requester).await?,
+    ))
+}
+
+async fn back_channel_logout(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    uri: Uri,
+    body: Body,
+) -> Result<Response, Refused> {
+    let form = read(body).await?;
+    let _busy = arrival.busy();
+    let Parameters { tenant, provider } = parameters(&uri);
+    edge.service
+        .accounts
+        .back_channel_logout(&tenant, &provider, &form)
+        .await?;
+    Ok(respond(json!({})))
 }

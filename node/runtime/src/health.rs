@@ -49,6 +49,8 @@ pub enum Component {
     UserAnswer,
     /// The issuer of client login tokens.
     Issuer,
+    /// An OpenID Connect provider, by its section of the configuration.
+    Provider(String),
     /// A webhook endpoint.
     Webhook(&'static str),
     /// The endpoint that moderates messages.
@@ -147,6 +149,7 @@ impl fmt::Display for Component {
             Self::LoginCallback => formatter.write_str("login callback"),
             Self::UserDatabase => formatter.write_str("database of users"),
             Self::UserAnswer => formatter.write_str("answer of the database of users"),
+            Self::Provider(section) => write!(formatter, "sign-on provider {section}"),
             Self::Issuer => formatter.write_str("issuer of tokens"),
             Self::Webhook(name) => write!(formatter, "webhook {name}"),
             Self::SendHook => formatter.write_str("send hook"),

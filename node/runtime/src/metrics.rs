@@ -29,6 +29,7 @@ pub struct Metrics {
     pub sessions_ended: Counter,
     peer_items: Counter,
     passwords_checked: Counter,
+    sign_on_steps: Counter,
     limit_refused: Counter,
     pub strangers_yielded: Counter,
     admin_requests: Counter,
@@ -91,6 +92,7 @@ impl Default for Metrics {
             sessions_ended: counter(&names::SESSION_ENDED),
             peer_items: counter(&names::PEER_ITEMS),
             passwords_checked: counter(&names::PASSWORD_CHECKED),
+            sign_on_steps: counter(&names::SIGN_ON_STEPS),
             limit_refused: counter(&names::LIMIT_REFUSED),
             strangers_yielded: counter(&names::STRANGER_YIELDED),
             admin_requests: counter(&names::ADMIN_REQUESTS),
@@ -185,6 +187,13 @@ impl Metrics {
     pub fn peer_items(&self, kind: &'static str, count: u64) {
         self.peer_items
             .add(count, &[attribute(&names::PEER_ITEM_KIND, kind)]);
+    }
+
+    /// Counts a step of single sign-on.
+    pub fn sign_on_step(&self, step: &'static str, error_type: Option<&'static str>) {
+        let mut attributes = vec![attribute(&names::SIGN_ON_STEP, step)];
+        attributes.extend(error_type.map(|error_type| attribute(&names::ERROR_TYPE, error_type)));
+        self.sign_on_steps.add(1, &attributes);
     }
 
     /// Counts a password check.

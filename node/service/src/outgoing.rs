@@ -61,6 +61,11 @@ impl Outgoing {
         if !response.status().is_success() {
             return Err(format!("returned {}", response.status().as_u16()));
         }
+        self.body(response, bytes_max).await
+    }
+
+    /// Like [`Self::content`], whatever the status.
+    pub(crate) async fn body(&self, response: Response, bytes_max: usize) -> Result<Bytes, String> {
         self.within_limit(tim_http::body(response, bytes_max)).await
     }
 

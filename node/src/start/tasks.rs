@@ -283,6 +283,10 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("ceilings", Arc::clone(&node.service).measure_ceilings());
     let accounts = || Arc::clone(&node.service.accounts);
     supervisor.run("blocks", blocks::follow(Arc::clone(&node.runtime)));
+    supervisor.run(
+        "sign-ons",
+        tim_node_service::accounts::sign_on::follow(accounts()),
+    );
     supervisor.run("revocations", revocation::follow(accounts()));
     supervisor.run("token leases", token_sessions::maintain_leases(accounts()));
     supervisor.run(

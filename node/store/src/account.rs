@@ -6,6 +6,7 @@ mod devices;
 mod digest;
 mod domains;
 mod encryption_keys;
+mod identities;
 mod profile;
 mod record;
 mod votes;
@@ -27,11 +28,13 @@ use crate::store::Database;
 use crate::transaction::Transaction;
 
 pub use address::ADDRESS_CREDENTIAL;
+pub(crate) use devices::decode_devices;
 pub use devices::{DeviceAccess, DeviceChange};
 pub use digest::AccountDigest;
 pub(crate) use domains::unless_damaged;
 pub use domains::{AccountPosition, ScannedAccount};
 pub use encryption_keys::PutKeys;
+pub use identities::IdentityAccounts;
 pub use profile::ProfileUpdate;
 pub use record::Merged;
 

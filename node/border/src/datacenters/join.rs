@@ -105,6 +105,9 @@ impl Join<'_> {
                 ));
             }
             for page in pages {
+                for (account, sign_ons) in page.sign_ons() {
+                    databases.index_identities(&account, &sign_ons).await?;
+                }
                 if !databases.write_snapshot(position.slot, token, &page).await? {
                     return Err(TAKEN_OVER);
                 }

@@ -18,6 +18,7 @@ use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
 use crate::device::credential::{AccessVersion, Credentials};
+use crate::device::sign_on::SignOns;
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
 use crate::placement;
 
@@ -273,7 +274,8 @@ impl LiveAccount {
     /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account that was created at
     /// `created_ns`, it leaves the password, blocks and revocations as they are.
     #[must_use]
-    pub fn shared_between_hosts(self, created_ns: i64) -> Self {
+    pub fn shared_between_hosts(mut self, created_ns: i64) -> Self {
+        self.devices.sign_ons = SignOns::default();
         Self {
             stamps: Stamps {
                 profile: self.stamps.profile,
@@ -439,13 +441,19 @@ impl AccountRecord {
     }
 
     /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which 0.3.0 ignores.
-    /// The result is empty if there are none.
+    /// Sign-ons come last. The result is empty if there are none.
     #[must_use]
     pub fn encode_additions(&self) -> Vec<u8> {
         let Some(account) = self.live() else {
             return Vec::new();
         };
         let older = (account.name, &account.devices.credentials);
+        let sign_ons = &account.devices.sign_ons;
+        if !sign_ons.is_empty() {
+            let domain = account.domain.as_deref();
+            let fields = (older, domain.unwrap_or_default(), domain.is_some(), sign_ons);
+            return postcard::to_extend(&fields, Vec::new()).unwrap_or_default();
+        }
         match &account.domain {
             Some(domain) => postcard::to_extend(&(older, domain), Vec::new()).unwrap_or_default(),
             None if older.0.is_none() && older.1.is_empty() => Vec::new(),
@@ -469,7 +477,13 @@ impl AccountRecord {
             let (older, rest) = decoded.map_err(|_| invalid)?;
             (account.name, account.devices.credentials) = older;
             if !rest.is_empty() {
-                account.domain = Some(postcard::from_bytes::<String>(rest).map_err(|_| invalid)?);
+                let (domain, rest) = postcard::take_from_bytes::<String>(rest).map_err(|_| invalid)?;
+                let (has_domain, sign_ons) = match rest {
+                    [] => (true, SignOns::default()),
+                    rest => postcard::from_bytes::<(bool, SignOns)>(rest).map_err(|_| invalid)?,
+                };
+                account.domain = has_domain.then_some(domain);
+                account.devices.sign_ons = sign_ons;
             }
             if !account.devices.is_valid() {
                 return Err(invalid);

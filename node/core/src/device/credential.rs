@@ -20,6 +20,8 @@ pub enum Purpose {
     Login,
     /// A bot's requests to the admin API, and the login of a bot account. An administrator issues it.
     Bot,
+    /// A client's login, for as long as an OpenID Connect provider confirms the user.
+    SignOn,
 }
 
 /// The revocations of an account so far. Unlike its security stamp, this is the same in every data centre.
@@ -86,6 +88,12 @@ impl Credentials {
         self.0.values().any(|register| register.credential.is_some())
     }
 
+    /// Returns whether a token's credential has been neither revoked nor replaced.
+    pub(super) fn holds(&self, digest: &TokenDigest) -> bool {
+        let mut valid = self.0.values().filter(|register| !register.is_revoked);
+        valid.any(|register| register.credential.iter().any(|one| one.digest == *digest))
+    }
+
     /// Revokes every credential.
     pub fn revoke_all(&mut self) {
         for register in self.0.values_mut() {
@@ -144,6 +152,7 @@ impl DeviceList {
             };
             self.credentials.0.insert(class, register);
         }
+        self.prune_sign_ons();
         is_registered
     }
 

@@ -107,6 +107,21 @@ pub struct Account {
     /// In an export, a fingerprint of how the cluster derives IDs from login names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id_rule: Option<String>,
+    /// The users of sign-on providers that log in to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub identities: Vec<Identity>,
+}
+
+/// A user of an OpenID Connect provider.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Identity {
+    /// The provider's `issuer`.
+    pub issuer: String,
+    /// The provider's `account_claim`.
+    pub claim: String,
+    /// That claim's value.
+    pub subject: String,
 }
 
 impl Account {
@@ -126,6 +141,7 @@ impl Account {
             deleted: false,
             name_digest: None,
             id_rule: None,
+            identities: Vec::new(),
         }
     }
 }

@@ -4,9 +4,10 @@ use super::Databases;
 use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
+use tim_core::device::sign_on::{Key, SignOns};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
 use tim_core::placement;
-use tim_store::account::DeviceAccess;
+use tim_store::account::{DeviceAccess, IdentityAccounts};
 use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
 
 forward! {
@@ -14,6 +15,9 @@ forward! {
         -> Vec<tim_store::Removal> => each(|conversation| &conversation.0[..]);
     pub fn device_lists(accounts: &[AccountId]) -> Vec<DeviceList> => each(AccountId::as_bytes);
     pub fn device_access(account: &AccountId) -> Option<DeviceAccess> => read(account.as_bytes());
+    pub fn identity_accounts(identity: &Key) -> IdentityAccounts => read(identity.as_slice());
+    pub fn index_identity(identity: &Key, account: &AccountId) -> () => write(identity.as_slice());
+    pub fn erase_from_identity(identity: &Key, account: &AccountId) -> () => write(identity.as_slice());
 }
 
 impl Databases {
@@ -21,6 +25,22 @@ impl Databases {
     pub async fn device_list(&self, account: &AccountId) -> Result<DeviceList, Report> {
         let mut lists = self.device_lists(std::slice::from_ref(account)).await?;
         Ok(lists.pop().unwrap_or_default())
+    }
+
+    /// Lists an account under the identities that another data centre has linked to it. Call it before they are stored.
+    #[crate::boxed]
+    pub async fn index_identities(&self, account: &AccountId, sign_ons: &SignOns) -> Result<(), Report> {
+        for identity in sign_ons.index_keys() {
+            let is_listed = self
+                .identity_accounts(&identity)
+                .await?
+                .accounts
+                .contains(account);
+            if !is_listed && !self.is_deleted(account).await? {
+                self.index_identity(&identity, account).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Changes an account's named devices atomically. Returns `None` if the account does not exist.

@@ -33,7 +33,7 @@ impl Component {
             Self::OfTenant(tenant, component) => {
                 return Some(setting_of(Some(tenant), &component.setting()?));
             }
-            Self::Input(setting) => setting.as_str(),
+            Self::Input(setting) | Self::Provider(setting) => setting.as_str(),
             Self::Configuration => "configuration",
             Self::Administrators => "admin.tokens_file",
             Self::Trust => "trust",

@@ -5,6 +5,7 @@
 use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
 use bytes::Bytes;
 use tim_core::border::account::profile::{MAX_BYTES, is_unlisted, unlisted};
+use tim_core::device::sign_on::{Identity, LINKS_MAX};
 use tim_core::placement;
 use tim_import_format::{self as format, Profile};
 use tim_store::{Account, BOT_CREDENTIAL};
@@ -59,6 +60,29 @@ pub(crate) fn with_domain(name: LoginName, domain: &str) -> Result<LoginName, St
 /// Returns a text that two clusters share only if they derive the same IDs. It reveals no more than any account's ID.
 pub(crate) fn id_rule(ids: &IdScheme) -> String {
     ids.account_id("rule", "export")
+}
+
+/// Returns the sign-on identities of a record, or why they are invalid.
+pub(crate) fn identities(record: &format::Account, domain: &str) -> Result<Vec<Identity>, String> {
+    let mut texts = record
+        .identities
+        .iter()
+        .flat_map(|one| [&one.issuer, &one.claim, &one.subject]);
+    let count_max = if record.bot { 0 } else { LINKS_MAX };
+    if record.identities.len() > count_max
+        || texts.any(|text| !(1..=CREDENTIAL_BYTES_MAX).contains(&text.len()))
+    {
+        return Err(format!(
+            "identities: this account can have {count_max}, whose fields must have 1 to {CREDENTIAL_BYTES_MAX} bytes"
+        ));
+    }
+    let identities = record.identities.iter().map(|one| Identity {
+        issuer: one.issuer.clone(),
+        claim: one.claim.clone(),
+        subject: one.subject.clone(),
+        domain: domain.to_owned(),
+    });
+    Ok(identities.collect())
 }
 
 fn marked(mut profile: TimUserBean) -> TimUserBean {

@@ -27,6 +27,8 @@ use tokio::time::Instant;
 
 /// A bot's token begins with this.
 pub const BOT_PREFIX: &str = "tim-bot-";
+/// As long as [`LOGIN_PREFIX`], so that clients store either credential alike.
+pub(super) const SIGN_ON_PREFIX: &str = "tim-signon-";
 const LOGIN_PREFIX: &str = "tim-device-";
 /// The longest lifetime of a bot's credential: ten years.
 pub const LIFETIME_SECONDS_MAX: u64 = 10 * 365 * 86_400;
@@ -60,6 +62,7 @@ fn prefix(purpose: Purpose) -> &'static str {
     match purpose {
         Purpose::Login => LOGIN_PREFIX,
         Purpose::Bot => BOT_PREFIX,
+        Purpose::SignOn => SIGN_ON_PREFIX,
     }
 }
 
@@ -208,15 +211,26 @@ impl Accounts {
         (auth, token): (&TimAuth, &str),
         requester: Requester,
     ) -> Result<Authenticated, Error> {
-        let (holder, stamp, read) =
-            Box::pin(self.verify_credential(Purpose::Login, token, requester)).await?;
+        let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
+        let purpose = if is_sign_on {
+            Purpose::SignOn
+        } else {
+            Purpose::Login
+        };
+        let (holder, stamp, read) = Box::pin(self.verify_credential(purpose, token, requester)).await?;
         if named_device(auth) != Some(holder.device.as_str()) {
             self.count_failed_login(requester);
             return Err(Error::WrongToken);
         }
-        self.record_credential_domain(&holder.account, holder.domain.as_deref())
-            .await?;
+        let signed_on = if is_sign_on {
+            Some(self.confirm_sign_on(&holder.account, token).await?)
+        } else {
+            self.record_credential_domain(&holder.account, holder.domain.as_deref())
+                .await?;
+            None
+        };
         Ok(Authenticated {
+            signed_on,
             domain: holder.domain,
             stamp: Some(stamp),
             reread: Some(read),
@@ -302,7 +316,7 @@ impl Accounts {
         Ok(Issued { token, expires_ms })
     }
 
-    async fn verify_credential(
+    pub(super) async fn verify_credential(
         &self,
         purpose: Purpose,
         token: &str,
@@ -320,7 +334,10 @@ impl Accounts {
         if let Checked::Valid(holder, stamp, read) = checked {
             return Ok((holder, stamp, read));
         }
-        self.count_failed_login(requester);
+        // A sign-on that has ended is no guess, and a provider may end those of a whole office overnight.
+        if purpose != Purpose::SignOn || matches!(checked, Checked::Unknown) {
+            self.count_failed_login(requester);
+        }
         // A client discards a credential that is refused, so an outage must not look like that.
         if matches!(checked, Checked::Unknown) && refreshed.is_err() {
             let detail =
@@ -366,7 +383,7 @@ impl Accounts {
     pub fn credential_expiry_ms(&self, credential: &Credential) -> Option<i64> {
         let seconds = match credential.purpose {
             Purpose::Login => self.login_lifetime_seconds().ok()?,
-            Purpose::Bot => LIFETIME_SECONDS_MAX,
+            Purpose::Bot | Purpose::SignOn => LIFETIME_SECONDS_MAX,
         };
         let latest_ms = credential.issued_ms.saturating_add_unsigned(seconds * 1_000);
         Some(credential.expires_ms.min(latest_ms)).filter(|expires_ms| *expires_ms > clock::wall_ms())

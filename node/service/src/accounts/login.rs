@@ -3,6 +3,7 @@
 use super::credentials::BOT_PREFIX;
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
+use super::sign_on::SignedOn;
 use super::token_sessions::Presented;
 use super::{Requester, Verified, contested, devices, revocation};
 use crate::accounts::Accounts;
@@ -33,6 +34,8 @@ pub(super) struct Authenticated {
     pub(super) proof: Proof,
     /// Set for a bot: the device of its credential, which replaces any that the login names.
     pub(super) bot_device: Option<String>,
+    /// Set if a provider must keep confirming the user.
+    pub(super) signed_on: Option<SignedOn>,
 }
 
 impl Authenticated {
@@ -47,6 +50,7 @@ impl Authenticated {
             token: None,
             proof: Proof::Token,
             bot_device: None,
+            signed_on: None,
         }
     }
 
@@ -190,7 +194,7 @@ async fn by_password(
 }
 
 /// Fails if the account is blocked, or is an address without a valid owner.
-async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
+pub(super) async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
     contested::check_login(&accounts.runtime, account).await?;
     let mut blocked = accounts.runtime.databases.blocked_until(account).await?;
     if blocked.is_some() && accounts.replicates() {
@@ -218,6 +222,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         token,
         proof,
         bot_device,
+        signed_on,
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
     let load = async {
@@ -248,6 +253,9 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         proof,
         device.is_explicit().then_some(class),
     );
+    if let Some(signed_on) = signed_on {
+        accounts.sign_on.watch.add(grant.session(), signed_on);
+    }
     revocation::mark_if_provisional(accounts, &account, &grant, stamp);
     if let Some(token) = &token {
         Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;

@@ -77,6 +77,8 @@ impl Accounts {
                     "the JWT issuer's keys are unavailable".to_owned(),
                 ));
             }
+            // No guess: many clients behind one address resend expired tokens when a node restarts.
+            Err(jwt::Denied::Expired | jwt::Denied::LacksClaim) => return Ok(None),
             Err(jwt::Denied::Wrong) => {
                 self.count_failed_login(requester);
                 return Ok(None);
@@ -95,12 +97,16 @@ impl Accounts {
         if !self.callback_agrees_to_jwt((auth, &identity), requester).await? {
             return Err(Error::RejectedByCallback);
         }
-        if !self.open_for_jwt(tokens, &name).await? || !self.is_served_by(tokens, &name.id, true).await? {
-            return Err(wrong());
+        let account = self
+            .account_of_jwt(tokens, &identity, name)
+            .await?
+            .ok_or_else(wrong)?;
+        if self.is_jwt_revoked(tokens, token, &account).await? {
+            return Ok(None);
         }
         Ok(Some(Authenticated {
             domain: identity.domain,
-            ..Authenticated::new(name.id, auth)
+            ..Authenticated::new(account, auth)
         }))
     }
 
@@ -149,6 +155,7 @@ impl Accounts {
             reread: None,
             proof: Proof::Token,
             bot_device: None,
+            signed_on: None,
             // Not claimed yet, so the client can retry after a wrong name, a rate limit or a database outage.
             token: Some(Presented {
                 token,

@@ -37,6 +37,7 @@ mod requester;
 pub mod revocation;
 pub mod rewind;
 mod self_deletion;
+pub mod sign_on;
 pub mod stale_cursors;
 pub mod token_sessions;
 mod users;
@@ -88,6 +89,7 @@ pub struct Accounts {
     /// The accounts whose `profile` event has yet to be sent.
     pub(crate) profile_changes: CoalescingQueue<AccountId, ()>,
     issuers: jwt::Issuers,
+    sign_on: sign_on::SignOn,
     pub users: Users,
     /// Present if a login callback is configured.
     callback: Option<Callback>,
@@ -114,6 +116,7 @@ impl Accounts {
         Ok(Self {
             runtime: Arc::clone(runtime),
             workers: PasswordWorkers::start(passwords)?,
+            sign_on: sign_on::SignOn::new(runtime, &password_tags),
             password_cache: PasswordCache::new(passwords, password_tags),
             block_notices: BlockNotices::default(),
             grants: Arc::default(),

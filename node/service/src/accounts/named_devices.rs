@@ -169,6 +169,10 @@ impl Accounts {
     pub async fn remove_device(&self, account: &AccountId, id: &str) -> Result<bool, Error> {
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            // A lost device also has the provider's cookie, with which it could sign on under another ID.
+            if list.has_signed_on(id) {
+                list.sign_ons.require_authentication(now_ms);
+            }
             let classes = list.remove(id, now_ms);
             list.was_removed(id).then_some(classes)
         };

@@ -7,6 +7,7 @@ use super::{Accounts, online};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::{NameBinding, NameDigest, record_domain};
+use tim_core::device::sign_on::Link;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -160,13 +161,16 @@ impl Accounts {
         }
     }
 
-    /// Binds an account to a name and its domain. If it was bound to another, its sessions and login tokens are revoked.
+    /// Binds an account to a name and its domain. If it was bound to another, its sessions, login tokens and links are revoked.
     #[crate::boxed]
     pub async fn assign_name(&self, name: &LoginName) -> Result<(), Error> {
         let before = self.find(&name.id).await?.ok_or(Error::NoSuchAccount)?;
         let Some(digest) = name.digest else {
             return Ok(());
         };
+        if !name.matches(&before) {
+            self.unlink_where(&name.id, &|_: &Link| true).await?;
+        }
         let assign = |account: &mut Account| {
             if !name.matches(account) {
                 account.revoke_access(clock::wall_ms());

@@ -165,6 +165,7 @@ async fn replace_hash(
         }
         is_expected
     };
+    super::revocation::require_authentication(&accounts.runtime, account).await?;
     let grants = &accounts.grants;
     if let Some(session) = kept {
         grants.begin_password_change(session);

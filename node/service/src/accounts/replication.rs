@@ -38,6 +38,12 @@ impl Accounts {
     /// the commit, the nodes find the changes in the database as they do after a missed notification.
     #[crate::boxed]
     pub async fn merge(&self, record: &AccountRecord, from: DataCenterNumber) -> Result<(), Report> {
+        if let Some(live) = record.live() {
+            self.runtime
+                .databases
+                .index_identities(&record.id, &live.devices.sign_ons)
+                .await?;
+        }
         let Merged { before, after } = Box::pin(self.runtime.databases.merge_account(record, from)).await?;
         if before.as_ref() == Some(&after) {
             return Ok(());

@@ -10,10 +10,12 @@ use crate::accounts::Accounts;
 use crate::error::Error;
 use crate::marks::AccountMarks;
 use crate::withdrawal;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, SessionId};
+use tim_core::device::DeviceList;
+use tim_core::id::{AccountId, DeviceClass, SessionId};
 use tim_node_runtime::session::{CloseReason, Input};
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Account, SecurityStamp};
@@ -36,8 +38,22 @@ pub(super) async fn current_stamp(
     Ok(stamps?.pop().flatten())
 }
 
+/// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the stamp, so that a
+/// concurrent sign-on is either refused or revoked.
+#[crate::boxed]
+pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    if runtime.config.revokes_authentications() && super::sign_on::is_enabled(runtime) {
+        let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            list.sign_ons.require_authentication(clock::wall_ms())
+        };
+        runtime.databases.change_devices(account, &require).await?;
+    }
+    Ok(())
+}
+
 /// Revokes everything granted to an account so far, without notifying other nodes.
 pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    require_authentication(runtime, account).await?;
     let revoke = |account: &mut Account| {
         account.revoke_access(clock::wall_ms());
         true

@@ -1,5 +1,6 @@
-//! Deletion of an account by its own user, who confirms it with a password or a JSON Web Token.
+//! Deletion of an account by its own user, who confirms it with a password, a JSON Web Token or a recent sign-on.
 
+use super::credentials::SIGN_ON_PREFIX;
 use super::passwords::Stored;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, deletion, imported, jwt};
 use crate::error::Error;
@@ -35,6 +36,9 @@ impl Accounts {
         };
         let is_confirmed = match self.jwt_account(principal, password).await? {
             Some(owner) => owner.id == *account && !self.is_taken(&owner).await?,
+            None if password.starts_with(SIGN_ON_PREFIX) => {
+                self.recently_signed_on(password, requester).await?.as_ref() == Some(account)
+            }
             None if self.users.are_external() => {
                 let verified = Box::pin(self.verify(&auth, requester)).await?;
                 verified.is_some_and(|verified| verified.account == *account)
@@ -56,8 +60,15 @@ impl Accounts {
             return Ok(None);
         };
         match Box::pin(tokens.identity(text)).await {
-            Ok(identity) => Ok(identity.account(&self.runtime.ids, &TimAuth::default())),
-            Err(jwt::Denied::Wrong) => Ok(None),
+            Ok(identity) => {
+                if let Some(linkable) = self.linkable(tokens, &identity)
+                    && let Some(account) = self.linked_account(&linkable).await?
+                {
+                    return Ok(Some(account.into()));
+                }
+                Ok(identity.account(&self.runtime.ids, &TimAuth::default()))
+            }
+            Err(jwt::Denied::Wrong | jwt::Denied::Expired | jwt::Denied::LacksClaim) => Ok(None),
             Err(jwt::Denied::NoKeys) => Err(Error::Unavailable(
                 &ISSUER_KEYS_UNREADABLE,
                 "the JWT issuer's keys are unavailable".to_owned(),

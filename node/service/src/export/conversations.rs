@@ -51,11 +51,17 @@ impl Output<'_> {
         self.meet(peers.values().cloned().collect::<BTreeSet<_>>())
             .await?;
         if resume.is_none() {
+            let mut sign_ons = runtime.databases.device_list(me).await?.sign_ons;
+            if !self.has_views && sign_ons.links().next().is_some() {
+                self.warn("accounts without their sign-on identities, because version 2 lacks those");
+                sign_ons = Default::default();
+            }
             let unlisted = is_unlisted(&listed.account.profile);
             self.add(&records::account(
                 &runtime.ids,
                 listed,
                 unlisted && self.has_views,
+                &sign_ons,
             ));
             if unlisted && !self.has_views {
                 self.warn("unlisted people whom an import lists, because version 2 lacks that setting");

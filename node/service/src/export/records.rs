@@ -8,6 +8,7 @@ use crate::tim::stored_message;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::conversation::{Entry, Relation, Relations, Room, RoomMember, Side, Standing};
+use tim_core::device::sign_on::SignOns;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_import_format::{
@@ -48,7 +49,7 @@ fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BT
     (!extend.is_empty()).then_some(extend)
 }
 
-pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool) -> Record {
+pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool, sign_ons: &SignOns) -> Record {
     let (account, bot) = (&listed.account, is_bot(&listed.account));
     let shown = profiles::profile(account);
     let profile = Profile {
@@ -62,6 +63,11 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool) ->
         extend: without(shown.extend, &[BOT]),
         extra: binaries(shown.extra),
     };
+    let identities = sign_ons.links().map(|link| format::Identity {
+        issuer: link.identity.issuer.clone(),
+        claim: link.identity.claim.clone(),
+        subject: link.identity.subject.clone(),
+    });
     let is_deactivated = listed.blocked_until_ms >= Some(DEACTIVATED_UNTIL_MS);
     Record::Account(Box::new(format::Account {
         account: id(account.id.as_str()),
@@ -79,6 +85,7 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool) ->
         deleted: false,
         name_digest: account.name.map(|binding| binding.digest.to_vec()),
         id_rule: Some(id_rule(ids)),
+        identities: identities.collect(),
     }))
 }
 

@@ -16,6 +16,7 @@ use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
 use tim_core::conversation::{MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile};
+use tim_core::device::sign_on::Identity;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
@@ -74,6 +75,7 @@ pub(super) struct Batch<'a> {
     /// The blocks of new accounts, and those of existing ones, which may have sessions.
     new_blocks: Vec<Block>,
     changed_blocks: Vec<Block>,
+    identities: Vec<(AccountId, Identity)>,
     changed_accounts: Vec<(AccountId, Wanted)>,
     groups: BTreeMap<ConversationId, Group>,
     result: BatchResult,
@@ -107,6 +109,7 @@ impl<'a> Batch<'a> {
             deleted_accounts: Vec::new(),
             new_blocks: Vec::new(),
             changed_blocks: Vec::new(),
+            identities: Vec::new(),
             changed_accounts: Vec::new(),
             groups: BTreeMap::new(),
             result: BatchResult {
@@ -451,6 +454,9 @@ impl<'a> Batch<'a> {
             }
             for (id, domain) in &self.domains {
                 self.importer.accounts.record_missing_domain(id, domain).await?;
+            }
+            for (id, identity) in &self.identities {
+                self.importer.accounts.import_identity(id, identity).await?;
             }
             let mut entries = list_entries(&self.groups);
             // That leaves out deleted recipients, and founders that the batch does not name.

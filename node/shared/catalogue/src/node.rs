@@ -773,6 +773,16 @@ causes! {
         severity: Retried,
     }
 
+    PROVIDER_FAILS = "TIM-N240" {
+        name: "sign_on_provider_fails",
+        reason: "SignOnProviderFails",
+        what: "A sign-on provider cannot be used.",
+        why: "It does not respond, or it refuses this cluster's client, secret or scope.",
+        meaning: "New sign-ons fail. Existing ones work without a check for the provider's outage_seconds.",
+        remedy: "check that this node reaches the provider, and the setting that the error names",
+        severity: Retried,
+    }
+
     DEFAULT_ROOM_NOT_JOINED = "TIM-N250" {
         name: "default_room_not_joined",
         reason: "DefaultRoomNotJoined",

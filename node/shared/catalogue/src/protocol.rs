@@ -572,4 +572,14 @@ causes! {
         remedy: "check the domain, or ask an administrator to add it to tenants.list",
         severity: Stays,
     }
+
+    SIGN_ON_REFUSED = "TIM-P210" {
+        name: "sign_on_refused",
+        reason: "SignOnRefused",
+        what: "A sign-on was refused.",
+        why: "Its request is invalid or has expired, the user must authenticate again, or the user may not enter.",
+        meaning: "No credential was issued.",
+        remedy: "sign on again, or ask an administrator for access",
+        severity: Stays,
+    }
 }

@@ -43,6 +43,15 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     }
 }
 
+/// Decodes the list, its credentials and its sign-ons. A row with sign-ons also names its account, for a joining data centre's index.
+pub(crate) fn decode_devices(plain: &[u8]) -> postcard::Result<(DeviceList, Option<AccountId>)> {
+    let mut fields = Fields(plain);
+    let mut list: DeviceList = fields.required()?;
+    list.credentials = fields.added()?;
+    list.sign_ons = fields.added()?;
+    Ok((list, fields.added()?))
+}
+
 impl Database {
     /// Returns the named devices of each account.
     pub async fn device_lists(
@@ -128,13 +137,9 @@ impl Database {
         .await
     }
 
-    /// Decrypts the list, and the credentials that follow it from feature level 3 on.
     pub(super) fn open_devices(&self, keys: [&RowKey; 2], sealed: Vec<u8>) -> Result<DeviceList, StoreError> {
         let plain = self.open_sealed(place(&keys), sealed)?;
-        let undecodable = |_: postcard::Error| self.undecodable(&ACCOUNT_CONVERSATION);
-        let mut fields = Fields(&plain);
-        let mut list: DeviceList = fields.required().map_err(undecodable)?;
-        list.credentials = fields.added().map_err(undecodable)?;
+        let (list, _) = decode_devices(&plain).map_err(|_| self.undecodable(&ACCOUNT_CONVERSATION))?;
         Ok(list)
     }
 
@@ -163,6 +168,7 @@ impl Transaction {
         let (before, version) = self.device_list(account).await?;
         let mut after = before.clone();
         after.credentials.revoke_all();
+        after.prune_sign_ons();
         if after != before {
             self.write_devices(account, &after, version + 1).await?;
         }
@@ -179,11 +185,14 @@ impl Transaction {
         let [owner, key] = self.database.device_keys(account);
         // The level rises in one data centre after the other, and a credential from one that is ahead must not be lost.
         let is_enabled = self.database.features().enables(Feature::Credentials);
-        let sealed = match list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {
-            true => self
-                .database
-                .encrypt(place(&[&owner, &key]), &(list, &list.credentials))?,
-            false => self.database.encrypt(place(&[&owner, &key]), list)?,
+        let keys = [&owner, &key];
+        let sealed = if !list.sign_ons.is_empty() {
+            let fields = (list, &list.credentials, &list.sign_ons, Some(account));
+            self.database.encrypt(place(&keys), &fields)?
+        } else if list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {
+            self.database.encrypt(place(&keys), &(list, &list.credentials))?
+        } else {
+            self.database.encrypt(place(&keys), list)?
         };
         let row = entity::AccountConversation {
             slot: RowSlot(placement::slot(account.as_bytes())),

@@ -54,6 +54,9 @@ impl Transaction {
                 // Without the credentials, which change only together with a device or a stamp.
                 let devices = self.database.open_devices([&owner, &key], sealed)?;
                 summary.extend(postcard::to_stdvec(&devices).unwrap_or_default());
+                if !devices.sign_ons.is_empty() {
+                    summary.extend(postcard::to_stdvec(&devices.sign_ons).unwrap_or_default());
+                }
             }
         }
         let text = "SELECT account, sealed FROM tim_account_keys WHERE slot >= ? AND slot < ?";

@@ -12,14 +12,17 @@ mod read;
 mod write;
 
 use serde::{Deserialize, Serialize};
-use tim_core::id::Slot;
+use tim_core::device::sign_on::SignOns;
+use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 
+use crate::account::decode_devices;
 use crate::entity::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
     EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::keys::RowKey;
+use crate::roster::DEVICES;
 use crate::schema::{Kind, Table};
 use crate::sql::key_state::{convert_sealed, key_of};
 use crate::statement::{Cell, Row};
@@ -187,6 +190,24 @@ impl Page {
         &self.next
     }
 
+    /// Returns the sign-on data in the page, from which the receiver builds its index of identities.
+    #[must_use]
+    pub fn sign_ons(&self) -> Vec<(AccountId, SignOns)> {
+        let lists = self
+            .tables()
+            .filter(|(table, _)| table.code == ACCOUNT_CONVERSATION.code);
+        let mut found = Vec::new();
+        for row in lists.flat_map(|(_, rows)| rows) {
+            if let [_, _, _, Cell::Number(listed), Cell::Bytes(plain), ..] = &row[..]
+                && *listed == i64::from(DEVICES)
+                && let Ok((list, Some(account))) = decode_devices(plain)
+            {
+                found.push((account, list.sign_ons));
+            }
+        }
+        found
+    }
+
     /// Returns the number of rows.
     #[must_use]
     pub fn n_rows(&self) -> usize {
@@ -264,6 +285,7 @@ mod tests {
                 "tim_host",
                 "tim_hosting_task",
                 "tim_invitation_code",
+                "tim_linked_identity",
                 "tim_logged_record",
                 "tim_mailbox",
                 "tim_mailbox_entry",

@@ -348,4 +348,11 @@ entities! {
         columns: { settings: KeyedId, changed_ms: i64, began_ms: i64, next_slot: RowSlot, complete: Flag },
         code: 121, layout: ByKey, invalidates: Nothing,
     }
+
+    /// The accounts that a user of a sign-on provider may be linked to. After their deletion, the row only records that there was one.
+    LinkedIdentity, linked_identity, LINKED_IDENTITY = "tim_linked_identity" {
+        key: { slot: RowSlot, subject: KeyedId },
+        columns: { sealed: Sealed },
+        code: 130, layout: ByKey, invalidates: Nothing,
+    }
 }

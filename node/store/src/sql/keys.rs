@@ -305,6 +305,11 @@ impl StorageKeys {
         self.keyed(b"token", &[token])
     }
 
+    /// The key of the row that lists the accounts of a provider's user.
+    pub(crate) fn sign_on_identity(&self, identity: &[u8; 32]) -> RowKey {
+        self.keyed(b"sign-on identity", &[identity.as_slice()])
+    }
+
     /// The key of the outbox marker of an account that was last reported as online.
     pub(crate) fn reported_online(&self, account: &AccountId) -> RowKey {
         self.keyed(b"held for online", &[account.as_bytes()])

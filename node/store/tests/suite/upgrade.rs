@@ -170,7 +170,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 45] = [
+const TABLES: [&str; 46] = [
     "binding",
     "bootstrap",
     "fence",
@@ -216,6 +216,7 @@ const TABLES: [&str; 45] = [
     "name_vote",
     "name_term",
     "name_scan",
+    "linked_identity",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

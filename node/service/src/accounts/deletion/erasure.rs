@@ -8,9 +8,10 @@ use super::steps::{detach_one, notify_others};
 use super::{abandoned, frees_id, is_our_turn, settle_ms};
 use crate::accounts::Accounts;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::placement;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
@@ -204,6 +205,15 @@ impl Erasure {
             }
         }
         done(databases.remove_reports_about(account).await?)?;
+        // A damaged list must not hold up the deletion, and the user of a lost account may sign on again.
+        let identities = match databases.device_list(account).await {
+            Err(report) if *report.cause() == DAMAGED_ROW => BTreeSet::new(),
+            _ if deletion.is_lost => BTreeSet::new(),
+            list => list?.sign_ons.index_keys(),
+        };
+        for identity in identities {
+            databases.erase_from_identity(&identity, account).await?;
+        }
         let id = if frees_id(&self.accounts, deletion) {
             DeletedId::Free
         } else {

@@ -1,12 +1,13 @@
 //! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
 
-use super::{Identity, Tokens, refused};
+use super::{Identity, Tokens, claim_time, refused, verify};
 use crate::accounts::passwords::marks;
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::CredentialChange;
+use tim_core::device::sign_on;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -48,12 +49,114 @@ fn looks_hashed(id: &str) -> bool {
 }
 
 impl Accounts {
-    /// Prepares the account of a verified token for a login, and returns whether it can be used. Creates the account if
-    /// that is allowed, and locks a password that someone else may have chosen.
+    /// Returns the account to which a verified token logs in. `name` is the one that its claims derive.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn account_of_jwt(
+        &self,
+        tokens: &Tokens,
+        identity: &Identity,
+        name: LoginName,
+    ) -> Result<Option<AccountId>, Error> {
+        let creates = tokens.config.create_accounts;
+        let Some(linkable) = self.linkable(tokens, identity) else {
+            return Ok(self
+                .open_for_jwt(tokens, &name, creates)
+                .await?
+                .then_some(name.id));
+        };
+        let linked = self.linked_account(&linkable).await?;
+        let is_linked = linked.is_some();
+        let name = linked.map_or(name, LoginName::from);
+        let is_usable = self.open_for_jwt(tokens, &name, creates).await?
+            && (is_linked || self.adopt(&name.id, &linkable).await?);
+        Ok(is_usable.then_some(name.id))
+    }
+
+    /// Returns a token's user as links name it, if the user's tenant has single sign-on.
+    pub(in crate::accounts) fn linkable(
+        &self,
+        tokens: &Tokens,
+        identity: &Identity,
+    ) -> Option<sign_on::Identity> {
+        let domain = identity.domain.clone().unwrap_or_default();
+        (!self.sign_on_providers(&domain).is_empty()).then(|| sign_on::Identity {
+            issuer: tokens.config.issuer.clone(),
+            claim: tokens.config.account_claim.clone(),
+            subject: identity.name.clone(),
+            domain,
+        })
+    }
+
+    /// Returns whether a verified token stems from an authentication that the account has revoked since.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn is_jwt_revoked(
+        &self,
+        tokens: &Tokens,
+        token: &str,
+        account: &AccountId,
+    ) -> Result<bool, Error> {
+        let providers = self.sign_on_providers(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
+        // A provider's tokens would otherwise be a way around its revoked sign-ons.
+        if !tokens.config.revocable
+            && providers
+                .iter()
+                .all(|provider| provider.issuer != tokens.config.issuer)
+        {
+            return Ok(false);
+        }
+        let claims = verify::unverified_claims(token);
+        let authenticated = claim_time(&claims, "auth_time").or(claim_time(&claims, "iat"));
+        let not_before_ms = self
+            .runtime
+            .databases
+            .device_list(account)
+            .await?
+            .sign_ons
+            .not_before_ms;
+        let is_revoked = authenticated.unwrap_or(0) < not_before_ms / 1_000;
+        if is_revoked {
+            refused("auth_time or iat is older than the last revocation of the account's access");
+        }
+        Ok(is_revoked)
+    }
+
+    /// [`Self::open_account`] for an account that the issuer must serve.
+    #[crate::boxed]
     pub(in crate::accounts) async fn open_for_jwt(
         &self,
         tokens: &Tokens,
         name: &LoginName,
+        creates: bool,
+    ) -> Result<bool, Error> {
+        // Names in different domains can have the same ID, so the account's own tenant counts too.
+        Ok(self.is_served_by(tokens, &name.id, false).await?
+            && self
+                .open_account(name, creates, tokens.config.keep_passwords)
+                .await?
+            && self.is_served_by(tokens, &name.id, true).await?)
+    }
+
+    /// Returns whether a domain's passwords stay valid after a JWT login or a sign-on.
+    pub(in crate::accounts) fn keeps_passwords(&self, domain: &str) -> bool {
+        let config = &self.runtime.config;
+        config
+            .own_issuer(domain)
+            .unwrap_or(&config.accounts.jwt)
+            .keep_passwords
+    }
+
+    fn has_issuer_or_provider(&self, tenant: &str) -> bool {
+        self.issuers.of(tenant).is_some() || !self.sign_on_providers(tenant).is_empty()
+    }
+
+    /// Prepares the account of an issuer's user for a login, and returns whether it can be used. Creates the account if
+    /// that is allowed, and locks a password that someone else may have chosen, unless it is to `keep` it.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn open_account(
+        &self,
+        name: &LoginName,
+        creates: bool,
+        keep: bool,
     ) -> Result<bool, Error> {
         let account = &name.id;
         let find = || async {
@@ -63,9 +166,10 @@ impl Accounts {
         let has_passwords = !self.users.are_external();
         let mut found = if has_passwords { find().await? } else { None };
         if found.is_none() {
-            let is_usable = match tokens.config.create_accounts {
-                true => self.ensure_named(name).await?,
-                false => self.exists(account).await?,
+            let is_usable = if creates {
+                self.ensure_named(name).await?
+            } else {
+                self.exists(account).await?
             };
             if !is_usable {
                 refused(
@@ -88,7 +192,6 @@ impl Accounts {
             refused("the account ID belongs to another name; see PUT /api/v1/accounts/{account}/name");
             return Ok(false);
         }
-        let keep = tokens.config.keep_passwords;
         if has_passwords
             && found.is_some_and(|found| marks::after_jwt_login(&found.password_hash, keep).is_some())
         {
@@ -118,9 +221,7 @@ impl Accounts {
 
     /// Returns whether a JWT login locks the passwords of a tenant's accounts.
     pub(crate) fn locks_passwords(&self, tenant: &str) -> bool {
-        self.issuers
-            .of(tenant)
-            .is_some_and(|tokens| !tokens.config.keep_passwords)
+        self.has_issuer_or_provider(tenant) && !self.keeps_passwords(tenant)
     }
 
     /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without an issuer
@@ -131,9 +232,10 @@ impl Accounts {
         fresh: String,
     ) -> Result<String, Error> {
         let tenant = tenant_of(&self.runtime, account).await?.unwrap_or_default();
-        Ok(match self.issuers.of(tenant.as_str()) {
-            Some(_) => marks::approved(fresh),
-            None => fresh,
+        Ok(if self.has_issuer_or_provider(tenant.as_str()) {
+            marks::approved(fresh)
+        } else {
+            fresh
         })
     }
 }

@@ -1,12 +1,14 @@
 //! Logins with JSON Web Tokens from an external issuer, whose claims name the user.
 
 mod account;
+mod claims;
 mod issuers;
 mod keys;
 mod verify;
 
 use crate::outgoing::Outgoing;
 pub(super) use account::login_name;
+pub(crate) use claims::{Claims, claim, claim_text, claim_time, missing_claim};
 pub(super) use issuers::Issuers;
 use keys::{KeySet, Known, Need, Store};
 use parking_lot::Mutex;
@@ -22,6 +24,8 @@ use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
 pub use verify::name_in_token;
 
+/// The member of `events` that makes a token a logout token.
+pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 /// Timeout for fetching the issuer's keys.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a key set or secret.
@@ -30,8 +34,12 @@ const KEYS_BYTES_MAX: usize = 256 << 10;
 /// Why a token was not accepted.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Denied {
-    /// Its signature, issuer, audience or validity period is wrong.
+    /// Its signature, issuer, audience or another claim is wrong.
     Wrong,
+    /// The issuer has signed it, but it has expired.
+    Expired,
+    /// The issuer has signed it, but its user lacks a required claim.
+    LacksClaim,
     /// The issuer's keys cannot be read.
     NoKeys,
 }
@@ -46,20 +54,65 @@ pub(crate) struct Tokens {
     /// One task fetches the keys at a time, and the others wait for its result.
     reading: tokio::sync::Mutex<()>,
     outgoing: Outgoing,
+    component: Component,
+    /// The setting from which the URL of the keys comes.
+    url_setting: String,
     health: Arc<HealthRegistry>,
 }
 
 impl Tokens {
     /// Returns `None` if no issuer is configured.
     fn new(config: &JsonWebTokens, tenant: Option<Tenant>, health: Arc<HealthRegistry>) -> Option<Self> {
-        (!config.issuer.is_empty()).then(|| Self {
-            store: Mutex::new(Store::new(config)),
+        (!config.issuer.is_empty()).then(|| Self::with(config.clone(), tenant, health))
+    }
+
+    fn with(config: JsonWebTokens, tenant: Option<Tenant>, health: Arc<HealthRegistry>) -> Self {
+        Self {
+            store: Mutex::new(Store::new(&config)),
             reading: tokio::sync::Mutex::default(),
             outgoing: Outgoing::new(KEYS_TIMEOUT),
-            config: config.clone(),
+            component: Component::Issuer.of(tenant.as_ref()),
+            url_setting: "accounts.jwt.jwks_url".to_owned(),
+            config,
             tenant,
             health,
-        })
+        }
+    }
+
+    /// Returns the verifier of a sign-on provider's tokens, which may use any public-key algorithm.
+    pub(crate) fn of_provider(
+        provider: &tim_config::Provider,
+        jwks_url: &str,
+        health: Arc<HealthRegistry>,
+    ) -> Self {
+        use tim_config::JwtAlgorithm::{ES256, ES384, EdDSA, PS256, PS384, PS512, RS256, RS384, RS512};
+        let config = JsonWebTokens {
+            issuer: provider.issuer.clone(),
+            audience: provider.client_id.clone(),
+            algorithms: vec![RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA],
+            jwks_url: jwks_url.to_owned(),
+            ..JsonWebTokens::default()
+        };
+        Self {
+            component: Component::Provider(provider.setting("issuer")),
+            url_setting: provider.setting("issuer"),
+            ..Self::with(config, None, health)
+        }
+    }
+
+    /// Returns whether a token claims this issuer and audience.
+    pub(crate) fn is_addressed_by(&self, token: &str) -> bool {
+        verify::is_addressed_to(&self.config, &verify::unverified_claims(token))
+    }
+
+    /// Verifies a token's signature, issuer and audience, but not its times.
+    pub(crate) async fn signed_claims(&self, token: &str) -> Result<Claims, Denied> {
+        let header = verify::header(&self.config, token).map_err(wrong)?;
+        let keys = self.keys(header.key_id.as_deref()).await?;
+        let claims = verify::signed_claims(&keys, &header, token).map_err(wrong)?;
+        verify::is_addressed_to(&self.config, &claims)
+            .then_some(claims)
+            .ok_or(Denied::Wrong)
     }
 
     /// Whether clients may register accounts with a password.
@@ -85,8 +138,7 @@ impl Tokens {
         if self.config.revocations.contains(grant) {
             self.store.lock().clear();
             let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, grant.refusal());
-            self.health
-                .raise(Component::Issuer.of(self.tenant.as_ref()), Effect::Told, report);
+            self.health.raise(self.component.clone(), Effect::Told, report);
             return Err(Denied::NoKeys);
         }
         let need = self.store.lock().need(key_id, clock::now());
@@ -106,7 +158,7 @@ impl Tokens {
             Need::Soon(_) | Need::Now => {}
         }
         let read = self.read().await;
-        let (now, component) = (clock::now(), Component::Issuer.of(self.tenant.as_ref()));
+        let (now, component) = (clock::now(), self.component.clone());
         match read {
             Ok(keys) => {
                 self.health.clear(&component);
@@ -143,7 +195,7 @@ impl Tokens {
         } else {
             let got = self.outgoing.get(&config.jwks_url, KEYS_BYTES_MAX).await;
             let place = tim_config::shown_address(&config.jwks_url);
-            let got = got.map_err(|reason| format!("{place} (accounts.jwt.jwks_url): {reason}"))?;
+            let got = got.map_err(|reason| format!("{place} ({}): {reason}", self.url_setting))?;
             (place, got)
         };
         let set: KeySet =
@@ -162,7 +214,11 @@ impl Tokens {
 /// Logs the failed check for the administrator. The client learns only that the token is invalid.
 fn wrong(reason: &'static str) -> Denied {
     refused(reason);
-    Denied::Wrong
+    match reason {
+        verify::EXPIRED => Denied::Expired,
+        verify::LACKS_CLAIM => Denied::LacksClaim,
+        _ => Denied::Wrong,
+    }
 }
 
 fn refused(reason: &'static str) {

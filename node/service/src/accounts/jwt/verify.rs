@@ -1,12 +1,15 @@
 //! Verifies a token's signature and claims. It does no I/O and reads no clock.
 
-use super::super::CREDENTIAL_BYTES_MAX;
+use super::claims::{Claims, claim_text, missing_claim};
 use super::keys::Known;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 use tim_config::{JsonWebTokens, JwtAlgorithm};
+
+pub(super) const EXPIRED: &str = "exp is missing or in the past";
+pub(super) const LACKS_CLAIM: &str = "a claim of accounts.jwt.required_claims has none of its values";
 
 /// The user that a token names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +58,25 @@ pub(super) fn header(config: &JsonWebTokens, token: &str) -> Result<Header, &'st
         .ok_or("the signing algorithm is not listed in accounts.jwt.algorithms")
 }
 
+/// Verifies only the signature.
+pub(super) fn signed_claims(keys: &Known, header: &Header, token: &str) -> Result<Claims, &'static str> {
+    let name = format!("{:?}", header.algorithm);
+    let mut fitting = keys.keys.iter().filter(|key| {
+        let named = key.id.is_none() || header.key_id.is_none() || key.id == header.key_id;
+        named && key.algorithm.as_ref().is_none_or(|own| *own == name)
+    });
+    let claims = fitting.find_map(|key| {
+        let mut signature = Validation::new(header.algorithm);
+        // The caller checks the claims, against its own clock.
+        signature.validate_exp = false;
+        signature.validate_aud = false;
+        signature.required_spec_claims.clear();
+        let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
+        token.ok().map(|token| token.claims)
+    });
+    claims.ok_or("the signature does not match any issuer key with this kid and algorithm")
+}
+
 /// Verifies the signature and then the claims, and returns the user. `now` is in Unix seconds. The error names the
 /// failed check.
 pub(super) fn identity(
@@ -64,28 +86,9 @@ pub(super) fn identity(
     token: &str,
     now: i64,
 ) -> Result<Identity, &'static str> {
-    let name = format!("{:?}", header.algorithm);
-    let mut fitting = keys.keys.iter().filter(|key| {
-        let named = key.id.is_none() || header.key_id.is_none() || key.id == header.key_id;
-        named && key.algorithm.as_ref().is_none_or(|own| *own == name)
-    });
-    let claims = fitting.find_map(|key| {
-        let mut signature = Validation::new(header.algorithm);
-        // The claims are checked below, against `now`.
-        signature.validate_exp = false;
-        signature.validate_aud = false;
-        signature.required_spec_claims.clear();
-        let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
-        token.ok().map(|token| token.claims)
-    });
-    let claims = claims.ok_or("the signature does not match any issuer key with this kid and algorithm")?;
+    let claims = signed_claims(keys, header, token)?;
     check(config, &claims, now)?;
-    let text = |claim: &str| match claims.get(claim)? {
-        Value::String(text) if (1..=CREDENTIAL_BYTES_MAX).contains(&text.len()) => Some(text.clone()),
-        // Integers above 64 bits are rounded when parsed, which would merge different users.
-        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
-        _ => None,
-    };
+    let text = |claim: &str| claim_text(&claims, claim);
     let domain = match config.domain_claim.as_str() {
         "" => None,
         claim => Some(
@@ -128,7 +131,7 @@ fn issuer_and_audience(config: &JsonWebTokens, claims: &Map<String, Value>) -> (
     (issued, for_us)
 }
 
-/// Checks `iss`, `aud`, `exp` and `nbf`.
+/// Checks `iss`, `aud`, `exp`, `nbf` and the required claims.
 fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
     let (issued, for_us) = issuer_and_audience(config, claims);
     let leeway = i64::try_from(config.leeway_seconds).unwrap_or(0);
@@ -139,13 +142,21 @@ fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Resul
     let checks = [
         (issued, "iss does not match accounts.jwt.issuer"),
         (for_us, "aud does not include accounts.jwt.audience"),
-        (
-            time("exp").is_some_and(|end| end > latest),
-            "exp is missing or in the past",
-        ),
+        (time("exp").is_some_and(|end| end > latest), EXPIRED),
         (
             time("nbf").is_none_or(|begin| begin <= earliest),
             "nbf is in the future",
+        ),
+        (
+            missing_claim(&config.required_claims, claims).is_none(),
+            LACKS_CLAIM,
+        ),
+        (
+            claims
+                .get("events")
+                .and_then(|events| events.get(super::LOGOUT_EVENT))
+                .is_none(),
+            "it is a logout token",
         ),
     ];
     let failed = checks.into_iter().find(|(is_right, _)| !is_right);
@@ -211,6 +222,7 @@ mod tests {
             ("sub", json!("a".repeat(257))),
             ("sub", json!(1.1e20)),
             ("org", Value::Null),
+            ("events", json!({(super::super::LOGOUT_EVENT): {}})),
         ] {
             let mut claims = claims();
             claims[claim] = value.clone();
@@ -218,6 +230,7 @@ mod tests {
             let named = match claim {
                 "sub" => "account_claim",
                 "org" => "domain_claim",
+                "events" => "logout token",
                 claim => claim,
             };
             assert!(reason.contains(named), "{claim} {value}: {reason}");

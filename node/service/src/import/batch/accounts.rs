@@ -81,6 +81,12 @@ impl Batch<'_> {
             .and_then(|known| known.account.clone());
         let created_ns = created_ns(record.created_at)?;
         let mut wanted = Wanted::new(&record, existing.as_ref()).await?;
+        let domain = name
+            .domain()
+            .or(existing.as_ref().and_then(|account| account.domain.as_deref()));
+        for identity in bulk::identities(&record, domain.unwrap_or_default())? {
+            self.identities.push((name.id.clone(), identity));
+        }
         let block = self.wanted_block(&name.id, &record);
         let (account, outcome) = match existing {
             None => {

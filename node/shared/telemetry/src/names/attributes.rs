@@ -162,6 +162,10 @@ attributes! {
         description: "`attachments`, `mailboxes`",
     }
 
+    SIGN_ON_STEP = "tim.sign_on.step" {
+        description: "`begin`, `finish`, `recheck`, `end`, `back_channel_logout`",
+    }
+
     PASSWORD_SOURCE = "tim.password.source" {
         description: "`node` (local cache), `owners` (cache on a presence owner of the account), `hash` (computed)",
     }

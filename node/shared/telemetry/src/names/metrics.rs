@@ -100,6 +100,12 @@ metrics! {
         attributes: [STREAMED_OUTCOME],
     }
 
+    SIGN_ON_STEPS: Counter = "tim.sign_on.steps" {
+        unit: "{step}",
+        description: "steps of single sign-on; a `recheck` fails with `denied` or `notAllowed` if the provider has ended the sign-on",
+        attributes: [SIGN_ON_STEP, ERROR_TYPE],
+    }
+
     PASSWORD_CHECKED: Counter = "tim.password.checked" {
         unit: "{password}",
         description: "password checks for logins and token requests, by source: cache hit (valid passwords only) or computed hash",

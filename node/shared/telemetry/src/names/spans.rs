@@ -144,6 +144,12 @@ spans! {
         ],
     }
 
+    SIGN_ON = "tim.sign_on step" {
+        kind: "INTERNAL",
+        description: "one step of single sign-on, with its requests to the provider; root span",
+        attributes: [SIGN_ON_STEP, ERROR_TYPE],
+    }
+
     PASSWORD_LOOKUP = "tim.password lookup" {
         kind: "INTERNAL",
         description: "credential lookup on other nodes after a local cache miss; the source is `hash` if they also miss; root span",

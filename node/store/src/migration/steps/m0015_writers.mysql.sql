@@ -5,6 +5,14 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     mark BIGINT NOT NULL
 ) ENGINE=InnoDB;
 
+CREATE TABLE IF NOT EXISTS tim_linked_identity (
+    slot INT NOT NULL,
+    subject BINARY(16) NOT NULL,
+    sealed MEDIUMBLOB NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, subject)
+) ENGINE=InnoDB;
+
 CREATE TABLE IF NOT EXISTS tim_name_vote (
     slot INT NOT NULL,
     account BINARY(16) NOT NULL,

@@ -5,6 +5,14 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     mark BIGINT NOT NULL
 );
 
+CREATE TABLE IF NOT EXISTS tim_linked_identity (
+    slot INTEGER NOT NULL,
+    subject BYTEA NOT NULL,
+    sealed BYTEA NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, subject)
+);
+
 CREATE TABLE IF NOT EXISTS tim_name_vote (
     slot INTEGER NOT NULL,
     account BYTEA NOT NULL,

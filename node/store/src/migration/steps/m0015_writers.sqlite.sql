@@ -5,6 +5,14 @@ CREATE TABLE IF NOT EXISTS tim_writer (
     mark BIGINT NOT NULL
 );
 
+CREATE TABLE IF NOT EXISTS tim_linked_identity (
+    slot INT NOT NULL,
+    subject BLOB NOT NULL,
+    sealed BLOB NOT NULL,
+    version BIGINT NOT NULL,
+    PRIMARY KEY (slot, subject)
+) WITHOUT ROWID;
+
 CREATE TABLE IF NOT EXISTS tim_name_vote (
     slot INT NOT NULL,
     account BLOB NOT NULL,

@@ -1,0 +1,128 @@
+//! The first step: the URL of the provider's login page.
+
+use super::flow::{self, Flow, random_text};
+use super::{Failure, Kind, observed, require_level};
+use crate::accounts::{Accounts, Requester, login, parameters};
+use serde::{Deserialize, Serialize};
+use tim_core::device::credential::AccessVersion;
+use tim_core::id::AccountId;
+use tim_node_runtime::clock;
+use tim_wire::TimAuth;
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Begin {
+    provider: Option<String>,
+    tenant: Option<String>,
+    redirect_url: Option<String>,
+    prompt: Option<Prompt>,
+    link: Option<Proof>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Prompt {
+    Login,
+    None,
+}
+
+/// Proves the account to link: by its name and password, or by a recent sign-on.
+#[derive(Deserialize)]
+struct Proof {
+    name: Option<String>,
+    password: Option<String>,
+    credential: Option<String>,
+}
+
+#[derive(Serialize)]
+pub struct Begun {
+    url: String,
+    flow: String,
+}
+
+impl Accounts {
+    /// Begins a sign-on. Only the holder of the returned flow can finish it.
+    #[crate::boxed]
+    pub async fn begin_sign_on(&self, request: Begin, requester: Requester) -> Result<Begun, Failure> {
+        observed(&self.runtime, "begin", begin(self, request, requester)).await
+    }
+}
+
+#[crate::boxed]
+async fn begin(accounts: &Accounts, request: Begin, requester: Requester) -> Result<Begun, Failure> {
+    let begun_ms = clock::wall_ms();
+    let tenant = request.tenant.unwrap_or_default();
+    let provider = accounts.named_provider(&tenant, &request.provider.unwrap_or_default())?;
+    let config = &provider.config;
+    if config.jwt_section.is_none() || request.link.is_some() {
+        require_level(&accounts.runtime)?;
+    }
+    let redirect_url = request
+        .redirect_url
+        .unwrap_or_else(|| config.redirect_url.clone());
+    if !config.allows_redirect(&redirect_url) {
+        let detail = "redirectUrl: not one of the provider's redirect URLs";
+        return Err(Failure::of_setting(
+            Kind::Invalid,
+            config,
+            "app_redirect_urls",
+            detail,
+        ));
+    }
+    let discovered = provider.discover().await?;
+    let link = match request.link {
+        Some(proof) => Some(prove(accounts, proof, tenant, requester).await?),
+        None => None,
+    };
+    let flow = Flow {
+        provider: provider.key,
+        redirect_url,
+        state: random_text(),
+        nonce: random_text(),
+        verifier: random_text(),
+        begun_ms,
+        is_fresh: link.is_some() || request.prompt == Some(Prompt::Login),
+        is_silent: request.prompt == Some(Prompt::None),
+        link,
+    };
+    let encrypted = accounts.sign_on.secrets.encrypt(flow::CONTEXT, &flow);
+    Ok(Begun {
+        url: provider.authorization_url(&discovered.metadata, &flow)?,
+        flow: encrypted.ok_or_else(|| parameters("the request cannot be encoded"))?,
+    })
+}
+
+#[crate::boxed]
+async fn prove(
+    accounts: &Accounts,
+    proof: Proof,
+    tenant: String,
+    requester: Requester,
+) -> Result<(AccountId, AccessVersion), Failure> {
+    let wrong = || {
+        let detail = "link: the name or password is wrong, or the credential is not that of a recent sign-on";
+        Failure::new(Kind::WrongPassword, detail)
+    };
+    // A link would outlast the decisions of an external user system.
+    accounts.users.refuse_changes()?;
+    let account = match &proof.credential {
+        Some(credential) => accounts.recently_signed_on(credential, requester).await?,
+        None => {
+            let domain = Some(tenant).filter(|tenant| !tenant.is_empty());
+            let auth = TimAuth {
+                name: proof.name,
+                pwd: proof.password,
+                domain,
+                ..TimAuth::default()
+            };
+            accounts
+                .verify(&auth, requester)
+                .await?
+                .map(|verified| verified.account)
+        }
+    };
+    let account = account.ok_or_else(wrong)?;
+    login::check_access(accounts, &account).await?;
+    let access = accounts.runtime.databases.device_access(&account).await?;
+    Ok((account, access.ok_or_else(wrong)?.version))
+}

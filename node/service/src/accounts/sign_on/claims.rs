@@ -1,0 +1,185 @@
+//! Decides from a provider's tokens who the user is, and whether the user may enter.
+
+use super::client::Granted;
+use super::provider::Provider;
+use super::{Failure, Kind};
+use crate::accounts::jwt::{self, Claims, Denied, claim_text, missing_claim};
+use crate::accounts::{Accounts, Requester};
+use crate::error::Error;
+use tim_core::device::sign_on::Identity;
+use tim_node_runtime::clock;
+use tim_wire::{TimAuth, Token};
+
+/// Allowed skew between the clocks of the provider and the node.
+pub(super) const LEEWAY_SECONDS: i64 = 60;
+
+/// A user whom the provider and this cluster's rules admit.
+pub(super) struct User {
+    pub(super) identity: Identity,
+    pub(super) sub: String,
+    /// The ID token's claims, completed from the user info.
+    pub(super) claims: Claims,
+    /// The token that a JWT login would present.
+    pub(super) token: String,
+}
+
+/// `nonce` is absent for a refresh.
+fn check_id_token(provider: &Provider, claims: &Claims, nonce: Option<&str>) -> Result<String, Failure> {
+    let invalid = |reason: &str| Failure::new(Kind::Invalid, format!("the ID token {reason}; sign on again"));
+    if nonce.is_some() && claim_text(claims, "nonce").as_deref() != nonce {
+        return Err(invalid("belongs to another sign-on"));
+    }
+    if jwt::claim_time(claims, "exp").is_none_or(|end| end <= clock::wall_ms() / 1_000 - LEEWAY_SECONDS) {
+        return Err(invalid("has expired, or a clock is wrong"));
+    }
+    if claim_text(claims, "azp").is_some_and(|client| client != provider.config.client_id) {
+        return Err(invalid("was issued to another client"));
+    }
+    claim_text(claims, "sub").ok_or_else(|| invalid("has no sub"))
+}
+
+/// Adds the user info if the ID token lacks a claim. Only the display name may stay missing because of an outage.
+async fn complete(
+    provider: &Provider,
+    granted: &Granted,
+    claims: &mut Claims,
+    wants_name: bool,
+) -> Result<(), Failure> {
+    let config = &provider.config;
+    let has_required = config
+        .required_claims
+        .keys()
+        .all(|claim| jwt::claim(claims, claim).is_some());
+    let is_needed =
+        config.jwt_section.is_none() && !(has_required && claims.contains_key(&config.account_claim));
+    let lacks_name = wants_name && !config.name_claim.is_empty() && !claims.contains_key(&config.name_claim);
+    if !is_needed && !lacks_name {
+        return Ok(());
+    }
+    match provider.user_info(&granted.access_token).await {
+        Ok(info) if info.get("sub") == claims.get("sub") => {
+            for (name, value) in info {
+                claims.entry(name).or_insert(value);
+            }
+            Ok(())
+        }
+        Err(failure) if is_needed => Err(failure),
+        _ => Ok(()),
+    }
+}
+
+fn not_allowed(provider: &Provider, detail: &str) -> Failure {
+    Failure::of_setting(Kind::NotAllowed, &provider.config, "required_claims", detail)
+}
+
+fn require_claims(provider: &Provider, claims: &Claims) -> Result<(), Failure> {
+    match missing_claim(&provider.config.required_claims, claims) {
+        Some(claim) => Err(not_allowed(
+            provider,
+            &format!("the user's claim {claim} has none of the required values"),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn named_by(provider: &Provider, claims: &Claims) -> Result<jwt::Identity, Failure> {
+    require_claims(provider, claims)?;
+    let text = |claim: &str| {
+        let detail = format!("the claim {claim} is not a text of 1 to 256 bytes");
+        claim_text(claims, claim).ok_or_else(|| provider.misconfigured("account_claim", &detail))
+    };
+    let domain = match &provider.jwt {
+        Some(jwt) if provider.has_domain_claim() => Some(text(&jwt.domain_claim)?),
+        _ => Some(provider.config.tenant.clone()).filter(|tenant| !tenant.is_empty()),
+    };
+    Ok(jwt::Identity {
+        name: text(&provider.config.account_claim)?,
+        domain,
+    })
+}
+
+impl Accounts {
+    /// Verifies the tokens of a sign-on, or without `nonce` those of a refresh.
+    #[crate::boxed]
+    pub(super) async fn admitted_user(
+        &self,
+        provider: &Provider,
+        granted: &Granted,
+        nonce: Option<&str>,
+    ) -> Result<User, Failure> {
+        let Some(id_token) = &granted.id_token else {
+            return Err(provider.misconfigured("scope", "the provider has issued no ID token"));
+        };
+        let mut claims = provider.verify(id_token).await?;
+        let sub = check_id_token(provider, &claims, nonce)?;
+        complete(provider, granted, &mut claims, nonce.is_some()).await?;
+        let (named, token) = match provider.config.jwt_section {
+            Some(_) => self.named_by_section(provider, granted).await?,
+            None => (named_by(provider, &claims)?, id_token.clone()),
+        };
+        let auth = TimAuth {
+            token: Some(Token::Text(token.clone())),
+            ..TimAuth::default()
+        };
+        // The provider has authenticated the user, so a refusal is no guess.
+        if !self
+            .callback_agrees_to_jwt((&auth, &named), Requester::Administrator)
+            .await?
+        {
+            return Err(Error::RejectedByCallback.into());
+        }
+        let identity = provider.identity(&named.name, named.domain.as_deref().unwrap_or_default());
+        Ok(User {
+            identity,
+            sub,
+            claims,
+            token,
+        })
+    }
+
+    /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an ID token.
+    #[crate::boxed]
+    pub(super) async fn admit_again(&self, provider: &Provider, granted: &Granted) -> Result<(), Failure> {
+        if provider.config.required_claims.is_empty() && self.callback.is_none() {
+            return Ok(());
+        }
+        if granted.id_token.is_some() {
+            return self.admitted_user(provider, granted, None).await.map(drop);
+        }
+        require_claims(provider, &provider.user_info(&granted.access_token).await?)
+    }
+
+    /// A `sign_on` table names the user as a JWT login does, by whichever token has its section's audience.
+    async fn named_by_section(
+        &self,
+        provider: &Provider,
+        granted: &Granted,
+    ) -> Result<(jwt::Identity, String), Failure> {
+        let candidates = [
+            granted.id_token.as_deref().unwrap_or_default(),
+            granted.access_token.as_str(),
+        ];
+        let found = self.issuers.of(&provider.config.tenant).and_then(|tokens| {
+            Some((
+                tokens,
+                candidates
+                    .into_iter()
+                    .find(|token| tokens.is_addressed_by(token))?,
+            ))
+        });
+        let Some((tokens, token)) = found else {
+            return Err(provider.misconfigured(
+                "audience",
+                "neither of the provider's tokens has the configured audience",
+            ));
+        };
+        match tokens.identity(token).await {
+            Ok(named) => Ok((named, token.to_owned())),
+            Err(Denied::LacksClaim) => Err(not_allowed(provider, "the user lacks a required claim")),
+            Err(_) => Err(provider.misconfigured(
+                "jwks_url",
+                "the provider's token does not fit the configured keys, algorithms, account_claim or domain_claim",
+            )),
+        }
+    }
+}

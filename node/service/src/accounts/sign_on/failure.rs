@@ -1,0 +1,135 @@
+//! Why a step of single sign-on fails.
+
+use crate::error::Error;
+use tim_catalogue::node::PROVIDER_FAILS;
+use tim_catalogue::protocol::SIGN_ON_REFUSED;
+use tim_catalogue::{Cause, Report};
+
+/// Decides what the client does next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Invalid,
+    Reauthenticate,
+    WrongPassword,
+    /// The user or the provider has declined.
+    Denied,
+    /// A rule of this cluster keeps the user out.
+    NotAllowed,
+    Banned {
+        until_ms: i64,
+    },
+    Deleted,
+    RateLimited,
+    Misconfigured,
+    Unavailable,
+}
+
+impl Kind {
+    /// Its name in responses and in telemetry.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Invalid => "invalid",
+            Self::Reauthenticate => "reauthenticate",
+            Self::WrongPassword => "wrongPassword",
+            Self::Denied => "denied",
+            Self::NotAllowed => "notAllowed",
+            Self::Banned { .. } => "banned",
+            Self::Deleted => "deleted",
+            Self::RateLimited => "rateLimited",
+            Self::Misconfigured => "misconfigured",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{} {detail}", .cause.code)]
+pub struct Failure {
+    pub kind: Kind,
+    cause: &'static Cause,
+    pub(super) detail: String,
+    /// The key that an administrator should check.
+    pub setting: Option<String>,
+}
+
+impl Failure {
+    pub fn new(kind: Kind, detail: impl Into<String>) -> Self {
+        let cause = match kind {
+            Kind::Misconfigured | Kind::Unavailable => &PROVIDER_FAILS,
+            _ => &SIGN_ON_REFUSED,
+        };
+        Self {
+            kind,
+            cause,
+            detail: detail.into(),
+            setting: None,
+        }
+    }
+
+    /// A failure that one of a provider's keys may have caused.
+    pub(super) fn of_setting(kind: Kind, config: &tim_config::Provider, key: &str, detail: &str) -> Self {
+        let setting = config.setting(key);
+        let detail = format!("{detail}; an administrator should check {setting}");
+        Self {
+            setting: Some(setting),
+            ..Self::new(kind, detail)
+        }
+    }
+
+    /// Interprets an OAuth error.
+    pub(super) fn of_oauth(config: &tim_config::Provider, code: &str, description: &str) -> Self {
+        let detail = format!("the provider has responded with {code:.64} {description:.300}");
+        let detail = detail.trim_end().replace(char::is_control, " ");
+        let mentions = |word: &str| description.to_lowercase().contains(word);
+        let key = match code {
+            "server_error" | "temporarily_unavailable" | "slow_down" => {
+                return Self::new(Kind::Unavailable, detail);
+            }
+            "login_required" | "interaction_required" | "consent_required" | "account_selection_required" => {
+                return Self::new(Kind::Reauthenticate, detail);
+            }
+            "invalid_client" | "unauthorized_client" | "invalid_request" if mentions("secret") => {
+                "client_secret_file"
+            }
+            "invalid_client" | "unauthorized_client" => {
+                let detail = format!("{detail}, so the client's ID or secret is wrong, or it needs a secret");
+                return Self::of_setting(Kind::Misconfigured, config, "client_secret_file", &detail);
+            }
+            "unsupported_grant_type" | "unsupported_response_type" => "client_id",
+            // Keycloak refuses `offline_access` with the latter.
+            "invalid_scope" | "not_allowed" => "scope",
+            "invalid_target" => "parameters",
+            "invalid_redirect_uri" | "redirect_uri_mismatch" => "redirect_url",
+            // Dex refuses a refresh token with `invalid_request`.
+            _ => return Self::new(Kind::Denied, detail),
+        };
+        Self::of_setting(Kind::Misconfigured, config, key, &detail)
+    }
+
+    /// Returns whether it is a decision about the user, and not an outage or a wrong setting.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self.kind, Kind::Denied | Kind::NotAllowed | Kind::Reauthenticate)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let kind = match &error {
+            Error::Invalid(_) | Error::InvalidId(_) => Kind::Invalid,
+            Error::Banned { until_ms } => Kind::Banned { until_ms: *until_ms },
+            Error::RateLimited { .. } => Kind::RateLimited,
+            Error::Database(_) | Error::Unavailable(..) | Error::FeatureLevelTooLow(_) => Kind::Unavailable,
+            _ => Kind::NotAllowed,
+        };
+        Self {
+            cause: error.cause().unwrap_or(&SIGN_ON_REFUSED),
+            ..Self::new(kind, error.to_string())
+        }
+    }
+}
+
+impl From<Report> for Failure {
+    fn from(report: Report) -> Self {
+        Error::from(report).into()
+    }
+}

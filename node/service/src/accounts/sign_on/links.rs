@@ -1,0 +1,318 @@
+//! Finds or creates the account of a provider's user, and links identities to accounts.
+
+use super::provider::Provider;
+use super::{Failure, Kind, is_enabled, require_level};
+use crate::accounts::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, jwt, parameters};
+use crate::error::Error;
+use crate::tenants::settings::tenant_of;
+use std::collections::BTreeSet;
+use tim_core::device::DeviceList;
+use tim_core::device::sign_on::{Identity, Key, LINKS_MAX, Link, Origin};
+use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::clock;
+
+/// How often a user can return as a new account.
+const GENERATIONS_MAX: u8 = 64;
+
+/// What the index and the accounts in it say about an identity.
+#[derive(Default)]
+struct Linked {
+    /// The accounts with the time of their link, latest last. Only concurrent links leave more than one.
+    accounts: Vec<(i64, AccountId)>,
+    was_deleted: bool,
+}
+
+impl Accounts {
+    #[crate::boxed]
+    async fn linked(&self, identity: &Identity) -> Result<Linked, Error> {
+        let (databases, key) = (&self.runtime.databases, identity.key());
+        let mut linked = Linked::default();
+        if !is_enabled(&self.runtime) {
+            return Ok(linked);
+        }
+        let indexed = databases.identity_accounts(&key).await?;
+        linked.was_deleted = indexed.has_deleted;
+        for account in indexed.accounts {
+            let Some(access) = databases.device_access(&account).await? else {
+                linked.was_deleted |= databases.is_deleted(&account).await?;
+                continue;
+            };
+            if let Some(link) = access.devices.sign_ons.link_of(&key)
+                && self.is_in_tenant_of(&account, identity).await?
+            {
+                linked.accounts.push((link.changed_ms, account));
+            }
+        }
+        linked.accounts.sort();
+        Ok(linked)
+    }
+
+    async fn is_in_tenant_of(&self, account: &AccountId, identity: &Identity) -> Result<bool, Error> {
+        let tenant = tenant_of(&self.runtime, account).await?;
+        Ok(tenant.is_none_or(|tenant| tenant.as_str() == identity.domain))
+    }
+
+    /// Returns the account that an identity is linked to.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn linked_account(
+        &self,
+        identity: &Identity,
+    ) -> Result<Option<AccountId>, Error> {
+        Ok(self
+            .linked(identity)
+            .await?
+            .accounts
+            .pop()
+            .map(|(_, account)| account))
+    }
+
+    /// Returns the account of a user who has signed on, and whether it is new.
+    #[crate::boxed]
+    pub(super) async fn account_for(
+        &self,
+        provider: &Provider,
+        identity: &Identity,
+    ) -> Result<(AccountId, bool), Failure> {
+        let (config, databases) = (&provider.config, &self.runtime.databases);
+        let refused = |kind: Kind, key: &str, detail: &str| Failure::of_setting(kind, config, key, detail);
+        let deleted = || {
+            refused(
+                Kind::Deleted,
+                "return_after_deletion",
+                "the user's account was deleted",
+            )
+        };
+        let missing = || {
+            refused(
+                Kind::NotAllowed,
+                "create_accounts",
+                "the user has no account here",
+            )
+        };
+        if !self
+            .providers_of(&identity.domain)
+            .iter()
+            .any(|own| own.key == provider.key)
+        {
+            return Err(Failure::new(
+                Kind::NotAllowed,
+                "the user's tenant does not use this provider",
+            ));
+        }
+        let keeps_passwords = self.keeps_passwords(&identity.domain);
+        let mut linked = self.linked(identity).await?;
+        if let Some((_, account)) = linked.accounts.pop() {
+            let is_usable = self
+                .open_account(&account.clone().into(), config.create_accounts, keeps_passwords)
+                .await?;
+            return is_usable.then_some((account, false)).ok_or_else(missing);
+        }
+        if linked.was_deleted && !config.return_after_deletion && !self.users.are_external() {
+            return Err(deleted());
+        }
+        for name in self.candidates(provider, identity) {
+            if databases.is_deleted(&name.id).await? {
+                if !config.return_after_deletion {
+                    break;
+                }
+                continue;
+            }
+            let access = databases.device_access(&name.id).await?;
+            if access
+                .as_ref()
+                .is_some_and(|access| access.devices.sign_ons.was_unlinked(&identity.key()))
+            {
+                continue;
+            }
+            let is_usable = match self.issuers.of(&config.tenant).filter(|_| provider.jwt.is_some()) {
+                Some(tokens) => self.open_for_jwt(tokens, &name, config.create_accounts).await?,
+                None => {
+                    self.open_account(&name, config.create_accounts, keeps_passwords)
+                        .await?
+                }
+            };
+            if !is_usable || !self.adopt(&name.id, identity).await? {
+                return Err(missing());
+            }
+            return Ok((name.id, access.is_none()));
+        }
+        Err(deleted())
+    }
+
+    /// Returns the names of an identity's successive accounts. Every data centre derives the same ones.
+    fn candidates(&self, provider: &Provider, identity: &Identity) -> Vec<LoginName> {
+        let (ids, domain) = (&self.runtime.ids, Some(identity.domain.as_str()));
+        let mut names = Vec::new();
+        if provider.jwt.is_some() {
+            names.extend(jwt::login_name(ids, &identity.subject, domain));
+        }
+        if !self.users.are_external() {
+            for generation in 0..GENERATIONS_MAX {
+                let name = self.sign_on.secrets.login_name(&identity.key(), generation);
+                names.extend(LoginName::new(ids, &name, domain).map(|name| name.in_domain(domain)));
+            }
+        }
+        names
+    }
+
+    /// Links an identity to the account whose ID derives from it. Returns false if it was unlinked from that account.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn adopt(
+        &self,
+        account: &AccountId,
+        identity: &Identity,
+    ) -> Result<bool, Error> {
+        if !is_enabled(&self.runtime) {
+            return Ok(true);
+        }
+        let known = self.runtime.databases.device_list(account).await?.sign_ons;
+        if known.was_unlinked(&identity.key()) {
+            return Ok(false);
+        }
+        if known.link_of(&identity.key()).is_some() {
+            self.runtime
+                .databases
+                .index_identity(&identity.key(), account)
+                .await?;
+            return Ok(true);
+        }
+        // Like its password, such a link may be that of someone who registered the name before its owner came.
+        if known.links().any(|link| link.origin == Origin::User) && !self.keeps_passwords(&identity.domain) {
+            self.unlink_where(account, &|link: &Link| link.origin == Origin::User)
+                .await?;
+        }
+        self.store_link(account, identity, Origin::Derived).await?;
+        Ok(true)
+    }
+
+    #[crate::boxed]
+    async fn store_link(
+        &self,
+        account: &AccountId,
+        identity: &Identity,
+        origin: Origin,
+    ) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        databases.index_identity(&identity.key(), account).await?;
+        let link = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            list.sign_ons.link(identity, origin, clock::wall_ms())
+        };
+        if !databases
+            .change_devices(account, &link)
+            .await?
+            .ok_or(Error::NoSuchAccount)?
+        {
+            return Err(parameters(&format!(
+                "account: it has had {LINKS_MAX} identities, which is the limit"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Links an identity to an account, and takes it from any other.
+    #[crate::boxed]
+    pub(super) async fn link_identity(
+        &self,
+        account: &AccountId,
+        identity: &Identity,
+        origin: Origin,
+    ) -> Result<(), Error> {
+        require_level(&self.runtime)?;
+        self.users.refuse_changes()?;
+        self.refuse_address(account, "single sign-on")?;
+        self.refuse_bot(account, "single sign-on").await?;
+        if !self.is_in_tenant_of(account, identity).await? {
+            return Err(parameters(
+                "link: the account belongs to another tenant than the provider's user",
+            ));
+        }
+        self.store_link(account, identity, origin).await?;
+        for (_, other) in self.linked(identity).await?.accounts {
+            if other != *account {
+                self.unlink_identity(&other, &identity.key()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Links a provider's user for an administrator, who names the provider by its ID or its issuer. `subject`
+    /// is the value of the provider's `account_claim`.
+    #[crate::boxed]
+    pub async fn link_subject(
+        &self,
+        account: &AccountId,
+        provider: Option<&str>,
+        issuer: Option<&str>,
+        subject: &str,
+    ) -> Result<Identity, Error> {
+        if !(1..=CREDENTIAL_BYTES_MAX).contains(&subject.len()) {
+            return Err(parameters(&format!(
+                "subject: must be 1 to {CREDENTIAL_BYTES_MAX} bytes"
+            )));
+        }
+        let domain = self
+            .find(account)
+            .await?
+            .ok_or(Error::NoSuchAccount)?
+            .domain
+            .unwrap_or_default();
+        let identity = match issuer {
+            None => self
+                .named_provider(&domain, provider.unwrap_or_default())?
+                .identity(subject, &domain),
+            Some(issuer)
+                if provider.is_none() && issuer.len() <= CREDENTIAL_BYTES_MAX && issuer.contains("://") =>
+            {
+                Identity {
+                    issuer: issuer.to_owned(),
+                    claim: "sub".to_owned(),
+                    subject: subject.to_owned(),
+                    domain,
+                }
+            }
+            Some(_) => {
+                return Err(parameters(&format!(
+                    "issuer: must be a URL of up to {CREDENTIAL_BYTES_MAX} bytes, without provider"
+                )));
+            }
+        };
+        self.link_identity(account, &identity, Origin::Administrator)
+            .await?;
+        Ok(identity)
+    }
+
+    /// Links an imported identity, unless it was linked or unlinked in this cluster.
+    #[crate::boxed]
+    pub(crate) async fn import_identity(
+        &self,
+        account: &AccountId,
+        identity: &Identity,
+    ) -> Result<(), Error> {
+        let known = self.runtime.databases.device_list(account).await?.sign_ons;
+        if known.was_unlinked(&identity.key()) || self.linked_account(identity).await?.is_some() {
+            return Ok(());
+        }
+        self.link_identity(account, identity, Origin::Administrator).await
+    }
+
+    /// Unlinks an identity, and ends its sign-ons.
+    #[crate::boxed]
+    pub async fn unlink_identity(&self, account: &AccountId, identity: &Key) -> Result<(), Error> {
+        self.unlink_where(account, &|link: &Link| link.identity.key() == *identity)
+            .await
+    }
+
+    #[crate::boxed]
+    pub(in crate::accounts) async fn unlink_where(
+        &self,
+        account: &AccountId,
+        is_chosen: &(dyn Fn(&Link) -> bool + Send + Sync),
+    ) -> Result<(), Error> {
+        self.remove_signed_on(account, &|list: &mut DeviceList| {
+            list.unlink(is_chosen, clock::wall_ms())
+        })
+        .await?;
+        self.revoke_address(account).await;
+        Ok(())
+    }
+}

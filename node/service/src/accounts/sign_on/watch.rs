@@ -1,0 +1,212 @@
+//! Schedules the checks of sign-ons: at each login, and for as long as its session is open.
+
+use super::provider::Provider;
+use super::recheck::{RETRY_MS, State};
+use crate::accounts::Accounts;
+use crate::error::Error;
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::node::PROVIDER_FAILS;
+use tim_core::device::credential::TokenDigest;
+use tim_core::device::sign_on::Turn;
+use tim_core::id::{AccountId, SessionId};
+use tim_node_runtime::session::{CloseReason, Input};
+use tim_node_runtime::{clock, random};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior};
+
+const TICK: Duration = Duration::from_secs(1);
+/// A session's sign-on is read at least this often, in case its node has missed the end.
+const READ_INTERVAL_MS: i64 = 240_000;
+/// A login treats a longer check as an outage.
+const LOGIN_WAIT: Duration = Duration::from_secs(5);
+/// How often a login looks for the result of another node's check.
+const POLL: Duration = Duration::from_millis(250);
+
+/// The sign-on on which a session depends.
+#[derive(Debug, Clone)]
+pub(crate) struct SignedOn {
+    pub(super) account: AccountId,
+    pub(super) digest: TokenDigest,
+    pub(super) provider: Arc<Provider>,
+}
+
+/// A login's check. It runs as a task, because the login ends if its client disconnects.
+#[derive(Debug)]
+struct Check {
+    signed_on: SignedOn,
+    /// Bounds the queue.
+    permit: OwnedSemaphorePermit,
+    done: oneshot::Sender<()>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Watch {
+    sessions: Mutex<BTreeMap<(Instant, SessionId), SignedOn>>,
+    checks: mpsc::UnboundedSender<Check>,
+    queued: tokio::sync::Mutex<mpsc::UnboundedReceiver<Check>>,
+}
+
+impl Watch {
+    pub(super) fn new() -> Self {
+        let (checks, queued) = mpsc::unbounded_channel();
+        Self {
+            sessions: Mutex::default(),
+            checks,
+            queued: tokio::sync::Mutex::new(queued),
+        }
+    }
+
+    /// Watches a new session. The first check comes soon, because the sign-on may have ended during the login.
+    pub(crate) fn add(&self, session: SessionId, signed_on: SignedOn) {
+        self.schedule(session, signed_on, TICK);
+    }
+
+    fn schedule(&self, session: SessionId, signed_on: SignedOn, wait: Duration) {
+        self.sessions
+            .lock()
+            .insert((Instant::now() + wait, session), signed_on);
+    }
+
+    fn take_due(&self) -> Option<(SessionId, SignedOn)> {
+        let mut sessions = self.sessions.lock();
+        let first = sessions
+            .first_entry()
+            .filter(|first| first.key().0 <= Instant::now())?;
+        let ((_, session), signed_on) = first.remove_entry();
+        Some((session, signed_on))
+    }
+}
+
+impl Accounts {
+    /// Admits the login of a verified credential, after asking the provider if that is due.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn confirm_sign_on(
+        &self,
+        account: &AccountId,
+        token: &str,
+    ) -> Result<SignedOn, Error> {
+        let digest: TokenDigest = Sha256::digest(token).into();
+        let mut state = self
+            .sign_on_state(account, &digest)
+            .await?
+            .ok_or(Error::WrongToken)?;
+        let signed_on = SignedOn {
+            account: account.clone(),
+            digest,
+            provider: Arc::clone(&state.provider),
+        };
+        let deadline = Instant::now() + LOGIN_WAIT;
+        // The first check may only find that another data centre has a newer refresh token.
+        let mut checks_left = 2;
+        while Instant::now() < deadline {
+            match state.turn() {
+                Turn::Now if checks_left > 0 => {
+                    checks_left -= 1;
+                    _ = tokio::time::timeout_at(deadline, self.queue_check(signed_on.clone())).await;
+                }
+                Turn::Taken => tokio::time::sleep(POLL).await,
+                Turn::Now | Turn::At(_) => break,
+            }
+            state = self
+                .sign_on_state(account, &digest)
+                .await?
+                .ok_or(Error::WrongToken)?;
+        }
+        if state.trusted_until_ms() <= clock::wall_ms() {
+            let detail = "the sign-on provider cannot confirm the user now; try again later";
+            return Err(Error::Unavailable(&PROVIDER_FAILS, detail.to_owned()));
+        }
+        Ok(signed_on)
+    }
+
+    async fn queue_check(&self, signed_on: SignedOn) -> Option<()> {
+        let permit = Arc::clone(&signed_on.provider.checks)
+            .acquire_owned()
+            .await
+            .ok()?;
+        let (done, finished) = oneshot::channel();
+        self.sign_on
+            .watch
+            .checks
+            .send(Check {
+                signed_on,
+                permit,
+                done,
+            })
+            .ok()?;
+        finished.await.ok()
+    }
+}
+
+/// Runs the checks until the process ends.
+#[crate::boxed]
+pub async fn follow(accounts: Arc<Accounts>) {
+    let watch = &accounts.sign_on.watch;
+    let mut queued = watch.queued.lock().await;
+    let mut tasks = JoinSet::new();
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            Some(check) = queued.recv() => {
+                tasks.spawn(check_login(Arc::clone(&accounts), check));
+            }
+            _ = ticks.tick(), if !accounts.sign_on.providers.is_empty() => {
+                while let Some((session, signed_on)) = watch.take_due() {
+                    tasks.spawn(check_session(Arc::clone(&accounts), session, signed_on));
+                }
+            }
+            Some(_) = tasks.join_next() => {}
+        }
+    }
+}
+
+#[crate::boxed]
+async fn check_login(accounts: Arc<Accounts>, check: Check) {
+    let Check {
+        signed_on,
+        permit,
+        done,
+    } = check;
+    // The login reads the result itself.
+    _ = accounts.recheck(&signed_on).await;
+    drop(permit);
+    _ = done.send(());
+}
+
+#[crate::boxed]
+async fn check_session(accounts: Arc<Accounts>, session: SessionId, signed_on: SignedOn) {
+    let _permit = Arc::clone(&signed_on.provider.checks).acquire_owned().await;
+    if accounts.grants.stamp(session).is_none() {
+        return;
+    }
+    let checked = accounts.recheck(&signed_on).await;
+    let mut wait_ms = random::jittered_ms(RETRY_MS.cast_unsigned() / 2).cast_signed();
+    match checked {
+        Ok(None) => _ = accounts.runtime.sessions.post(session, Input::LogOut),
+        Ok(Some(state)) if state.trusted_until_ms() <= clock::wall_ms() => {
+            _ = accounts
+                .runtime
+                .sessions
+                .post(session, Input::Close(CloseReason::TryLater));
+        }
+        Ok(Some(state)) => wait_ms = next_ms(&state, wait_ms) - clock::wall_ms(),
+        Err(error) => tracing::debug!(%error, "the check of a sign-on is postponed"),
+    }
+    // Also after a logout, which a session that is still opening would miss.
+    let wait = Duration::from_millis(wait_ms.clamp(1, READ_INTERVAL_MS).cast_unsigned());
+    accounts.sign_on.watch.schedule(session, signed_on, wait);
+}
+
+fn next_ms(state: &State, retry_ms: i64) -> i64 {
+    let due_ms = match state.turn() {
+        Turn::At(due_ms) => due_ms,
+        Turn::Now | Turn::Taken => clock::wall_ms() + retry_ms.min(state.provider.interval_ms()),
+    };
+    due_ms.min(state.expires_ms).min(state.trusted_until_ms())
+}
