@@ -7,6 +7,7 @@ import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainLabel } from "./dialogs.js";
 import { actions, badge, card, element, fact, isolated } from "./dom.js";
 import { time } from "./format.js";
+import { identityCards } from "./identities.js";
 import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table } from "./lists.js";
 import { reportsAbout } from "./reports.js";
 
@@ -178,5 +179,12 @@ export async function accountView({ id: account = "" }) {
     fact("Created", time(state.createdUnixMillis)),
     fact("Status", accountStatus(state.blockedUntilUnixMillis)),
   );
-  return [card(target.name, [], facts, buttons), card("Devices", [], devices), card("Rooms", [], rooms), ...reports];
+  const signOn = profile.bot ? [] : await identityCards(account, subject);
+  return [
+    card(target.name, [], facts, buttons),
+    card("Devices", [], devices),
+    ...signOn,
+    card("Rooms", [], rooms),
+    ...reports,
+  ];
 }

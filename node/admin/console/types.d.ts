@@ -139,6 +139,12 @@ export interface Account extends AccountState {
   displayName?: string;
 }
 
+export interface Identity {
+  id: string;
+  issuer: string;
+  subject: string;
+}
+
 export interface Device {
   id: string;
   resource?: string;
@@ -225,6 +231,9 @@ export interface Routes {
   "POST /accounts/{account}/message-erasure": { erased: number; next: string | null };
   "DELETE /accounts/{account}/block": unknown;
   "DELETE /accounts/{account}/sessions": unknown;
+  "GET /accounts/{account}/identities": { identities: Identity[]; providers: string[] };
+  "POST /accounts/{account}/identities": Identity;
+  "DELETE /accounts/{account}/identities/{identity}": unknown;
   "GET /accounts/{account}/devices": Page<"devices", Device>;
   "DELETE /accounts/{account}/devices/{device}": unknown;
   "GET /accounts/{account}/rooms": Page<"rooms", string>;

@@ -69,6 +69,11 @@ const FILES: &[(&str, &str, &str)] = &[
         include_str!("../console/report_count.js"),
     ),
     ("/console/format.js", SCRIPT, include_str!("../console/format.js")),
+    (
+        "/console/identities.js",
+        SCRIPT,
+        include_str!("../console/identities.js"),
+    ),
     ("/console/graphs.js", SCRIPT, include_str!("../console/graphs.js")),
     ("/console/lists.js", SCRIPT, include_str!("../console/lists.js")),
     (

@@ -27,6 +27,7 @@ mod federation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod identities;
 pub(crate) mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod invitation_codes;

@@ -3,9 +3,9 @@
 use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
-    devices, federation, history, import, invitation_codes, invitations, lists, messages, moderation,
-    permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage, streamed_messages,
-    tenant_data, tenants, virtual_rooms,
+    devices, federation, history, identities, import, invitation_codes, invitations, lists, messages,
+    moderation, permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage,
+    streamed_messages, tenant_data, tenants, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -53,6 +53,9 @@ routes! {
     sessions::of_account:               Read,    OwnTenant, NoBots;
     sessions::end:                      Operate, OwnTenant, NoBots;
     sessions::list:                     Read,    NoTenants, NoBots;
+    identities::list:                   Read,    OwnTenant, NoBots;
+    identities::link:                   Admin,   OwnTenant, NoBots;
+    identities::unlink:                 Admin,   OwnTenant, NoBots;
     devices::list:                      Read,    OwnTenant, NoBots;
     devices::remove:                    Operate, OwnTenant, NoBots;
     push::list:                         Read,    OwnTenant, NoBots;

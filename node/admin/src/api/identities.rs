@@ -1,0 +1,152 @@
+//! The identities with which an account signs on.
+
+use super::OrProblem;
+use super::body::{Body, Path};
+use crate::access::{Admin, Caller, Read};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tim_core::device::sign_on::Identity;
+use utoipa::ToSchema;
+
+/// An account's identities at sign-on providers.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct LinkedIdentities {
+    /// The users who sign on to this account.
+    identities: Vec<LinkedIdentity>,
+    /// IDs of the providers of the account's tenant.
+    providers: Vec<String>,
+}
+
+/// A user of a sign-on provider.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct LinkedIdentity {
+    /// Identifies the link.
+    id: String,
+    /// The provider's issuer.
+    issuer: String,
+    /// Value of the provider's `account_claim`.
+    subject: String,
+}
+
+impl From<&Identity> for LinkedIdentity {
+    fn from(identity: &Identity) -> Self {
+        Self {
+            id: identity.key().iter().map(|byte| format!("{byte:02x}")).collect(),
+            issuer: identity.issuer.clone(),
+            subject: identity.subject.clone(),
+        }
+    }
+}
+
+/// The user to link.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewIdentity {
+    /// ID of a provider of the account's tenant. The default is the first.
+    provider: Option<String>,
+    /// In place of `provider`: an issuer that is not configured yet, and whose `account_claim` will be `sub`.
+    issuer: Option<String>,
+    /// Value of the provider's `account_claim`, which is usually the user's ID there.
+    subject: String,
+}
+
+/// Lists an account's sign-on identities.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
+    operation_id = "listIdentities", params(("account" = String, Path, description = "Account ID.")),
+    responses((status = 200, description = "The account's identities.", body = LinkedIdentities), OrProblem))]
+pub(super) async fn list(
+    caller: Caller<Read>,
+    Path(account): Path<String>,
+) -> Result<Json<LinkedIdentities>, Problem> {
+    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let work = async {
+        service.accounts.require(&account).await?;
+        let databases = &service.runtime.databases;
+        let (found, list) = tokio::join!(databases.find_account(&account), databases.device_list(&account));
+        Ok((
+            found.map_err(Problem::database)?,
+            list.map_err(Problem::database)?,
+        ))
+    };
+    let (found, list) = caller.read("list_identities", work).await?;
+    let domain = found.and_then(|found| found.domain).unwrap_or_default();
+    let providers = service.accounts.sign_on_providers(&domain);
+    Ok(Json(LinkedIdentities {
+        identities: list
+            .sign_ons
+            .links()
+            .map(|link| LinkedIdentity::from(&link.identity))
+            .collect(),
+        providers: providers.iter().map(|provider| provider.id.clone()).collect(),
+    }))
+}
+
+/// Links a provider's user to an account.
+///
+/// The user's next sign-on opens this account. Another account that had the identity loses it, and its sign-ons with it end.
+#[utoipa::path(post, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
+    operation_id = "linkIdentity", params(("account" = String, Path, description = "Account ID.")), request_body = NewIdentity,
+    responses((status = 200, description = "The identity is linked.", body = LinkedIdentity), OrProblem))]
+pub(super) async fn link(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Body(given): Body<NewIdentity>,
+) -> Result<Json<LinkedIdentity>, Problem> {
+    let account = operations::account("account", &account)?;
+    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let work = async move {
+        let (provider, issuer) = (given.provider.as_deref(), given.issuer.as_deref());
+        let identity = service
+            .accounts
+            .link_subject(&owner, provider, issuer, &given.subject)
+            .await?;
+        Ok(Json(LinkedIdentity::from(&identity)))
+    };
+    caller.change("link_identity", Some(&account), work).await
+}
+
+/// Unlinks an identity, and ends its sign-ons.
+///
+/// The user's next sign-on creates a new account, if the provider's `create_accounts` allows it.
+#[utoipa::path(delete, path = "/api/v1/accounts/{account}/identities/{identity}", tag = "accounts",
+    operation_id = "unlinkIdentity",
+    params(("account" = String, Path, description = "Account ID."), ("identity" = String, Path, description = "ID of the link.")),
+    responses((status = 204, description = "The identity is unlinked."), OrProblem))]
+pub(super) async fn unlink(
+    caller: Caller<Admin>,
+    Path((account, id)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    let account = operations::account("account", &account)?;
+    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let work = async move {
+        service.accounts.require(&owner).await?;
+        let list = service
+            .runtime
+            .databases
+            .device_list(&owner)
+            .await
+            .map_err(Problem::database)?;
+        let found = list
+            .sign_ons
+            .links()
+            .find(|link| LinkedIdentity::from(&link.identity).id == id);
+        let Some(link) = found else {
+            let observed = "the account has no identity with this ID";
+            return Err(Problem::new(
+                StatusCode::NOT_FOUND,
+                &tim_catalogue::protocol::NO_SUCH_OBJECT,
+                observed,
+            ));
+        };
+        service
+            .accounts
+            .unlink_identity(&owner, &link.identity.key())
+            .await?;
+        Ok(StatusCode::NO_CONTENT)
+    };
+    caller.change("unlink_identity", Some(&account), work).await
+}
