@@ -61,6 +61,7 @@ mod accounts {
     mod remembered_passwords;
     mod revocation;
     mod sessions;
+    mod sign_on;
     mod tenants;
     mod token_resumption;
     mod user_systems;

@@ -42,6 +42,7 @@ mod signals;
 mod state;
 mod subject;
 mod tenants;
+mod withdrawals;
 
 use action::{Policy, Step};
 use checker::Violation;

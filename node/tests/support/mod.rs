@@ -35,6 +35,7 @@ pub mod operator;
 pub mod operators;
 pub mod people;
 pub mod person;
+pub mod provider;
 pub mod raw;
 pub mod receiver;
 pub mod redis;
