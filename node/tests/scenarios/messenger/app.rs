@@ -3,6 +3,7 @@
 #[path = "../../../clients/app/tests/histories/mod.rs"]
 mod histories;
 mod lifecycle;
+mod sign_on;
 
 use crate::support::TestCluster;
 use crate::support::datacenters::{Deployment, EAST};
