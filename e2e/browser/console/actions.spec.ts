@@ -15,7 +15,12 @@ sha256 = "${createHash("sha256").update(SHOP_TOKEN).digest("hex")}"
 [tenants]
 enabled = true
 [accounts]
-allow_non_friend_messages = true`;
+allow_non_friend_messages = true
+[[accounts.providers]]
+id = "staff"
+issuer = "https://id.example.org"
+client_id = "chat"
+redirect_url = "https://chat.example.org/chat"`;
 
 test.use({ clusterOptions: { admin: true, config } });
 
@@ -47,6 +52,11 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   const dave = { name: "dave&co", password: " secret " };
   await act(tab, "Create account", { ...dave, displayName: MARKUP });
   await tab.shows("#page h2", MARKUP);
+  await act(tab, "Link identity", { subject: MARKUP });
+  await expect(tab.at("#page tbody")).toContainText([MARKUP]);
+  await checkAppearance(tab, "identities");
+  await act(tab, "Unlink");
+  await expect(tab.at("#page")).toContainText("No identity is linked to it.");
   await act(tab, "Ban account");
   await expect(fact(tab, "Status")).toHaveText("Banned");
   await expect(logIn(dave)).rejects.toThrow(/block/);
