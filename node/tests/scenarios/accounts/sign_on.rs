@@ -182,7 +182,7 @@ async fn logouts_end_only_their_sign_ons(cluster: &TestCluster, provider: &Provi
 #[ignore = "slow"]
 async fn an_outage_logs_nobody_out_until_its_limit() {
     let (provider, file) = (Provider::start().await, tempfile::NamedTempFile::new().unwrap());
-    std::fs::write(file.path(), "hush\n").unwrap();
+    std::fs::write(file.path(), "\u{feff}hush\r\n").unwrap();
     provider.records().secret = Some("hush");
     provider.records().has_single_token = true;
     let keys = format!(

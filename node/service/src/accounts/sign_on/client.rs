@@ -114,8 +114,9 @@ impl Provider {
     fn client(&self, metadata: &Metadata, secret: Option<Vec<u8>>) -> Client {
         let mut client = Client::new(ClientId::new(self.config.client_id.clone()));
         if let Some(secret) = secret {
-            client =
-                client.set_client_secret(ClientSecret::new(String::from_utf8_lossy(&secret).into_owned()));
+            let secret = String::from_utf8_lossy(&secret);
+            let secret = secret.trim_start_matches('\u{feff}').trim();
+            client = client.set_client_secret(ClientSecret::new(secret.to_owned()));
         }
         if metadata.needs_secret_in_body() {
             client = client.set_auth_type(AuthType::RequestBody);
