@@ -178,8 +178,14 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     for is_restored in [false, true] {
         if is_restored {
             net.restore(ALPHA, &backup);
+            // On the same server, the restore is noticed only if the killed node had saved its high-water mark.
+            let file = net[ALPHA].directory.path().join("data/d0.db");
+            Snapshot::take(&file).await.promote().await;
         }
         net.run(ALPHA).await;
+        if is_restored {
+            acknowledge(&net[ALPHA], await_scanned(&net[ALPHA], 0).await).await;
+        }
         let mut owner = Owner::log_in(&net, ALPHA, ("alice", &first.id)).await;
         owner.until_state(None).await;
         assert!(
