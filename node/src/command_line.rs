@@ -110,9 +110,10 @@ impl From<RoleArgument> for Role {
 }
 
 fn administrator_name(name: &str) -> Result<String, String> {
-    match tim_config::is_administrator_name(name) {
-        true => Ok(name.to_owned()),
-        false => Err("must be 1 to 64 characters: letters, digits, '-', '_', '.' or '@'".to_owned()),
+    if tim_config::is_administrator_name(name) {
+        Ok(name.to_owned())
+    } else {
+        Err("must be 1 to 64 characters: letters, digits, '-', '_', '.' or '@'".to_owned())
     }
 }
 

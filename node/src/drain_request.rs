@@ -33,9 +33,10 @@ struct Progress {
 /// Requests a drain once or, with `wait`, until it finishes. Returns whether the node is drained.
 pub(crate) async fn ask(config: &NodeConfig, wait: bool, limit: Duration) -> anyhow::Result<bool> {
     let port = config.listeners.admin.address.port();
-    let tls = match config.listeners.admin.tls {
-        true => Some(own_node(config)?),
-        false => None,
+    let tls = if config.listeners.admin.tls {
+        Some(own_node(config)?)
+    } else {
+        None
     };
     let deadline = Instant::now() + limit;
     let id = format!("local-{}", random::number());

@@ -118,9 +118,10 @@ impl Crate {
         let is_elsewhere = item == "super"
             || self.0.contains_key(&format!("{next}::{item}"))
             || self.import_of(&next, item).is_some();
-        match is_elsewhere {
-            true => self.resolve(&next, rest),
-            false => Some(next),
+        if is_elsewhere {
+            self.resolve(&next, rest)
+        } else {
+            Some(next)
         }
     }
 

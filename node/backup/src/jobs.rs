@@ -80,12 +80,13 @@ fn make_room(table: &mut Table) -> Result<(), Report> {
     if table.len() >= JOBS_MAX {
         table.retain(|_, job| matches!(job, Job::Running(..) | Job::Deleting(_)));
     }
-    match table.len() < JOBS_MAX {
-        true => Ok(()),
-        false => Err(Report::new(
+    if table.len() < JOBS_MAX {
+        Ok(())
+    } else {
+        Err(Report::new(
             &storage::BACKUP_BUSY,
             format!("{JOBS_MAX} backups are in progress"),
-        )),
+        ))
     }
 }
 

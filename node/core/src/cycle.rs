@@ -49,9 +49,10 @@ impl Cycle {
     #[must_use]
     pub fn length_ms(&self, now: Moment, databases: usize) -> u64 {
         let further = databases.saturating_sub(1) as u64;
-        match self.is_busy(now) {
-            true => (LENGTH_MIN_MS + MS_PER_FURTHER_DATABASE * further).min(LENGTH_MAX_MS),
-            false => 0,
+        if self.is_busy(now) {
+            (LENGTH_MIN_MS + MS_PER_FURTHER_DATABASE * further).min(LENGTH_MAX_MS)
+        } else {
+            0
         }
     }
 

@@ -32,9 +32,10 @@ impl RecordedTime {
             record.now_ms = record.now_ms.max(previous_ms.saturating_add(elapsed_ms));
         }
         let has_lasted = record.now_ms.saturating_sub(record.confirmed_ms) >= grace_ms;
-        match has_lasted || agree(record.now_ms, wall_ms) {
-            true => believed,
-            false => record,
+        if has_lasted || agree(record.now_ms, wall_ms) {
+            believed
+        } else {
+            record
         }
     }
 }

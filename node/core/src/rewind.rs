@@ -138,9 +138,10 @@ impl Repair {
     /// Returns the progress from 0 to 1.
     #[must_use]
     pub fn progress(&self) -> f64 {
-        match self.is_pending() {
-            true => f64::from(self.scanned.0) / f64::from(SLOT_COUNT),
-            false => 1.0,
+        if self.is_pending() {
+            f64::from(self.scanned.0) / f64::from(SLOT_COUNT)
+        } else {
+            1.0
         }
     }
 

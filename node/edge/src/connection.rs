@@ -286,9 +286,10 @@ impl Connection {
         }
         let mut inputs = Vec::new();
         if self.mailbox.poll_take(context, &mut inputs).is_ready() {
-            return Poll::Ready(match inputs.is_empty() && self.live.is_some() {
-                true => self.timer(socket, context),
-                false => Wake::Inputs(inputs),
+            return Poll::Ready(if inputs.is_empty() && self.live.is_some() {
+                self.timer(socket, context)
+            } else {
+                Wake::Inputs(inputs)
             });
         }
         if let Some(writers) = &mut self.writers

@@ -38,9 +38,10 @@ impl StaticFile {
     }
 
     pub(crate) async fn respond(&self, request: &HeaderMap) -> Response {
-        let compressed = match accepts_gzip(request) {
-            true => self.compressed.clone().await,
-            false => None,
+        let compressed = if accepts_gzip(request) {
+            self.compressed.clone().await
+        } else {
+            None
         };
         let suffix = if compressed.is_some() { "-gzip" } else { "" };
         let tag = format!(

@@ -50,9 +50,10 @@ impl Unread {
     /// Ready once either share is evicted.
     pub(super) fn poll_yields(&self, context: &Context<'_>) -> Poll<()> {
         let mut shares = [&self.unstored, &self.rest].into_iter().flatten();
-        match shares.any(|share| share.poll_yields(context).is_ready()) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+        if shares.any(|share| share.poll_yields(context).is_ready()) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
         }
     }
 }

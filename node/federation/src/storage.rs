@@ -48,9 +48,10 @@ impl Payer {
     /// Returns the payer of an event that `peer` has delivered.
     #[must_use]
     pub fn of_event(peer: ClusterId, header: &Header) -> Self {
-        match header.origin == peer {
-            true => Self::account(peer, header.sender),
-            false => Self::conversation(peer, header.conversation().id()),
+        if header.origin == peer {
+            Self::account(peer, header.sender)
+        } else {
+            Self::conversation(peer, header.conversation().id())
         }
     }
 
@@ -230,9 +231,10 @@ impl Ledger {
 
     /// Records a measurement. One that lacks a database frees nothing.
     pub fn finish_measurement(&mut self, usage: StorageUsage, is_complete: bool) {
-        match is_complete {
-            true => (self.measured, self.earlier) = (usage, StorageUsage::default()),
-            false => self.measured.merge(usage, u64::max),
+        if is_complete {
+            (self.measured, self.earlier) = (usage, StorageUsage::default());
+        } else {
+            self.measured.merge(usage, u64::max);
         }
     }
 

@@ -193,9 +193,10 @@ impl Journal {
         if !Arc::ptr_eq(map, &previous) && map.has_new_slots(name, &previous) {
             notify(&Update::Reset);
         }
-        Ok(match record.marks.is_empty() && record.heads.is_empty() {
-            true => "unchanged",
-            false => "changed",
+        Ok(if record.marks.is_empty() && record.heads.is_empty() {
+            "unchanged"
+        } else {
+            "changed"
         })
     }
 }

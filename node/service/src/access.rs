@@ -50,9 +50,10 @@ impl AccessControl {
     }
 
     pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
-        match self.runtime.databases.store().features().enables(feature) {
-            true => Ok(()),
-            false => Err(Error::FeatureLevelTooLow(feature.level())),
+        if self.runtime.databases.store().features().enables(feature) {
+            Ok(())
+        } else {
+            Err(Error::FeatureLevelTooLow(feature.level()))
         }
     }
 

@@ -154,9 +154,10 @@ impl Push {
     }
 
     async fn app_of(&self, account: &AccountId) -> Result<Arc<App>, Report> {
-        let tenant = match self.apps.own.is_empty() {
-            true => None,
-            false => tenant_of(&self.runtime, account).await?,
+        let tenant = if self.apps.own.is_empty() {
+            None
+        } else {
+            tenant_of(&self.runtime, account).await?
         };
         Ok(Arc::clone(self.apps.of(tenant.as_ref())))
     }

@@ -24,11 +24,10 @@ pub fn account(ids: &IdScheme, text: Option<&str>, field: &str) -> Result<Accoun
             "{field}: empty; an account ID of 1 to 64 characters is required"
         )));
     };
-    let text = match ids.has_addresses() {
-        true => {
-            tim_address::to_account(text).map_err(|error| Error::InvalidId(format!("{field}: {error}")))?
-        }
-        false => text.into(),
+    let text = if ids.has_addresses() {
+        tim_address::to_account(text).map_err(|error| Error::InvalidId(format!("{field}: {error}")))?
+    } else {
+        text.into()
     };
     let text = text.as_ref();
     let is_valid = ids.is_valid(text) || ids.is_address(text);

@@ -75,12 +75,13 @@ async fn is_valid(runtime: &Runtime, room: &Room, invitation: &Invitation) -> Re
         databases.is_in_doubt(&placement::direct_conversation(inviter, &invitation.invitee).0)
     };
     // An old copy can hold a block that was lifted long ago.
-    match is_in_doubt && !databases.is_in_doubt(&placement::room_conversation(&room.id).0) {
-        true => Err(Report::new(
+    if is_in_doubt && !databases.is_in_doubt(&placement::room_conversation(&room.id).0) {
+        Err(Report::new(
             &storage::REWIND_UNCONFIRMED,
             "the invitation cannot be checked; decline it, or try again later",
-        )),
-        false => Ok(false),
+        ))
+    } else {
+        Ok(false)
     }
 }
 

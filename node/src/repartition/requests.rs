@@ -99,15 +99,17 @@ pub(crate) async fn estimate(
     let plan = planned.map_err(|(Refusal::Final(report) | Refusal::NotYet(report))| report)?;
     let start = start_of(runtime, plan, &request);
     let checks = async {
-        match is_new_database {
-            true => check_level(runtime, &Command::Start(start.clone())),
-            false => check_start(runtime, &view.state, &start).await,
+        if is_new_database {
+            check_level(runtime, &Command::Start(start.clone()))
+        } else {
+            check_start(runtime, &view.state, &start).await
         }
     };
     let rows = async {
-        match is_new_database || start.plan.moves_data() {
-            true => count_rows(runtime, &start.plan).await,
-            false => Ok(0),
+        if is_new_database || start.plan.moves_data() {
+            count_rows(runtime, &start.plan).await
+        } else {
+            Ok(0)
         }
     };
     let standbys = Box::pin(has_unknown_standbys(runtime, &start.plan));

@@ -92,9 +92,10 @@ pub(super) fn check_recovered(state: &ControlState, summary: &Summary) -> Result
     }
     let observed =
         "the fences and outdated rows are being cleaned up after a rewind, which waits for the standbys";
-    match is_unfinished(state, summary) {
-        true => Err(Report::new(&storage::REWOUND, observed)),
-        false => Ok(()),
+    if is_unfinished(state, summary) {
+        Err(Report::new(&storage::REWOUND, observed))
+    } else {
+        Ok(())
     }
 }
 

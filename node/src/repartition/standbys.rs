@@ -40,9 +40,10 @@ impl StandbyWait {
             self.is_over = fences
                 .iter()
                 .any(|fence| fence.is_serving() && fence.covers(slot));
-            return match self.is_over {
-                true => Ok(None),
-                false => Err(StoreError::RepairPending),
+            return if self.is_over {
+                Ok(None)
+            } else {
+                Err(StoreError::RepairPending)
             };
         };
         tokio::time::sleep(POLL_INTERVAL).await;

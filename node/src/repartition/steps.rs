@@ -174,9 +174,10 @@ impl Steps {
         let store = self.databases.store();
         let counted = self.state.lock().counted;
         // The checkpoints include the chunks of earlier coordinators and those whose commit was in doubt.
-        let total = match finished || !counted {
-            true => store.copied_rows(plan).await?,
-            false => self.recorder.get().rows_copied + rows,
+        let total = if finished || !counted {
+            store.copied_rows(plan).await?
+        } else {
+            self.recorder.get().rows_copied + rows
         };
         if !counted {
             match tokio::time::timeout(ESTIMATE_TIMEOUT, store.estimate_rows(plan)).await {

@@ -44,9 +44,10 @@ pub(super) async fn bind(config: &NodeConfig) -> anyhow::Result<Sockets> {
     let listeners = &config.listeners;
     let client = listener::bind("clients", listeners.client.address).await?;
     let admin = listener::bind("admin", listeners.admin.address).await?;
-    let server_api = match listeners.server_api.enabled {
-        true => Some(listener::bind("server API", listeners.server_api.address).await?),
-        false => None,
+    let server_api = if listeners.server_api.enabled {
+        Some(listener::bind("server API", listeners.server_api.address).await?)
+    } else {
+        None
     };
     let (border, listening) = if config.federation.is_enabled() {
         let (border, listening) = federation(config).await?;

@@ -75,9 +75,10 @@ impl Rewind {
         (repair.epoch > 0).then(|| Self {
             epoch: repair.epoch,
             repaired: !repair.is_pending(),
-            repair_progress: match repair.is_pending() {
-                true => repair.progress().min(PENDING_PROGRESS_MAX),
-                false => 1.0,
+            repair_progress: if repair.is_pending() {
+                repair.progress().min(PENDING_PROGRESS_MAX)
+            } else {
+                1.0
             },
             databases: databases.collect(),
             state: summary.state().name(),

@@ -300,9 +300,10 @@ impl Transaction {
             )
             .await?;
         let has_signed = prepared.iter().any(|one| one.is_signed);
-        let mut logged = match has_signed {
-            true => Box::pin(self.logged(prepared, &loaded)).await?,
-            false => HashMap::new(),
+        let mut logged = if has_signed {
+            Box::pin(self.logged(prepared, &loaded)).await?
+        } else {
+            HashMap::new()
         };
         if has_signed {
             Box::pin(self.load_twins(prepared, &logged, (&mut loaded, &mut targets))).await?;

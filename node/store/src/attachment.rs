@@ -150,16 +150,18 @@ impl Attachment {
     }
 
     fn next_version(&self) -> i64 {
-        match self.is_released() || !self.carriers().is_empty() {
-            true => FIRST_SETTLED_VERSION.max(self.version + 1),
-            false => self.version + 1,
+        if self.is_released() || !self.carriers().is_empty() {
+            FIRST_SETTLED_VERSION.max(self.version + 1)
+        } else {
+            self.version + 1
         }
     }
 
     fn charged_bytes(&self) -> i64 {
-        match self.is_released() {
-            true => 0,
-            false => i64::try_from(self.size).unwrap_or(i64::MAX),
+        if self.is_released() {
+            0
+        } else {
+            i64::try_from(self.size).unwrap_or(i64::MAX)
         }
     }
 }
@@ -320,9 +322,10 @@ impl Database {
                 &(attachment, attachment.replication, attachment.evidence_of),
             );
         }
-        match attachment.replication == Replication::default() {
-            true => self.encrypt(place(&keys), attachment),
-            false => self.encrypt(place(&keys), &(attachment, attachment.replication)),
+        if attachment.replication == Replication::default() {
+            self.encrypt(place(&keys), attachment)
+        } else {
+            self.encrypt(place(&keys), &(attachment, attachment.replication))
         }
     }
 

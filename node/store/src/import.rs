@@ -292,9 +292,10 @@ impl Writes {
             relations,
             version,
         };
-        match versions.has_row {
-            true => self.conversations.push(row),
-            false => self.new_conversations.push(row),
+        if versions.has_row {
+            self.conversations.push(row);
+        } else {
+            self.new_conversations.push(row);
         }
         if let Some(room) = state.room.as_ref().filter(|_| state.room != before.room) {
             self.rooms

@@ -74,18 +74,20 @@ impl Position {
     /// Returns the cursor of a device class; see [`starting_cursor`]. In a room it is never before the account joined.
     #[must_use]
     pub fn cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
-        match self.has_cursor(class) {
-            true => starting_cursor(&self.cursors, account, class),
-            false => self.floor(),
+        if self.has_cursor(class) {
+            starting_cursor(&self.cursors, account, class)
+        } else {
+            self.floor()
         }
     }
 
     /// Returns the starting cursor of a class at its first login; see [`initial_cursor`].
     #[must_use]
     pub fn initial_cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
-        match self.has_cursor(class) {
-            true => starting_cursor(&self.cursors, account, class),
-            false => initial_cursor(&self.cursors, account, class).max(self.floor()),
+        if self.has_cursor(class) {
+            starting_cursor(&self.cursors, account, class)
+        } else {
+            initial_cursor(&self.cursors, account, class).max(self.floor())
         }
     }
 
@@ -271,13 +273,14 @@ impl Transaction {
 
     fn position_query(&self, keys: KeyRows, with_cleared: bool) -> Option<Query> {
         let engine = self.engine();
-        let (state, state_join) = match with_cleared {
-            true => (
+        let (state, state_join) = if with_cleared {
+            (
                 ", s.sealed AS member_state",
                 " LEFT JOIN tim_member_state s \
                  ON s.slot = c.slot AND s.conversation = c.conversation AND s.account = k.account",
-            ),
-            false => ("", ""),
+            )
+        } else {
+            ("", "")
         };
         let columns = [
             KeyColumn::Number("place"),

@@ -78,9 +78,10 @@ impl MessageChange {
 
 impl Announce {
     fn recipient(self) -> Recipient {
-        match self.is_routed {
-            true => Recipient::Router,
-            false => Recipient::Webhook,
+        if self.is_routed {
+            Recipient::Router
+        } else {
+            Recipient::Webhook
         }
     }
 

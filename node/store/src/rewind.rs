@@ -268,11 +268,12 @@ impl Transaction {
             is_in_map,
             ..self.known()
         };
-        match row.is_blank(server, &known) {
-            true => Err(self
+        if row.is_blank(server, &known) {
+            Err(self
                 .database
-                .empty("is empty apart from its tables, but should hold a range")),
-            false => Ok(known),
+                .empty("is empty apart from its tables, but should hold a range"))
+        } else {
+            Ok(known)
         }
     }
 

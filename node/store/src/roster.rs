@@ -141,9 +141,12 @@ impl Database {
                 .into_iter()
                 .enumerate()
                 .map(|(place, admitted)| {
-                    admitted.map(|()| match deleted.contains(&place) {
-                        true => Listing::Deleted,
-                        false => Listing::Listed,
+                    admitted.map(|()| {
+                        if deleted.contains(&place) {
+                            Listing::Deleted
+                        } else {
+                            Listing::Listed
+                        }
                     })
                 })
                 .collect();

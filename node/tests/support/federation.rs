@@ -156,9 +156,10 @@ impl Federation {
             settings,
             proxy,
         } = &self.sites[site];
-        let (protocol, host) = match settings.uses_dns {
-            true => ("dns", "localhost"),
-            false => ("ip4", "127.0.0.1"),
+        let (protocol, host) = if settings.uses_dns {
+            ("dns", "localhost")
+        } else {
+            ("ip4", "127.0.0.1")
         };
         let peer = |peer: &usize| {
             let port = self[*peer].nodes[0].directory_port;
@@ -167,16 +168,18 @@ impl Federation {
         let ids = |ids: &[ClusterId]| Vec::from_iter(ids.iter().map(ToString::to_string));
         let pair = |(cluster, root): &(ClusterId, ClusterId)| format!("{cluster}={root}");
         // The released node rejects the key.
-        let root_keys = match settings.root_keys.is_empty() {
-            true => String::new(),
-            false => format!(
+        let root_keys = if settings.root_keys.is_empty() {
+            String::new()
+        } else {
+            format!(
                 "root_keys = {:?}\n",
                 Vec::from_iter(settings.root_keys.iter().map(pair))
-            ),
+            )
         };
-        let border_port = match settings.uses_proxy {
-            true => proxy.port(),
-            false => cluster.nodes[0].border_port,
+        let border_port = if settings.uses_proxy {
+            proxy.port()
+        } else {
+            cluster.nodes[0].border_port
         };
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\

@@ -339,13 +339,14 @@ impl TestCluster {
         let mut command = Command::new(node_binary());
         command.args(arguments).arg(place).arg("--config").arg(config);
         let output = command.output().unwrap();
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr)
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr)
                 .lines()
                 .last()
                 .unwrap()
-                .to_owned()),
+                .to_owned())
         }
     }
 

@@ -70,9 +70,10 @@ impl Table {
                 used += 2;
             }
             let last = index + 1 == cells.len();
-            let mut parts = match last {
-                true => folded(cell, WIDTH_MAX.saturating_sub(used)),
-                false => vec![cell.clone()],
+            let mut parts = if last {
+                folded(cell, WIDTH_MAX.saturating_sub(used))
+            } else {
+                vec![cell.clone()]
             }
             .into_iter();
             let cell = parts.next().unwrap_or_default();

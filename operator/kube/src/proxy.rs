@@ -83,9 +83,10 @@ fn parse(url: &str) -> Option<Proxy> {
     let (user_info, authority) = rest.rsplit_once('@').unwrap_or(("", rest));
     let authority: Authority = authority.trim_end_matches('/').parse().ok()?;
     let host = Some(authority.host()).filter(|host| !host.is_empty())?;
-    let port = match authority.as_str() == host {
-        true => default_port,
-        false => authority.port_u16()?,
+    let port = if authority.as_str() == host {
+        default_port
+    } else {
+        authority.port_u16()?
     };
     let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));

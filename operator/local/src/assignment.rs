@@ -124,11 +124,13 @@ pub(crate) fn assign(
     let client = choose(client.as_str(), |ports| Some(ports.client), default(client))?;
     let admin = choose(admin.as_str(), |ports| Some(ports.admin), default(admin))?;
     let peer = choose(PEER, |ports| Some(ports.peer), None)?;
-    let mut if_open =
-        |name: ListenerName, of: fn(Ports) -> Option<u16>| match request.cluster.spec.has_listener(name) {
-            true => choose(name.as_str(), of, None).map(Some),
-            false => Some(None),
-        };
+    let mut if_open = |name: ListenerName, of: fn(Ports) -> Option<u16>| {
+        if request.cluster.spec.has_listener(name) {
+            choose(name.as_str(), of, None).map(Some)
+        } else {
+            Some(None)
+        }
+    };
     let ports = Ports {
         client,
         admin,

@@ -24,9 +24,10 @@ pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem
     let keys = keys_at_fault(cluster, &report).join(".");
     let reason = report.observed();
     let reason = reason.strip_prefix(&format!("{INLINE}: ")).unwrap_or(reason);
-    let message = match reason.contains(&keys) {
-        true => format!("{INLINE}: {reason}. try: {}", report.remedy()),
-        false => format!("{INLINE}: {keys}: {reason}. try: {}", report.remedy()),
+    let message = if reason.contains(&keys) {
+        format!("{INLINE}: {reason}. try: {}", report.remedy())
+    } else {
+        format!("{INLINE}: {keys}: {reason}. try: {}", report.remedy())
     };
     Err(origin.problem(report.cause(), &format!("{INLINE}.{keys}"), message))
 }

@@ -327,9 +327,12 @@ impl Runner {
             let asked = node.kill_at.take().is_some();
             node.record.life = None;
             node.child = None;
-            let cause = node.stop_cause.take().unwrap_or_else(|| match asked {
-                true => "was stopped by a scale-down that has been reverted".to_owned(),
-                false => format!("exited unexpectedly ({ending})"),
+            let cause = node.stop_cause.take().unwrap_or_else(|| {
+                if asked {
+                    "was stopped by a scale-down that has been reverted".to_owned()
+                } else {
+                    format!("exited unexpectedly ({ending})")
+                }
             });
             if node.ordinal < replicas {
                 tracing::warn!(node = node.name, cause, %ending, "restarting node");

@@ -298,9 +298,10 @@ impl Access {
     /// Applies the address's failure limit to a correct token. A random token is exempt, because it cannot be guessed
     /// and many callers may share an address. A hand-chosen one is not, or the limit would not slow down guessing.
     fn may_be_right(&self, service: &Service, token: &str, from: IpAddr) -> Result<(), Error> {
-        match is_random(token) {
-            true => Ok(()),
-            false => self.failures.look(from, &service.runtime.metrics),
+        if is_random(token) {
+            Ok(())
+        } else {
+            self.failures.look(from, &service.runtime.metrics)
         }
     }
 

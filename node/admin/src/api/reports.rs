@@ -222,9 +222,10 @@ impl From<Filed> for Report {
             account_deleted: filed.is_account_deleted,
             room_topic: report.details.room_topic,
             resolution: filed.resolution.map(|resolution| ReportResolution {
-                outcome: match resolution.is_actioned {
-                    true => ReportOutcome::Actioned,
-                    false => ReportOutcome::Dismissed,
+                outcome: if resolution.is_actioned {
+                    ReportOutcome::Actioned
+                } else {
+                    ReportOutcome::Dismissed
                 },
                 note: resolution.note,
                 by: resolution.by,

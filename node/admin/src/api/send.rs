@@ -149,9 +149,10 @@ pub(super) async fn send(
     };
     let work = async move { Ok(service.send_path.send_once(&principal, message).await?) };
     let sent = caller.change("send_message", concerned, work).await?;
-    let status = match sent.is_repeat {
-        true => StatusCode::OK,
-        false => StatusCode::CREATED,
+    let status = if sent.is_repeat {
+        StatusCode::OK
+    } else {
+        StatusCode::CREATED
     };
     let item = TimHistoryItem {
         message: sent.message,

@@ -272,12 +272,13 @@ pub(crate) async fn let_push(
     may: bool,
 ) -> Result<(), Problem> {
     let room = virtual_room_of(&service, &owner, room).await?;
-    let operation = match may {
-        true => StreamOperation::Grant { by: owner, to: other },
-        false => StreamOperation::Withdraw {
+    let operation = if may {
+        StreamOperation::Grant { by: owner, to: other }
+    } else {
+        StreamOperation::Withdraw {
             by: owner,
             from: other,
-        },
+        }
     };
     connection_free_stream(&service, room, operation).await
 }

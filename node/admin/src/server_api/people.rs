@@ -144,17 +144,19 @@ async fn history(
     let whose = account("fromnode", given.node)?;
     let concerned = Concerned::from(&whose);
     let other = given.to.clone().unwrap_or_default();
-    let concerned = match of_room {
-        false => concerned.account(&other),
-        true => concerned.room(&other),
+    let concerned = if of_room {
+        concerned.room(&other)
+    } else {
+        concerned.account(&other)
     };
-    let of = match of_room {
-        false => HistoryScope::Peer(account("tonode", given.to)?),
-        true => HistoryScope::Room(rooms::room_id(
+    let of = if of_room {
+        HistoryScope::Room(rooms::room_id(
             &caller.service,
             "tonode",
             &text("tonode", given.to)?,
-        )?),
+        )?)
+    } else {
+        HistoryScope::Peer(account("tonode", given.to)?)
     };
     let asked = PageRange::new(
         given.mid.unwrap_or_default(),
@@ -206,10 +208,7 @@ async fn with_peer(
 }
 
 fn may(is: bool) -> Ack {
-    match is {
-        true => Ack::Done,
-        false => Ack::No,
-    }
+    if is { Ack::Done } else { Ack::No }
 }
 
 async fn are_friends(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
@@ -256,9 +255,10 @@ async fn with_room(
     let actor = actor(given.node, given.domain)?;
     let about = About {
         room: text("room", given.room)?,
-        other: match tim_node_service::names_another(action) {
-            true => Some(text("tonode", given.to)?),
-            false => None,
+        other: if tim_node_service::names_another(action) {
+            Some(text("tonode", given.to)?)
+        } else {
+            None
         },
         text: given.msg,
     };

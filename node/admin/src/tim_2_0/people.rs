@@ -108,9 +108,10 @@ async fn try_with_room(call: Call, (operation, action): What<RoomOperation>) -> 
     let actor = call.actor()?;
     let about = About {
         room: call.input.text("room")?,
-        other: match tim_node_service::names_another(action) {
-            true => Some(call.input.text("tonode")?),
-            false => None,
+        other: if tim_node_service::names_another(action) {
+            Some(call.input.text("tonode")?)
+        } else {
+            None
         },
         text: call.input.optional_text("msg")?,
     };

@@ -90,11 +90,12 @@ impl Tally {
     /// # Errors
     /// They differ from the manifest's.
     pub fn finish(&self, manifest: &Manifest) -> Result<(), Error> {
-        match (self.rows, self.files, self.remaining) == (manifest.rows, manifest.attachments, 0) {
-            true => Ok(()),
-            false => Err(Error::Damaged(
+        if (self.rows, self.files, self.remaining) == (manifest.rows, manifest.attachments, 0) {
+            Ok(())
+        } else {
+            Err(Error::Damaged(
                 "its records do not add up to the manifest's totals",
-            )),
+            ))
         }
     }
 }

@@ -169,9 +169,10 @@ impl Shared {
         let mut accounts: Vec<AccountId> = Vec::new();
         for arrival in &mut *arrivals {
             let own = arrival.accounts();
-            match self.is_available(&arrival.conversation, &own) {
-                true => accounts.extend(own),
-                false => arrival.fail(Answer::Unavailable),
+            if self.is_available(&arrival.conversation, &own) {
+                accounts.extend(own);
+            } else {
+                arrival.fail(Answer::Unavailable);
             }
         }
         accounts.sort_unstable();

@@ -113,9 +113,10 @@ impl Attachments for Handler {
         let attachments = &federation.service.attachments;
         let (may_read, is_other_host) =
             Box::pin(authorise(federation, peer, (conversation, address))).await?;
-        let download = match may_read {
-            true => attachments.locate_sent(&sender, conversation.id(), id).await,
-            false => Ok(None),
+        let download = if may_read {
+            attachments.locate_sent(&sender, conversation.id(), id).await
+        } else {
+            Ok(None)
         };
         let Some(download) = download.map_err(unavailable)? else {
             return Ok(Response::new(ReadPieceResponse::default()));

@@ -215,15 +215,16 @@ impl Attempt<'_> {
 
     /// Fails while the address has a task of one of the kinds.
     async fn after(self, kinds: &[Kind]) -> Result<(), Retry> {
-        match self
+        if self
             .federation
             .service
             .addresses
             .has_task(self.address, kinds)
             .await?
         {
-            true => Err(format!("waiting for {kinds:?}").into()),
-            false => Ok(()),
+            Err(format!("waiting for {kinds:?}").into())
+        } else {
+            Ok(())
         }
     }
 }

@@ -97,9 +97,10 @@ async fn send_rows(gateway: &Gateway, cluster: ClusterId, rows: &[Owed]) -> Resu
     let roles = Box::pin(roles(gateway, cluster, &subjects))
         .await
         .map_err(status)?;
-    match cursors.is_empty() {
-        false => Box::pin(send_cursors(&gateway.federation, cluster, &cursors, &roles)).await,
-        true => Box::pin(send_member_states(&gateway.federation, cluster, &states, &roles)).await,
+    if cursors.is_empty() {
+        Box::pin(send_member_states(&gateway.federation, cluster, &states, &roles)).await
+    } else {
+        Box::pin(send_cursors(&gateway.federation, cluster, &cursors, &roles)).await
     }
 }
 
@@ -183,9 +184,10 @@ async fn roles(
     let routes = gateway.routes.cached(conversations, cluster).await?;
     let role = |(conversation, address): &(ConversationId, Option<Address>)| {
         let holders = &routes.get(conversation)?.holders;
-        match holders.record_of(address.as_ref()?)?.hosts.contains(&cluster) {
-            true => Some(Role::OtherHost),
-            false => holders.includes(cluster).then_some(Role::Holder),
+        if holders.record_of(address.as_ref()?)?.hosts.contains(&cluster) {
+            Some(Role::OtherHost)
+        } else {
+            holders.includes(cluster).then_some(Role::Holder)
         }
     };
     Ok(subjects

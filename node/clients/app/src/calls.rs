@@ -232,9 +232,10 @@ impl Calls {
             video: is_video,
             key,
         };
-        match self.driver.begin(None, input)? {
-            true => Ok(()),
-            false => Err(Error::invalid("this device has a call; hang up first")),
+        if self.driver.begin(None, input)? {
+            Ok(())
+        } else {
+            Err(Error::invalid("this device has a call; hang up first"))
         }
     }
 

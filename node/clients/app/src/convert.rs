@@ -149,21 +149,24 @@ pub(crate) fn preview(mut item: Item) -> Item {
 /// The server's preview has not passed through decryption, so it is either plain or without content.
 pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conversation {
     let is_encrypted = entry.encrypted == Some(true);
-    let preview = entry.preview.as_ref().map(item).map(|item| match is_encrypted {
-        true => Item {
-            sender: item.sender,
-            id: item.id,
-            mid: item.mid,
-            timestamp: item.timestamp,
-            protection: Protection::Unreadable {
-                reason: "this message has not been fetched yet".to_owned(),
-            },
-            ..Item::default()
-        },
-        false => Item {
-            protection: Protection::Plain,
-            ..item
-        },
+    let preview = entry.preview.as_ref().map(item).map(|item| {
+        if is_encrypted {
+            Item {
+                sender: item.sender,
+                id: item.id,
+                mid: item.mid,
+                timestamp: item.timestamp,
+                protection: Protection::Unreadable {
+                    reason: "this message has not been fetched yet".to_owned(),
+                },
+                ..Item::default()
+            }
+        } else {
+            Item {
+                protection: Protection::Plain,
+                ..item
+            }
+        }
     });
     let count = |count: Option<i32>| count.and_then(|count| count.try_into().ok()).unwrap_or(0);
     Conversation {

@@ -174,9 +174,10 @@ impl Stamps {
     /// Returns until when the account may not log in, in Unix milliseconds.
     #[must_use]
     pub fn blocked_until_ms(&self, password_hash: &str) -> i64 {
-        match self.is_duplicate(password_hash) {
-            true => DUPLICATE_BLOCKED_UNTIL_MS,
-            false => self.blocked_until_ms,
+        if self.is_duplicate(password_hash) {
+            DUPLICATE_BLOCKED_UNTIL_MS
+        } else {
+            self.blocked_until_ms
         }
     }
 

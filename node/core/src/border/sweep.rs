@@ -133,9 +133,12 @@ impl Sweep {
         } else {
             let mut current: BTreeMap<_, _> =
                 of_peer.into_iter().map(|digest| (digest.key, digest)).collect();
-            let update = |digest: Digest| match digest.slot < until {
-                true => current.remove(&digest.key),
-                false => Some(digest),
+            let update = |digest: Digest| {
+                if digest.slot < until {
+                    current.remove(&digest.key)
+                } else {
+                    Some(digest)
+                }
             };
             self.awaited = self.awaited.drain(..).filter_map(update).collect();
             self.idle_polls = 0;

@@ -397,9 +397,10 @@ impl Decider<'_> {
             members: &self.members,
             seq: self.state.head.next(),
             now_ns: self.now_ns,
-            members_max: match is_encrypted {
-                true => self.members_max.min(self.encrypted_members_max),
-                false => self.members_max,
+            members_max: if is_encrypted {
+                self.members_max.min(self.encrypted_members_max)
+            } else {
+                self.members_max
             },
             is_encrypted,
         };

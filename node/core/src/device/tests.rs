@@ -169,13 +169,12 @@ fn lists() -> impl Strategy<Value = DeviceList> {
     proptest::collection::vec((0..80_u8, any::<bool>(), 0..20_i64), 0..60).prop_map(|steps| {
         let mut list = DeviceList::default();
         for (id, removes, now_ms) in steps {
-            match removes {
-                true => drop(list.remove(&id.to_string(), now_ms)),
-                false => {
-                    register(&mut list, &id.to_string(), now_ms);
-                    if id.is_multiple_of(2) {
-                        issue(&mut list, &id.to_string(), id, now_ms);
-                    }
+            if removes {
+                drop(list.remove(&id.to_string(), now_ms));
+            } else {
+                register(&mut list, &id.to_string(), now_ms);
+                if id.is_multiple_of(2) {
+                    issue(&mut list, &id.to_string(), id, now_ms);
                 }
             }
         }

@@ -115,9 +115,10 @@ impl Limit {
         if let Some(mean_us) = mean_us {
             // A mean far below the baseline shows that the baseline is out of date.
             let known = self.baseline_us.map(|known| known.min(mean_us * 3 / 2));
-            self.baseline_us = match is_calm {
-                true => Some(known.map_or(mean_us, |known| (3 * known + mean_us) / 4)),
-                false => known,
+            self.baseline_us = if is_calm {
+                Some(known.map_or(mean_us, |known| (3 * known + mean_us) / 4))
+            } else {
+                known
             };
         }
         if period.is_probe {

@@ -93,9 +93,10 @@ impl Model {
     fn step(&mut self) -> Vec<Message> {
         self.now_us += STEP_US;
         let is_free = self.now_us >= self.batch_ends_us;
-        let done = match is_free {
-            true => std::mem::take(&mut self.batch),
-            false => Vec::new(),
+        let done = if is_free {
+            std::mem::take(&mut self.batch)
+        } else {
+            Vec::new()
         };
         let mut resumed = Vec::new();
         let mut resume = |message: Message, grant: Grant| {
@@ -134,9 +135,10 @@ impl Model {
                 self.send(false);
             }
             for message in self.step() {
-                match message.is_quiet {
-                    true => latencies.push(self.now_us - message.sent_us),
-                    false => flooded += 1,
+                if message.is_quiet {
+                    latencies.push(self.now_us - message.sent_us);
+                } else {
+                    flooded += 1;
                 }
             }
         }

@@ -92,9 +92,10 @@ impl Running {
     }
 
     fn directed(&self, forward: Phase, reverse: Rollback) -> Phase {
-        match self.progress.phase.is_reverse() {
-            true => Phase::RollingBack(reverse),
-            false => forward,
+        if self.progress.phase.is_reverse() {
+            Phase::RollingBack(reverse)
+        } else {
+            forward
         }
     }
 }

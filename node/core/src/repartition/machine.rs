@@ -251,9 +251,10 @@ impl Running {
 
     pub(super) fn run(&mut self, step: Step) {
         self.waiting = Waiting::Step(step.clone(), self.now);
-        let plan = match self.progress.phase.is_reverse() {
-            true => self.progress.plan.reversed(),
-            false => self.progress.plan.clone(),
+        let plan = if self.progress.phase.is_reverse() {
+            self.progress.plan.reversed()
+        } else {
+            self.progress.plan.clone()
         };
         let term = self.term;
         self.effects.push(Effect::Run { term, plan, step });

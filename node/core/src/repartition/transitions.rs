@@ -14,9 +14,10 @@ impl Running {
         // The group may accept a cancellation just before it stores `CuttingOver`.
         let before_close = *phase == Phase::CuttingOver && self.position.closed_at.is_none();
         if self.cancel && (phase.can_cancel() || before_close) {
-            return Some(match self.progress.plan.moves_data() {
-                true => Phase::Undoing(Ending::Canceled),
-                false => Phase::Ended(Ending::Canceled),
+            return Some(if self.progress.plan.moves_data() {
+                Phase::Undoing(Ending::Canceled)
+            } else {
+                Phase::Ended(Ending::Canceled)
             });
         }
         let deadline = self.progress.rollback_deadline_ms(&self.settings);
@@ -115,9 +116,10 @@ impl Running {
             (_, Done::Drained { left }) => self.drained(left),
             (_, Done::Copied { rows, finished }) => {
                 self.progress.rows_copied += rows;
-                match finished {
-                    true => self.enter(Phase::CatchingUp),
-                    false => self.wait(Waiting::Pace { started, rows }),
+                if finished {
+                    self.enter(Phase::CatchingUp)
+                } else {
+                    self.wait(Waiting::Pace { started, rows })
                 }
             }
             (_, Done::Verified { equal: false, .. }) => self.mismatch(),

@@ -201,9 +201,10 @@ fn only_the_whole_abandoned_branch_undoes_a_rewind() {
 fn writes_on_the_copy_or_a_stand_in_keep_the_gate_closed_until_confirmed() {
     for is_stand_in in [false, true] {
         let mut copy = replace(&row_at(9), &row_at(5), "8 1");
-        match is_stand_in {
-            true => copy.ledger.note_stand_in(&name(0), &name(1), Epoch(3)),
-            false => copy.ledger.note_writes(&name(0), copy.repair.epoch),
+        if is_stand_in {
+            copy.ledger.note_stand_in(&name(0), &name(1), Epoch(3));
+        } else {
+            copy.ledger.note_writes(&name(0), copy.repair.epoch);
         }
         assert!(!copy.ledger.reclaims(&name(0), &name(1), Epoch(3)));
         let Timeline {

@@ -36,9 +36,10 @@ impl LoginLimit {
     /// Records the duration of a successful login.
     pub fn accepted(&mut self, took_ms: u64) {
         self.latest_ms = took_ms;
-        self.waiting_max = match took_ms > SLOW_MS {
-            true => WAITING_MIN.max(self.waiting_max - 1),
-            false => WAITING_MAX.min(self.waiting_max + 1),
+        self.waiting_max = if took_ms > SLOW_MS {
+            WAITING_MIN.max(self.waiting_max - 1)
+        } else {
+            WAITING_MAX.min(self.waiting_max + 1)
         };
     }
 }

@@ -170,14 +170,15 @@ impl Storm {
             if let Some(limit) = &mut self.limit {
                 limit.accepted(took_ms);
             }
-            match took_ms > CLIENT_TIMEOUT_MS {
-                true => self.after(
+            if took_ms > CLIENT_TIMEOUT_MS {
+                self.after(
                     0,
                     Step::Connect {
                         refusals: job.refusals,
                     },
-                ),
-                false => self.online += 1,
+                );
+            } else {
+                self.online += 1;
             }
         }
     }

@@ -286,9 +286,10 @@ impl Session {
         let mut touched: Vec<ConversationId> = Vec::new();
         for echo in echoes {
             if let Some(channel) = self.channels.get_mut(&echo.conversation) {
-                match defers {
-                    true => channel.confirm_deferred(echo.seq),
-                    false => channel.confirm(echo.seq),
+                if defers {
+                    channel.confirm_deferred(echo.seq);
+                } else {
+                    channel.confirm(echo.seq);
                 }
                 touched.push(echo.conversation);
             }

@@ -158,9 +158,10 @@ fn offline_batch_is_sorted_by_time_across_conversations() {
         rig.undelivered(&[(first, 0, 3), (second, 1, 2)]);
         let mut effects = Vec::new();
         for conversation in [CHAT, OTHER] {
-            let (cursor, entries) = match conversation == first {
-                true => (0, vec![entry(1), entry(2), entry(3)]),
-                false => (1, vec![entry(2)]),
+            let (cursor, entries) = if conversation == first {
+                (0, vec![entry(1), entry(2), entry(3)])
+            } else {
+                (1, vec![entry(2)])
             };
             effects = rig.event(Event::Fetched {
                 position: position(conversation, cursor, entries.last().unwrap().seq.0),

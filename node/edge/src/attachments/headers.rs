@@ -66,9 +66,10 @@ fn byte_range(text: &str, size: u64) -> Option<Range<u64>> {
 
 /// Returns the headers that describe a file.
 pub(super) fn describe(name: &str, declared_type: &str, etag: &str) -> HeaderMap {
-    let (disposition, media_type) = match INLINE_TYPES.contains(&declared_type) {
-        true => ("inline", declared_type),
-        false => ("attachment", "application/octet-stream"),
+    let (disposition, media_type) = if INLINE_TYPES.contains(&declared_type) {
+        ("inline", declared_type)
+    } else {
+        ("attachment", "application/octet-stream")
     };
     let disposition = format!("{disposition}; {}", file_name_parameters(name));
     let headers = [
@@ -88,9 +89,10 @@ fn file_name_parameters(name: &str) -> String {
     let fallback = name.replace(|character| !is_plain(character) && character != ' ', "_");
     let mut parameters = format!("filename=\"{fallback}\"; filename*=UTF-8''");
     for byte in name.bytes() {
-        match is_plain(byte.into()) {
-            true => parameters.push(byte.into()),
-            false => _ = write!(parameters, "%{byte:02X}"),
+        if is_plain(byte.into()) {
+            parameters.push(byte.into());
+        } else {
+            _ = write!(parameters, "%{byte:02X}");
         }
     }
     parameters

@@ -153,11 +153,12 @@ impl Connection {
 
     /// Calls `respond` in its turn among the responses to background requests, without holding up later frames.
     pub(crate) fn respond_in_order(&mut self, respond: impl FnOnce(&mut Self) + Send + 'static) {
-        match self.background.is_empty() {
-            true => respond(self),
-            false => self.in_background((0, Kind::Immediate), ready(()), |connection, ()| {
+        if self.background.is_empty() {
+            respond(self);
+        } else {
+            self.in_background((0, Kind::Immediate), ready(()), |connection, ()| {
                 respond(connection)
-            }),
+            });
         }
     }
 

@@ -15,9 +15,10 @@ use tokio::sync::oneshot;
 impl Connection {
     /// Handles a session's timer. It reads first, so that nothing is resent whose confirmation waits in the socket.
     pub(super) fn timer(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Wake {
-        let read = match self.is_deaf() {
-            true => Poll::Ready(Wake::Queued),
-            false => self.poll_read(socket, context),
+        let read = if self.is_deaf() {
+            Poll::Ready(Wake::Queued)
+        } else {
+            self.poll_read(socket, context)
         };
         if let Some(live) = &mut self.live {
             live.timer(&self.edge, &self.mailbox, read.is_ready(), &mut self.out);
@@ -108,16 +109,16 @@ impl Connection {
             return;
         }
         let is_line_behind = self.unflushed || self.out.is_behind();
-        let may_answer = match is_line_behind {
-            true => self.flow.has_progressed(),
-            false => self.is_deaf(),
+        let may_answer = if is_line_behind {
+            self.flow.has_progressed()
+        } else {
+            self.is_deaf()
         };
-        match may_answer {
-            true => {
-                self.probe.go_on(now);
-                self.flow.forget_progress();
-            }
-            false => self.out.close(CloseReason::Silent),
+        if may_answer {
+            self.probe.go_on(now);
+            self.flow.forget_progress();
+        } else {
+            self.out.close(CloseReason::Silent);
         }
     }
 

@@ -88,9 +88,10 @@ impl Connection {
         let Some(live) = self.live.as_mut().filter(|_| !self.operations.is_empty()) else {
             return;
         };
-        match is_question {
-            true => self.asking.begin(&self.edge.inbound, frame_bytes),
-            false => live.pending.begin_asking(frame_bytes),
+        if is_question {
+            self.asking.begin(&self.edge.inbound, frame_bytes);
+        } else {
+            live.pending.begin_asking(frame_bytes);
         }
     }
 

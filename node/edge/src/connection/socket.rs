@@ -101,9 +101,10 @@ impl Connection {
         while let Some(bytes) = self.out.next_bytes() {
             // A large frame bypasses the library, after all earlier output has been flushed.
             let is_large = bytes > LARGE_BYTES;
-            let may_go_on = match is_large {
-                true => socket.as_mut().poll_flush(context),
-                false => socket.as_mut().poll_ready(context),
+            let may_go_on = if is_large {
+                socket.as_mut().poll_flush(context)
+            } else {
+                socket.as_mut().poll_ready(context)
             };
             match may_go_on {
                 Poll::Pending => {
@@ -116,9 +117,10 @@ impl Connection {
                 self.out.flushed();
             }
             let Some(frame) = self.out.pop() else { break };
-            match is_large {
-                true => self.flow.send(frame),
-                false => socket.as_mut().start_send(receipt::message(frame))?,
+            if is_large {
+                self.flow.send(frame);
+            } else {
+                socket.as_mut().start_send(receipt::message(frame))?;
             }
             written = true;
         }

@@ -85,9 +85,10 @@ impl Live {
     ) -> Self {
         let cursor_class = edge.runtime.session_cursors.of(class);
         let may_be_atim = edge.small_readers.include(&account, class);
-        let frame_bytes_max = match may_be_atim {
-            true => edge.runtime.config.limits.atim_frame_bytes_max as usize,
-            false => usize::MAX,
+        let frame_bytes_max = if may_be_atim {
+            edge.runtime.config.limits.atim_frame_bytes_max as usize
+        } else {
+            usize::MAX
         };
         edge.runtime.sessions.dispatcher.lock().open(id, account.clone());
         let now = clock::now();

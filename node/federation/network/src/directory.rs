@@ -103,9 +103,10 @@ impl Network {
             return Err(Error::Inactive);
         }
         let mut span = Span::root(&names::DIRECTORY_FIND, Kind::Client);
-        let value = match self.is_elected() {
-            true => self.find_here(key).boxed().await,
-            false => self.find_at_directory_node(key).boxed().await,
+        let value = if self.is_elected() {
+            self.find_here(key).boxed().await
+        } else {
+            self.find_at_directory_node(key).boxed().await
         };
         if value.is_err() {
             span.fail("lookup_failed");

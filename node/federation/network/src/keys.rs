@@ -244,9 +244,10 @@ impl Network {
             return loaded.clone();
         }
         let loaded = read_key_file(self.scheme(), path).and_then(|(file, signing_key)| {
-            match file.cluster() == self.id() {
-                true => Ok(signing_key.map(Arc::new)),
-                false => Err(self.outdated(&format_args!("it is not the key of {}", self.id()))),
+            if file.cluster() == self.id() {
+                Ok(signing_key.map(Arc::new))
+            } else {
+                Err(self.outdated(&format_args!("it is not the key of {}", self.id())))
             }
         });
         *last = Some((bytes, loaded.clone()));

@@ -126,9 +126,10 @@ fn addressed(message: Box<Message>) -> Result<Record, String> {
 }
 
 fn placed(read: ReadPosition) -> Result<Record, String> {
-    match read.peer.is_some() == read.room.is_some() {
-        true => Err("a read position needs either `peer` or `room`".to_owned()),
-        false => Ok(Record::Read(read)),
+    if read.peer.is_some() == read.room.is_some() {
+        Err("a read position needs either `peer` or `room`".to_owned())
+    } else {
+        Ok(Record::Read(read))
     }
 }
 

@@ -126,9 +126,10 @@ impl Databases {
 
     pub(super) fn set_leaving(&self, name: &DatabaseName, is_leaving: bool) {
         let mut leaving = self.agreement.leaving.lock();
-        match is_leaving {
-            true => leaving.insert(name.clone()),
-            false => leaving.remove(name),
+        if is_leaving {
+            leaving.insert(name.clone());
+        } else {
+            leaving.remove(name);
         };
     }
 

@@ -49,9 +49,10 @@ impl Databases {
             .await?;
         let count = members.len();
         // A suspended member would take the room to another tenant. A lost founder's tenant is lost with it.
-        let heirs = match deletion.is_lost && self.share_a_tenant(&members).await? {
-            true => members,
-            false => self.active_in_room(&conversation, members).await?,
+        let heirs = if deletion.is_lost && self.share_a_tenant(&members).await? {
+            members
+        } else {
+            self.active_in_room(&conversation, members).await?
         };
         let person = self.first_person(&heirs, is_bot).await?;
         let succession = (account, heirs.get(person.unwrap_or(0)), count - heirs.len());

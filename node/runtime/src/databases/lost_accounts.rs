@@ -69,9 +69,10 @@ impl Databases {
             }
         }
         if known != Some(count) {
-            let accounts = match count == 0 || self.trusts_absence() {
-                true => HashSet::new(),
-                false => self.list_lost().await?.into_iter().collect(),
+            let accounts = if count == 0 || self.trusts_absence() {
+                HashSet::new()
+            } else {
+                self.list_lost().await?.into_iter().collect()
             };
             self.lost.store(Arc::new(Lost {
                 epoch,

@@ -218,9 +218,10 @@ impl Manager {
 
     /// [`Self::prepare`] for a database that replaces an open one.
     async fn prepare_again(&self, database: &Database) -> Result<(), StoreError> {
-        match self.prepare(database).await? {
-            true => Ok(()),
-            false => Err(database.empty("is empty, and may have held a range")),
+        if self.prepare(database).await? {
+            Ok(())
+        } else {
+            Err(database.empty("is empty, and may have held a range"))
         }
     }
 
@@ -394,9 +395,10 @@ impl Manager {
             Ok(Some(opened)) => match self.check(&current.database, &opened.database).await {
                 Ok(replacement) => Ok(Some((replacement, opened))),
                 Err(error) => {
-                    match is_refusal(&error) {
-                        true => close_later(opened.database),
-                        false => *candidate = Some(opened),
+                    if is_refusal(&error) {
+                        close_later(opened.database);
+                    } else {
+                        *candidate = Some(opened);
                     }
                     Err(error)
                 }

@@ -150,9 +150,10 @@ impl Databases {
         };
         let databases = Arc::clone(self);
         let queues = self.queues(&name);
-        let (queue, gather, at_once, priority) = match is_repair {
-            true => (&queues.repairs, GATHER_REPAIRS, REPAIRS_AT_ONCE, Priority::Repair),
-            false => (&queues.fetches, Duration::ZERO, FETCHES_AT_ONCE, Priority::Cursor),
+        let (queue, gather, at_once, priority) = if is_repair {
+            (&queues.repairs, GATHER_REPAIRS, REPAIRS_AT_ONCE, Priority::Repair)
+        } else {
+            (&queues.fetches, Duration::ZERO, FETCHES_AT_ONCE, Priority::Cursor)
         };
         queue.add(job, gather, at_once, move |mut jobs: Vec<FetchJob>| {
             jobs.retain(|job| !job.session.mailbox.is_closed());

@@ -73,9 +73,10 @@ impl Reader<'_> {
         if shown.until <= shown.after {
             return Ok(next);
         }
-        next.entries = match prefetched.is_empty() {
-            true => self.page(database, shown, limit).await?,
-            false => self.visible(database, shown, prefetched).await?,
+        next.entries = if prefetched.is_empty() {
+            self.page(database, shown, limit).await?
+        } else {
+            self.visible(database, shown, prefetched).await?
         };
         if let Some(end) = self.end_of_import(database, &next.entries).await? {
             shown = self.shown_behind(end.min(shown.until), &quiet);

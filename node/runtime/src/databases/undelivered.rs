@@ -335,11 +335,10 @@ impl Databases {
             position: None,
             done: false,
         };
-        let answers = match responds {
-            true => self.positions(&name, &queries).await,
-            false => None,
-        };
-        let Some(answers) = answers else {
+        if !responds {
+            return places.into_iter().map(unread).collect();
+        }
+        let Some(answers) = self.positions(&name, &queries).await else {
             return places.into_iter().map(unread).collect();
         };
         let mut stands = Vec::with_capacity(places.len());

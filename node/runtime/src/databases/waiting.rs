@@ -67,9 +67,10 @@ impl Databases {
             .await?;
         let mut waiting = Vec::new();
         for (conversation, position) in conversations.into_iter().zip(positions) {
-            let cursor = match is_new {
-                true => position.initial_cursor(account, class),
-                false => position.cursor(account, class),
+            let cursor = if is_new {
+                position.initial_cursor(account, class)
+            } else {
+                position.cursor(account, class)
             };
             if cursor < position.head {
                 waiting.push(Waiting {

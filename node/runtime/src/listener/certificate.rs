@@ -192,9 +192,10 @@ impl ListenerTls {
         };
         let observed = format!("listeners.{}: {}; {consequence}", self.section, report.observed());
         let report = Report::new(report.cause(), observed);
-        match shows {
-            true => health.observe_refusal(place, Some(report)),
-            false => health.raise(place, effect, report),
+        if shows {
+            health.observe_refusal(place, Some(report));
+        } else {
+            health.raise(place, effect, report);
         }
     }
 }

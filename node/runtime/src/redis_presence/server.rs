@@ -49,9 +49,10 @@ pub(super) struct Target {
 impl Target {
     pub(super) fn read(redis: &tim_config::Redis, url_file: &Path) -> Result<Self, String> {
         let url = read("presence.redis.url_file", url_file)?;
-        let authorities = match redis.ca_file.as_os_str().is_empty() {
-            true => None,
-            false => Some(read("presence.redis.ca_file", &redis.ca_file)?),
+        let authorities = if redis.ca_file.as_os_str().is_empty() {
+            None
+        } else {
+            Some(read("presence.redis.ca_file", &redis.ca_file)?)
         };
         let url = String::from_utf8_lossy(&url).trim().to_owned();
         Ok(Self { url, authorities })

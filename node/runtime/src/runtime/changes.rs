@@ -27,9 +27,10 @@ impl Runtime {
         Box::pin(async move {
             let (databases, request) = (&self.databases, self.databases.stamp());
             names.retain(|name| request.is_some() && !databases.refuses_reads(name));
-            let due = match is_paced {
-                true => databases.request_load.join(databases.count()),
-                false => clock::now(),
+            let due = if is_paced {
+                databases.request_load.join(databases.count())
+            } else {
+                clock::now()
             };
             let in_cycle = async {
                 self.journal.read_at(&names, due).await;

@@ -56,13 +56,13 @@ impl Runtime {
         }
         let view = view.hash();
         let ask = |(primary, accounts): (NodeName, Vec<AccountId>)| async move {
-            let lookups = match primary == self.name {
-                true => self.engine.look_up(primary, accounts.clone()).await,
-                false => self
-                    .peers
+            let lookups = if primary == self.name {
+                self.engine.look_up(primary, accounts.clone()).await
+            } else {
+                self.peers
                     .look_up(&primary, view, &accounts)
                     .await
-                    .unwrap_or_default(),
+                    .unwrap_or_default()
             };
             (accounts, lookups)
         };

@@ -61,9 +61,10 @@ impl Runtime {
     /// Returns an account's tenant, or `None` if it never existed. With tenants off, every ID has the default tenant.
     #[crate::boxed]
     pub async fn tenant_of(&self, account: &AccountId) -> Result<Option<Tenant>, Report> {
-        match self.config.tenants.enabled {
-            true => self.databases.recorded_tenant(account).await,
-            false => Ok(Some(Tenant::default())),
+        if self.config.tenants.enabled {
+            self.databases.recorded_tenant(account).await
+        } else {
+            Ok(Some(Tenant::default()))
         }
     }
 

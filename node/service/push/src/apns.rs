@@ -27,11 +27,12 @@ pub(crate) struct Apns {
 pub(crate) fn validate(device: &str) -> Result<(), Refusal> {
     let is_valid = (1..=DEVICE_TOKEN_DIGITS_MAX).contains(&device.len())
         && device.bytes().all(|byte| byte.is_ascii_hexdigit());
-    match is_valid {
-        true => Ok(()),
-        false => Err(Refusal::Address(format!(
+    if is_valid {
+        Ok(())
+    } else {
+        Err(Refusal::Address(format!(
             "an APNs device token must have 1 to {DEVICE_TOKEN_DIGITS_MAX} hexadecimal digits"
-        ))),
+        )))
     }
 }
 

@@ -33,9 +33,10 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, String> {
     std::fs::File::open(file)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| format!("cannot read the file: {error}"))?;
-    match bytes.len() as u64 <= FILE_BYTES_MAX {
-        true => Ok(bytes),
-        false => Err(format!("the file is larger than {FILE_BYTES_MAX} bytes")),
+    if bytes.len() as u64 <= FILE_BYTES_MAX {
+        Ok(bytes)
+    } else {
+        Err(format!("the file is larger than {FILE_BYTES_MAX} bytes"))
     }
 }
 

@@ -28,12 +28,13 @@ pub(crate) fn validate(address: &str) -> Result<(), Refusal> {
         && address
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-_:.".contains(&byte));
-    match is_valid {
-        true => Ok(()),
-        false => Err(Refusal::Address(format!(
+    if is_valid {
+        Ok(())
+    } else {
+        Err(Refusal::Address(format!(
             "an FCM installation ID or registration token must have 1 to {ADDRESS_BYTES_MAX} letters, digits, \
              '-', '_', ':' and '.'"
-        ))),
+        )))
     }
 }
 
@@ -110,11 +111,12 @@ fn blames_address(error: &Value) -> bool {
         .flatten()
         .map(|violation| &violation["field"])
         .collect();
-    match fields.is_empty() {
-        true => details().any(|detail| detail["errorCode"].is_string()),
-        false => fields
+    if fields.is_empty() {
+        details().any(|detail| detail["errorCode"].is_string())
+    } else {
+        fields
             .iter()
-            .all(|field| matches!(field.as_str(), Some("message.token" | "message.fid"))),
+            .all(|field| matches!(field.as_str(), Some("message.token" | "message.fid")))
     }
 }
 

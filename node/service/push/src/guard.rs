@@ -89,9 +89,10 @@ impl Policy {
             return Err(Forbidden::Userinfo);
         }
         let is_exempt = self.exempt_origins.contains(&origin);
-        let service = match is_exempt {
-            true => origin.as_str(),
-            false => self.entry_for(https_domain(&origin)?).ok_or(Forbidden::Host)?,
+        let service = if is_exempt {
+            origin.as_str()
+        } else {
+            self.entry_for(https_domain(&origin)?).ok_or(Forbidden::Host)?
         };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let uri = format!("{origin}{}{query}", uri.path()).parse();
@@ -140,9 +141,10 @@ fn https_domain(origin: &str) -> Result<&str, Forbidden> {
     }
     // Resolvers also accept decimal, octal and hexadecimal IPv4 addresses. No top-level domain starts with a digit.
     let last = host.rsplit('.').next().unwrap_or(host);
-    match last.starts_with(|first: char| first.is_ascii_digit()) {
-        true => Err(Forbidden::IpLiteral),
-        false => Ok(host),
+    if last.starts_with(|first: char| first.is_ascii_digit()) {
+        Err(Forbidden::IpLiteral)
+    } else {
+        Ok(host)
     }
 }
 

@@ -134,9 +134,10 @@ impl Web {
                 is_forbidden
             }
         };
-        match is_forbidden {
-            true => Err(Failure::Permanent(Forbidden::NonGlobalAddress.to_string())),
-            false => Ok(&self.trusted),
+        if is_forbidden {
+            Err(Failure::Permanent(Forbidden::NonGlobalAddress.to_string()))
+        } else {
+            Ok(&self.trusted)
         }
     }
 

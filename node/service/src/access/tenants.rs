@@ -110,9 +110,10 @@ impl AccessControl {
 
     /// [`Self::admit_id`] with the error of a message. It does nothing with tenants off.
     pub(crate) async fn admit_chat(&self, from: &Principal, chat: &Chat) -> Result<(), Error> {
-        match self.has_tenants() {
-            true => self.admit_id(from, chat, names::missing(chat)).await,
-            false => Ok(()),
+        if self.has_tenants() {
+            self.admit_id(from, chat, names::missing(chat)).await
+        } else {
+            Ok(())
         }
     }
 

@@ -43,14 +43,14 @@ impl Accounts {
     pub(crate) async fn access_of(&self, principal: &Principal) -> Result<Access, Error> {
         let Principal { account, class, .. } = principal;
         let stamp = self.stamp_of(principal).await?;
-        let login_ms = match device::may_be_named(*class) {
-            true => self
-                .runtime
+        let login_ms = if device::may_be_named(*class) {
+            self.runtime
                 .databases
                 .device_list(account)
                 .await?
-                .login_ms(*class),
-            false => None,
+                .login_ms(*class)
+        } else {
+            None
         };
         Ok(Access {
             stamp,

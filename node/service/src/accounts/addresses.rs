@@ -14,9 +14,10 @@ impl Accounts {
 
     /// Fails if an account is an address. `operation` is a noun phrase.
     pub fn refuse_address(&self, account: &AccountId, operation: &'static str) -> Result<(), Error> {
-        match self.is_address(account) {
-            true => Err(NetworkError::Unsupported(operation).into()),
-            false => Ok(()),
+        if self.is_address(account) {
+            Err(NetworkError::Unsupported(operation).into())
+        } else {
+            Ok(())
         }
     }
 

@@ -101,9 +101,10 @@ pub async fn block(
     written.map_err(BlockError::Database)?;
     // Login tokens must not become valid again when the block ends.
     let is_blocked = until_ms > clock::wall_ms();
-    let revoked = match is_blocked {
-        true => revocation::raise_stamp(&accounts.runtime, account).await,
-        false => Ok(()),
+    let revoked = if is_blocked {
+        revocation::raise_stamp(&accounts.runtime, account).await
+    } else {
+        Ok(())
     };
     let unreached = notify_all(accounts, account, until_ms).await;
     revoked.map_err(BlockError::Database)?;

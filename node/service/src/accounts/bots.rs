@@ -65,11 +65,12 @@ impl Accounts {
 
     /// Fails for a bot account, whose sessions must all begin with a bot credential. `secret` is a noun.
     pub(super) async fn refuse_bot(&self, account: &AccountId, secret: &str) -> Result<(), Error> {
-        match self.is_bot(account).await? {
-            true => Err(Error::not_for_bots(&format!(
+        if self.is_bot(account).await? {
+            Err(Error::not_for_bots(&format!(
                 "a bot has no {secret}: issue a bot credential instead"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 }

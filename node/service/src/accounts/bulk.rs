@@ -51,9 +51,10 @@ pub(crate) fn with_domain(name: LoginName, domain: &str) -> Result<LoginName, St
         return Err(format!("domain: longer than {CREDENTIAL_BYTES_MAX} bytes"));
     }
     let name = name.in_domain(Some(domain));
-    match name.domain().unwrap_or_default() == domain {
-        true => Ok(name),
-        false => Err("domain: a login name has its own; write it inside `account`".to_owned()),
+    if name.domain().unwrap_or_default() == domain {
+        Ok(name)
+    } else {
+        Err("domain: a login name has its own; write it inside `account`".to_owned())
     }
 }
 
@@ -109,9 +110,10 @@ fn bean(profile: Profile) -> Result<TimUserBean, String> {
         extend: profile.extend,
         extra,
     });
-    match bean.encode_payload(Encoding::Thrift).len() <= MAX_BYTES {
-        true => Ok(bean),
-        false => Err(format!("profile: larger than {MAX_BYTES} bytes; shorten it")),
+    if bean.encode_payload(Encoding::Thrift).len() <= MAX_BYTES {
+        Ok(bean)
+    } else {
+        Err(format!("profile: larger than {MAX_BYTES} bytes; shorten it"))
     }
 }
 

@@ -56,12 +56,13 @@ async fn had_second_owner(runtime: &Runtime, account: &AccountId) -> Result<bool
 
 /// Fails until the repair has found out whether a second owner has left conversations.
 pub(super) async fn check_login(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
-    match !runtime.databases.trusts_absence() && had_second_owner(runtime, account).await? {
-        true => Err(Report::new(
+    if !runtime.databases.trusts_absence() && had_second_owner(runtime, account).await? {
+        Err(Report::new(
             &REWOUND,
             "the account is being checked; try again later",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

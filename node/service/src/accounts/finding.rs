@@ -52,12 +52,12 @@ impl Accounts {
         let Some(name) = name.filter(is_account) else {
             return Ok(None);
         };
-        let exists = match self.users.are_external() {
-            true => self.exists(&name.id).await?,
-            false => self
-                .find(&name.id)
+        let exists = if self.users.are_external() {
+            self.exists(&name.id).await?
+        } else {
+            self.find(&name.id)
                 .await?
-                .is_some_and(|account| name.matches(&account)),
+                .is_some_and(|account| name.matches(&account))
         };
         // Also for a missing account, so that it takes as long as a foreign one.
         let is_own =

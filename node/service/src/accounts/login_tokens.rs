@@ -121,10 +121,13 @@ impl Accounts {
         };
         let unused = self.runtime.databases.find_token(token).await;
         let record = match unused? {
-            Some(record) => match self.names_owner(auth, &record.owner).await? {
-                true => record,
-                false => return Err(Error::WrongToken),
-            },
+            Some(record) => {
+                if self.names_owner(auth, &record.owner).await? {
+                    record
+                } else {
+                    return Err(Error::WrongToken);
+                }
+            }
             None => match Box::pin(self.find_resumable((auth, token), requester)).await? {
                 Some(record) => record,
                 None => return Ok(None),

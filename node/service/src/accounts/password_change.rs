@@ -142,9 +142,10 @@ impl Accounts {
             fresh = marks::temporary(fresh);
         }
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
-        Ok(match Box::pin(replaced).await? {
-            true => PasswordChange::Changed,
-            false => PasswordChange::WrongPassword,
+        Ok(if Box::pin(replaced).await? {
+            PasswordChange::Changed
+        } else {
+            PasswordChange::WrongPassword
         })
     }
 }

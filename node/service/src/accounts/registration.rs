@@ -34,9 +34,10 @@ impl Accounts {
     /// Refuses if other systems give out the names of every domain.
     pub(super) fn refuse_registration(&self) -> Result<(), Error> {
         self.users.refuse_changes()?;
-        match self.issuers.any_allows_registration() {
-            true => Ok(()),
-            false => Err(Error::RegistrationDisabled),
+        if self.issuers.any_allows_registration() {
+            Ok(())
+        } else {
+            Err(Error::RegistrationDisabled)
         }
     }
 
@@ -72,9 +73,10 @@ impl Accounts {
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
         let domain = auth.domain.as_deref().unwrap_or_default();
-        let hash = match self.needs_invitation_code(domain)? {
-            true => Some(presented_code(auth)?),
-            false => None,
+        let hash = if self.needs_invitation_code(domain)? {
+            Some(presented_code(auth)?)
+        } else {
+            None
         };
         // Validates first, so that a malformed request does not count against the rate limit.
         credentials(&self.runtime, auth)?;

@@ -10,11 +10,12 @@ pub(crate) fn file_name(name: &str) -> Result<String, Error> {
     let is_control = |character: char| {
         character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     };
-    match name.trim().is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_control) {
-        true => Err(Error::Invalid(format!(
+    if name.trim().is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_control) {
+        Err(Error::Invalid(format!(
             "name: expected 1 to {NAME_BYTES_MAX} bytes without control characters"
-        ))),
-        false => Ok(name.to_owned()),
+        )))
+    } else {
+        Ok(name.to_owned())
     }
 }
 

@@ -61,9 +61,10 @@ impl Attachments {
         let (size, name) = (attachment.size, object_name(id));
         if let Some(received) = declared.filter(|declared| *declared != size) {
             Box::pin(self.delete(attachment)).await?;
-            return Err(Error::Attachment(match received > size {
-                true => AttachmentError::TooLong(size),
-                false => AttachmentError::Incomplete { received, size },
+            return Err(Error::Attachment(if received > size {
+                AttachmentError::TooLong(size)
+            } else {
+                AttachmentError::Incomplete { received, size }
             }));
         }
         let writer = Box::pin(blobs.create(&name, size)).await;

@@ -97,9 +97,10 @@ pub(super) async fn send_events(events: &Events) {
         for ((room, viewers), receipts) in rooms {
             send_to_room(runtime, &room, &viewers, &receipts);
         }
-        match runtime.databases.request_load.is_busy() {
-            true => tokio::time::sleep(GATHER_FOR).await,
-            false => tokio::task::yield_now().await,
+        if runtime.databases.request_load.is_busy() {
+            tokio::time::sleep(GATHER_FOR).await;
+        } else {
+            tokio::task::yield_now().await;
         }
     }
 }

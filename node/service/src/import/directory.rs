@@ -149,10 +149,13 @@ impl Directory {
                     continue;
                 }
                 AccountRow::Missing if !importer.accounts.users.are_external() => continue,
-                AccountRow::Missing => match importer.accounts.exists(&id).await? {
-                    true => None,
-                    false => continue,
-                },
+                AccountRow::Missing => {
+                    if importer.accounts.exists(&id).await? {
+                        None
+                    } else {
+                        continue;
+                    }
+                }
             };
             let tenant = runtime.tenant_of(&id).await?;
             directory.accounts.insert(id, Known { account, tenant });

@@ -242,11 +242,12 @@ impl Addressed {
             body = Envelope::with_edit_time(&body, past("editedAt", time)?)
                 .map_err(|error| error.to_string())?;
         }
-        match body.len() <= BODY_BYTES_MAX {
-            true => Ok(body),
-            false => Err(format!(
+        if body.len() <= BODY_BYTES_MAX {
+            Ok(body)
+        } else {
+            Err(format!(
                 "the message exceeds {BODY_BYTES_MAX} bytes; attach its content as a file"
-            )),
+            ))
         }
     }
 }

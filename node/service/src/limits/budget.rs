@@ -202,9 +202,10 @@ impl Budgets {
             return Ok(());
         }
         let is_paid = local.lock().spend(charge.bytes);
-        match is_paid {
-            true => Ok(()),
-            false => Box::pin(self.lease(account, &local, (charge, limit), submission)).await,
+        if is_paid {
+            Ok(())
+        } else {
+            Box::pin(self.lease(account, &local, (charge, limit), submission)).await
         }
     }
 

@@ -136,9 +136,10 @@ impl Ceiling {
         let mut has_refused = false;
         loop {
             // Before that, the databases may not be open.
-            let age = match runtime.takes_logins() {
-                true => self.measure(runtime, has_refused).await,
-                false => None,
+            let age = if runtime.takes_logins() {
+                self.measure(runtime, has_refused).await
+            } else {
+                None
             };
             sleep(PAUSE_MIN).await;
             if let Some(age) = age {

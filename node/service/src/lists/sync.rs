@@ -83,9 +83,10 @@ impl Lists {
         let changes = match &point {
             None => self.runtime.databases.unread_changes(),
             Some(point) => {
-                let changes = match point.is_paging || principal.is_administered {
-                    true => self.runtime.changes_now(point.ids(account)),
-                    false => self.runtime.changes(point.ids(account)),
+                let changes = if point.is_paging || principal.is_administered {
+                    self.runtime.changes_now(point.ids(account))
+                } else {
+                    self.runtime.changes(point.ids(account))
                 };
                 changes.await
             }
@@ -132,9 +133,10 @@ impl ListSync<'_> {
             Some(_) => "changed",
             None => "all",
         });
-        let remainder = match is_unchanged {
-            true => Remainder::default(),
-            false => Box::pin(self.fill(&mut page, &wanted, covered)).await?,
+        let remainder = if is_unchanged {
+            Remainder::default()
+        } else {
+            Box::pin(self.fill(&mut page, &wanted, covered)).await?
         };
         let mut response = page.finish(account, remainder.more)?;
         response.partial = (remainder.is_partial || !is_list_current).then_some(true);
@@ -280,15 +282,14 @@ impl ListSync<'_> {
         token: Option<&Token>,
     ) -> Result<Option<Vec<Candidate<'c>>>, Report> {
         let read = Box::pin(self.read(database, part, token));
-        match self.query.allows_partial {
-            true => {
-                self.lists
-                    .runtime
-                    .databases
-                    .unless_failing(&part[0].0.conversation.0, read)
-                    .await
-            }
-            false => read.await.map(Some),
+        if self.query.allows_partial {
+            self.lists
+                .runtime
+                .databases
+                .unless_failing(&part[0].0.conversation.0, read)
+                .await
+        } else {
+            read.await.map(Some)
         }
     }
 
@@ -302,15 +303,14 @@ impl ListSync<'_> {
     ) -> Result<Vec<Candidate<'c>>, Report> {
         let (lists, account, id) = (self.lists, &self.principal.account, &part[0].0.conversation.0);
         let is_tracked = |point: &SyncPoint| !point.is_paging && point.is_tracked(self.changes, id);
-        let (cause, urgency, _permit) = match self.point.as_ref().is_some_and(is_tracked) {
-            true => ("sync", Urgency::InCycle, None),
-            false => {
-                let permit = lists
-                    .runtime
-                    .databases
-                    .admit(database, Priority::Login, part.len());
-                ("full_sync", Urgency::FullSync, Some(permit.await?))
-            }
+        let (cause, urgency, _permit) = if self.point.as_ref().is_some_and(is_tracked) {
+            ("sync", Urgency::InCycle, None)
+        } else {
+            let permit = lists
+                .runtime
+                .databases
+                .admit(database, Priority::Login, part.len());
+            ("full_sync", Urgency::FullSync, Some(permit.await?))
         };
         lists.runtime.metrics.conversations_read(cause, part.len());
         let mut candidates = lists.candidates(account, part, &self.external, urgency).await?;

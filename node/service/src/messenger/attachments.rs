@@ -305,9 +305,10 @@ impl Service {
         chat: &Chat,
         mid: Mid,
     ) -> Result<TimAttachment, Error> {
-        let scope = match principal.is_administered {
-            true => Scope::Any(chat.conversation(&principal.account)),
-            false => chat.into(),
+        let scope = if principal.is_administered {
+            Scope::Any(chat.conversation(&principal.account))
+        } else {
+            chat.into()
         };
         self.access.require_messenger()?;
         let (account, access) = match scope {
@@ -439,9 +440,10 @@ impl Service {
 
     /// Fails if a ticket has expired or been revoked.
     async fn require_valid(&self, ticket: &Ticket) -> Result<(), Error> {
-        match ticket.expires_ms < clock::wall_ms() {
-            true => Err(AttachmentError::InvalidPath.into()),
-            false => self.require_access(ticket).await,
+        if ticket.expires_ms < clock::wall_ms() {
+            Err(AttachmentError::InvalidPath.into())
+        } else {
+            self.require_access(ticket).await
         }
     }
 
@@ -458,9 +460,10 @@ impl Service {
                 .await?
                 .is_empty(),
         };
-        match is_revoked {
-            true => Err(AttachmentError::InvalidPath.into()),
-            false => Ok(()),
+        if is_revoked {
+            Err(AttachmentError::InvalidPath.into())
+        } else {
+            Ok(())
         }
     }
 }

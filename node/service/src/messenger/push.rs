@@ -56,11 +56,12 @@ impl Service {
             Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),
         }
         let registration = Registration::new(known, address.to_owned(), clock::wall_ms());
-        match Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
-            true => Ok(()),
-            false => Err(Error::Invalid(
+        if Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
+            Ok(())
+        } else {
+            Err(Error::Invalid(
                 "device: it has been removed, or its account deleted; log in again".to_owned(),
-            )),
+            ))
         }
     }
 

@@ -84,9 +84,10 @@ impl Service {
         };
         // Together, so that the event does not wait for another cycle.
         let conversation = chat.conversation(&principal.account);
-        let changes = match principal.is_administered {
-            true => self.runtime.changes_now([&conversation.0[..]]),
-            false => self.runtime.changes([&conversation.0[..]]),
+        let changes = if principal.is_administered {
+            self.runtime.changes_now([&conversation.0[..]])
+        } else {
+            self.runtime.changes([&conversation.0[..]])
         };
         let (changes, changed) =
             futures::future::join(changes, self.change_member_state(principal, chat, change)).await;

@@ -55,11 +55,12 @@ impl Addresses {
                 let members = Vec::new();
                 let blockers = [Work::Join, Work::Copy { scope, members }].map(|work| work.of(address));
                 let found = Box::pin(self.runtime.databases.find_hosting_tasks(&blockers)).await?;
-                match found.is_empty() {
-                    true => Ok(()),
-                    false => Err(moving(
+                if found.is_empty() {
+                    Ok(())
+                } else {
+                    Err(moving(
                         "this cluster is still copying the conversation; retry later",
-                    )),
+                    ))
                 }
             }
             Some(HostingState::Leaving | HostingState::Erasing) | None => {

@@ -239,9 +239,10 @@ async fn changes_for(
             message,
             stored_ms: one.notice.stored_ms,
             confirmed: reason.filter(|reason| positions.has_passed(device, *reason)),
-            interval_ms: match calls.contains(&(message.conversation, message.seq)) {
-                true => interval_ms.min(ringing::INTERVAL_MS),
-                false => interval_ms,
+            interval_ms: if calls.contains(&(message.conversation, message.seq)) {
+                interval_ms.min(ringing::INTERVAL_MS)
+            } else {
+                interval_ms
             },
         };
         if Change::Missed(change)

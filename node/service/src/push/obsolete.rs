@@ -77,14 +77,13 @@ pub(super) async fn erased(
 
 /// Returns the newest page of readable messages, newest first.
 async fn newest_messages(runtime: &Runtime, conversation: &ConversationId) -> Result<Vec<Entry>, Report> {
-    match runtime.databases.is_cancelled_room(conversation).await? {
-        true => Ok(Vec::new()),
-        false => {
-            runtime
-                .databases
-                .history(conversation, None, None, PAGE_MESSAGES_MAX)
-                .await
-        }
+    if runtime.databases.is_cancelled_room(conversation).await? {
+        Ok(Vec::new())
+    } else {
+        runtime
+            .databases
+            .history(conversation, None, None, PAGE_MESSAGES_MAX)
+            .await
     }
 }
 

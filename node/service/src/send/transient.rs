@@ -111,9 +111,10 @@ impl SendPath {
         if members <= SMALL_ROOM_MEMBERS_MAX {
             let mut others = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
             others.retain(|member| member != sender);
-            return Ok(match runtime.fans_out_to(others.len()) {
-                true => (now, Destination::Nodes(Recipients::Accounts(others.into()))),
-                false => (now, self.locate(others.into(), 1).await),
+            return Ok(if runtime.fans_out_to(others.len()) {
+                (now, Destination::Nodes(Recipients::Accounts(others.into())))
+            } else {
+                (now, self.locate(others.into(), 1).await)
             });
         }
         if runtime.can_fan_out() {

@@ -129,9 +129,10 @@ impl SendPath {
         let holders = databases
             .room_accounts(room, &[Standing::MEMBER, Standing::INVITED])
             .await?;
-        match holders.len() < self.runtime.config.limits.encrypted_room_members_max as usize {
-            true => Ok(()),
-            false => Err(Refusal::RoomFull.into()),
+        if holders.len() < self.runtime.config.limits.encrypted_room_members_max as usize {
+            Ok(())
+        } else {
+            Err(Refusal::RoomFull.into())
         }
     }
 

@@ -48,9 +48,10 @@ impl Repeated {
             }
             _ => ContentHash::default(),
         };
-        match [content, ContentHash::ANY].contains(&self.content) {
-            true => Ok(self.mid),
-            false => Err(in_use(self.mid, "has other content")),
+        if [content, ContentHash::ANY].contains(&self.content) {
+            Ok(self.mid)
+        } else {
+            Err(in_use(self.mid, "has other content"))
         }
     }
 }

@@ -112,9 +112,10 @@ impl Tenants {
     /// Returns the relations that an account's lists omit. With tenants off, there are none.
     #[crate::boxed]
     pub async fn suspended_relations(&self, account: &AccountId) -> Result<Vec<Crossing>, Error> {
-        match self.runtime.config.tenants.enabled {
-            true => Ok(self.crossings_in_list(account).await?.0),
-            false => Ok(Vec::new()),
+        if self.runtime.config.tenants.enabled {
+            Ok(self.crossings_in_list(account).await?.0)
+        } else {
+            Ok(Vec::new())
         }
     }
 

@@ -43,9 +43,10 @@ impl<T> PerTenant<T> {
 
 /// Returns `None` if tenants are off, or if the account belongs to none.
 pub(crate) async fn tenant_of(runtime: &Runtime, account: &AccountId) -> Result<Option<Tenant>, Report> {
-    match runtime.config.tenants.enabled && !account.is_reserved() {
-        true => Box::pin(runtime.tenant_of(account)).await,
-        false => Ok(None),
+    if runtime.config.tenants.enabled && !account.is_reserved() {
+        Box::pin(runtime.tenant_of(account)).await
+    } else {
+        Ok(None)
     }
 }
 

@@ -41,12 +41,13 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Applies the rule for `webhooks.url`. The error does not quote the URL, which may hold a secret.
 pub fn check_url(field: &str, url: &str) -> Result<(), Error> {
-    match url.len() <= URL_BYTES_MAX && is_address(url) {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!(
+    if url.len() <= URL_BYTES_MAX && is_address(url) {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!(
             "{field}: must be http://HOST/… or https://HOST/…, without a user, a password or a fragment, and at most \
              {URL_BYTES_MAX} bytes"
-        ))),
+        )))
     }
 }
 
@@ -79,13 +80,17 @@ impl Service {
         url: String,
     ) -> Result<BotWebhook, Error> {
         let (databases, is_polled) = (&self.runtime.databases, !self.runtime.journal.is_active());
-        let size = |bot: &AccountId, webhook: &BotWebhook| match is_polled {
-            true => 1,
-            false => bot.as_bytes().len() + webhook.url.len() + webhook.secret.len(),
+        let size = |bot: &AccountId, webhook: &BotWebhook| {
+            if is_polled {
+                1
+            } else {
+                bot.as_bytes().len() + webhook.url.len() + webhook.secret.len()
+            }
         };
-        let (limit, unit) = match is_polled {
-            true => (POLLING_MAX, "webhooks below feature level 4"),
-            false => (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets"),
+        let (limit, unit) = if is_polled {
+            (POLLING_MAX, "webhooks below feature level 4")
+        } else {
+            (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets")
         };
         let secret = hexadecimal(&random::bytes::<32>());
         let (webhook, all) = (BotWebhook { url, secret }, databases.bot_webhooks().await?);

@@ -93,11 +93,10 @@ pub(super) async fn add(
     for entry in events.iter_mut().filter_map(entry_of) {
         entry.body.clear();
     }
-    let sizes = match wants_content {
-        true => {
-            or_truncated(Box::pin(content::sizes(&runtime.databases, &events)).await)?.unwrap_or_default()
-        }
-        false => Vec::new(),
+    let sizes = if wants_content {
+        or_truncated(Box::pin(content::sizes(&runtime.databases, &events)).await)?.unwrap_or_default()
+    } else {
+        Vec::new()
     };
     let mut detailed = Vec::with_capacity(events.len());
     for (index, event) in events.into_iter().enumerate() {

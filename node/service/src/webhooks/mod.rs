@@ -97,13 +97,15 @@ impl Webhooks {
 
     /// Returns the queues that receive online events, or offline events.
     pub fn presence_recipients(&self, online: bool) -> Vec<Recipient> {
-        let event = match online {
-            true => WebhookEvent::AccountOnline,
-            false => WebhookEvent::AccountOffline,
+        let event = if online {
+            WebhookEvent::AccountOnline
+        } else {
+            WebhookEvent::AccountOffline
         };
-        let first = match self.is_routed() {
-            true => Recipient::Router,
-            false => Recipient::Webhook,
+        let first = if self.is_routed() {
+            Recipient::Router
+        } else {
+            Recipient::Webhook
         };
         let wanted = [
             (first, self.is_wanted(event)),

@@ -237,10 +237,11 @@ impl Endpoint {
         let Some(EventBody::Presence { account, online }) = &event.happened else {
             return false;
         };
-        match online {
+        if *online {
             // The logout may have overtaken a deferred login, and this format has no timestamps.
-            true => kind == Kind::Retry && self.runtime.is_absent(account).await,
-            false => !self.runtime.look_up(account).await.is_empty(),
+            kind == Kind::Retry && self.runtime.is_absent(account).await
+        } else {
+            !self.runtime.look_up(account).await.is_empty()
         }
     }
 

@@ -80,9 +80,10 @@ pub fn parse(text: &str) -> Result<Parsed<'_>, Error> {
         Some((address, route)) => (address, Some(route)),
         None => (text, None),
     };
-    let key = match has_checksummed_prefix(address) {
-        true => from_checksummed(address).ok_or(Error::Mistyped)?,
-        false => from_id(address).ok_or(Error::Malformed)?,
+    let key = if has_checksummed_prefix(address) {
+        from_checksummed(address).ok_or(Error::Mistyped)?
+    } else {
+        from_id(address).ok_or(Error::Malformed)?
     };
     Ok(Parsed { key, route })
 }

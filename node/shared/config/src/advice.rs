@@ -171,11 +171,12 @@ impl NodeConfig {
             .and_then(|tenant| tenant.jwt.as_ref())
             .unwrap_or(&accounts.jwt);
         let has_own_names = accounts.users == Users::Own && (jwt.issuer.is_empty() || jwt.allow_registration);
-        match has_own_names && !self.sessions.commands_off.contains(&REGISTER) {
-            true => tenant
+        if has_own_names && !self.sessions.commands_off.contains(&REGISTER) {
+            tenant
                 .and_then(|tenant| tenant.registration)
-                .unwrap_or(accounts.registration),
-            false => Registration::Closed,
+                .unwrap_or(accounts.registration)
+        } else {
+            Registration::Closed
         }
     }
 }

@@ -200,9 +200,10 @@ impl S3 {
     #[must_use]
     pub fn endpoint_url(&self) -> Option<String> {
         let (scheme, authority) = self.endpoint.trim_end_matches('/').split_once("://")?;
-        Some(match self.virtual_hosted_style {
-            true => format!("{scheme}://{}.{authority}", self.bucket),
-            false => format!("{scheme}://{authority}"),
+        Some(if self.virtual_hosted_style {
+            format!("{scheme}://{}.{authority}", self.bucket)
+        } else {
+            format!("{scheme}://{authority}")
         })
     }
 
@@ -238,9 +239,12 @@ impl S3 {
         }
         self.validate_credentials(section)?;
         let is_segment = |segment: &str| is_word(segment, "-_.") && !segment.starts_with('.');
-        let check = |key: &str, value: &str, is_valid: bool, valid: &str| match is_valid {
-            true => Ok(()),
-            false => Err(LoadError::invalid(&format!("{section}.{key}"), value, valid)),
+        let check = |key: &str, value: &str, is_valid: bool, valid: &str| {
+            if is_valid {
+                Ok(())
+            } else {
+                Err(LoadError::invalid(&format!("{section}.{key}"), value, valid))
+            }
         };
         let Self {
             bucket,

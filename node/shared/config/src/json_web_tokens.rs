@@ -171,9 +171,10 @@ impl JsonWebTokens {
         // If a public key were used as an HMAC secret, anyone could sign tokens.
         let fits = |algorithm: &JwtAlgorithm| algorithm.is_symmetric() == secret;
         if self.algorithms.is_empty() || !self.algorithms.iter().all(fits) {
-            let valid = match secret {
-                true => "HS256, HS384, HS512 with a secret_file",
-                false => "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA with a JWK set",
+            let valid = if secret {
+                "HS256, HS384, HS512 with a secret_file"
+            } else {
+                "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA with a JWK set"
             };
             let given = format!("{:?}", self.algorithms);
             return Err(LoadError::invalid("accounts.jwt.algorithms", &given, valid));

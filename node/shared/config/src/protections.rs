@@ -131,9 +131,10 @@ impl NodeConfig {
             }
         }
         omitted.extend(self.opened_tenants(undecided));
-        match omitted.is_empty() {
-            true => Ok(next),
-            false => Err(omitted.join(", ")),
+        if omitted.is_empty() {
+            Ok(next)
+        } else {
+            Err(omitted.join(", "))
         }
     }
 

@@ -263,16 +263,18 @@ impl Fcm {
 }
 
 fn require(key: &str, is_set: bool) -> Result<(), LoadError> {
-    match is_set {
-        true => Ok(()),
-        false => Err(LoadError::missing(&format!("push.{key}"))),
+    if is_set {
+        Ok(())
+    } else {
+        Err(LoadError::missing(&format!("push.{key}")))
     }
 }
 
 fn check(key: &str, value: &str, is_valid: bool, valid: &str) -> Result<(), LoadError> {
-    match is_valid {
-        true => Ok(()),
-        false => Err(LoadError::invalid(&format!("push.{key}"), value, valid)),
+    if is_valid {
+        Ok(())
+    } else {
+        Err(LoadError::invalid(&format!("push.{key}"), value, valid))
     }
 }
 

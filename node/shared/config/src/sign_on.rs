@@ -180,9 +180,12 @@ pub(crate) fn page_path(domain: &str) -> String {
     if domain.is_empty() {
         return "/chat".to_owned();
     }
-    let encoded = domain.bytes().map(|byte| match is_unreserved(byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let encoded = domain.bytes().map(|byte| {
+        if is_unreserved(byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     });
     format!("/chat?tenant={}", encoded.collect::<String>())
 }

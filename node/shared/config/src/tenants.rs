@@ -267,9 +267,10 @@ impl TenantSettings {
 
 /// An empty table turns the feature off for the tenant. Any other needs the key that turns it on.
 fn require<T: Default + PartialEq>(key: &str, is_set: bool, table: &T) -> Result<(), LoadError> {
-    match is_set || *table == T::default() {
-        true => Ok(()),
-        false => Err(LoadError::missing(key)),
+    if is_set || *table == T::default() {
+        Ok(())
+    } else {
+        Err(LoadError::missing(key))
     }
 }
 

@@ -94,9 +94,10 @@ impl fmt::Debug for Proxies {
 }
 
 fn parse(value: &str) -> Option<Url> {
-    let url = match value.contains("://") {
-        true => Url::parse(value),
-        false => Url::parse(&format!("http://{value}")),
+    let url = if value.contains("://") {
+        Url::parse(value)
+    } else {
+        Url::parse(&format!("http://{value}"))
     };
     // reqwest would ignore a proxy whose URL is not also a `Uri`.
     url.ok()

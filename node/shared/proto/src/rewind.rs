@@ -111,9 +111,10 @@ pub fn is_recent(epoch: u64, now_seconds: i64) -> bool {
 
 /// Returns the administrator's choices for an unconfirmed rewind.
 pub fn advice(diverged: bool) -> &'static str {
-    match diverged {
-        false => "If a DSN is wrong, correct it. To accept the loss, run tim acknowledge.",
-        true => "To go on without what only the copy has, run tim acknowledge.",
+    if diverged {
+        "To go on without what only the copy has, run tim acknowledge."
+    } else {
+        "If a DSN is wrong, correct it. To accept the loss, run tim acknowledge."
     }
 }
 

@@ -119,9 +119,10 @@ impl Blobs {
         store.put(&path, PROBE_CONTENT.into()).await?;
         let content = async { store.get(&path).await?.bytes().await }.await;
         self.delete(name, None).await?;
-        match content? == PROBE_CONTENT {
-            true => Ok(()),
-            false => Err(Error::Damaged),
+        if content? == PROBE_CONTENT {
+            Ok(())
+        } else {
+            Err(Error::Damaged)
         }
     }
 

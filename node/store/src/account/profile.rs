@@ -53,9 +53,10 @@ impl Transaction {
         else {
             return Ok(ProfileUpdate::TooLarge);
         };
-        let outcome = match profile::differ(&stored.account.profile, &updated) {
-            true => ProfileUpdate::Changed,
-            false => ProfileUpdate::Unchanged,
+        let outcome = if profile::differ(&stored.account.profile, &updated) {
+            ProfileUpdate::Changed
+        } else {
+            ProfileUpdate::Unchanged
         };
         let after = Account {
             profile: updated,

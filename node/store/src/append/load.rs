@@ -543,9 +543,10 @@ impl Transaction {
 
 /// Returns the join of the entry `m` in `k.conversation` whose `column` is `k.wanted`.
 pub(crate) fn entry_by(engine: Engine, column: &str) -> String {
-    let within = match column == "m.message" && engine != Engine::MySql {
-        true => "m.conversation = k.conversation AND m.client_key IS NULL",
-        false => "m.conversation = k.conversation",
+    let within = if column == "m.message" && engine != Engine::MySql {
+        "m.conversation = k.conversation AND m.client_key IS NULL"
+    } else {
+        "m.conversation = k.conversation"
     };
     match engine {
         // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that reads the

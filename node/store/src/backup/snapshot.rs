@@ -211,9 +211,10 @@ impl Source {
             .begin_isolated(Access::Read, Isolation::Snapshot)
             .await?;
         // The first query fixes the snapshot.
-        match served(&transaction.all_fences().await?) == self.ranges {
-            true => Ok(transaction),
-            false => Err(Failure::Moved),
+        if served(&transaction.all_fences().await?) == self.ranges {
+            Ok(transaction)
+        } else {
+            Err(Failure::Moved)
         }
     }
 }

@@ -177,21 +177,19 @@ impl Transaction {
         let was_member = row.is_some_and(|row| row.standing.is_member());
         let version = state.version.next().0 as i64;
         let hands_over = room.founder == *account && !room.cancelled;
-        let fits = |successor: &AccountId| {
-            let of = members.iter().find(|member| member.account == *successor);
-            of.is_some_and(|member| member.standing.is_member())
-        };
+        let successor_row = members.iter().find(|member| Some(&member.account) == successor);
         let others = room.members as usize > usize::from(was_member) + passed_over;
-        if hands_over && others && !successor.is_some_and(fits) {
+        if hands_over && others && !successor_row.is_some_and(|row| row.standing.is_member()) {
             return Ok(Detached::Again);
         }
         let mut left = room.without_account(account, was_member, successor.filter(|_| others), state.head);
         left.update_mandates(&room, state.last_timestamp_ns);
         let stands =
             row.is_some_and(|row| row.standing != Standing::default() || row.windows != Windows::default());
-        let done = match self.scrub_replica(id, &state, account, Some(&left)).await? {
-            true => Detached::Restate,
-            false => Detached::Done,
+        let done = if self.scrub_replica(id, &state, account, Some(&left)).await? {
+            Detached::Restate
+        } else {
+            Detached::Done
         };
         if left == room && !stands {
             return Ok(done);

@@ -56,9 +56,10 @@ impl Database {
         deletion: &Deletion,
     ) -> Result<Removal, StoreError> {
         self.transact(Access::Write, async |transaction| {
-            let removal = match transaction.may_remove(&conversation.0, epoch).await? {
-                true => transaction.remove_grants(conversation, deletion).await?,
-                false => Removal::Copying,
+            let removal = if transaction.may_remove(&conversation.0, epoch).await? {
+                transaction.remove_grants(conversation, deletion).await?
+            } else {
+                Removal::Copying
             };
             Ok(removal)
         })

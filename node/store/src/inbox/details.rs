@@ -158,9 +158,10 @@ impl Database {
             transaction.inbox_details(queries, reduce, is_mention).await
         };
         // The query of events changes a planner setting, which needs a transaction.
-        match queries.iter().any(|(query, _)| query.summary.is_replicated) {
-            true => self.transact(Access::Read, body).await,
-            false => self.read(body).await,
+        if queries.iter().any(|(query, _)| query.summary.is_replicated) {
+            self.transact(Access::Read, body).await
+        } else {
+            self.read(body).await
         }
     }
 }

@@ -135,9 +135,10 @@ impl InboxList {
             };
             if is_wanted(&key) {
                 // Each name was valid when it was packed.
-                let what = match is_room {
-                    true => RoomId::new(name).map(Listed::Room),
-                    false => AccountId::new(name).map(Listed::Direct),
+                let what = if is_room {
+                    RoomId::new(name).map(Listed::Room)
+                } else {
+                    AccountId::new(name).map(Listed::Direct)
                 };
                 selected.extend(what.map(|what| (key, ListedConversation { conversation, what })));
             }

@@ -160,15 +160,16 @@ fn unpack(Unpacked { rows, bytes }: Unpacked<5, 2>) -> Result<Vec<Found>, DbErr>
     let mut found = Vec::with_capacity(rows.len());
     for [index, seq, code, timestamp_ns, length] in rows {
         let (index, seq, key) = (narrow(index)?, Seq(narrow(seq)?), take_key(&mut keys)?);
-        let row = match length <= SMALL_BYTES as i64 {
-            true => Some(StoredEntry {
+        let row = if length <= SMALL_BYTES as i64 {
+            Some(StoredEntry {
                 seq,
                 key,
                 code: narrow(code)?,
                 timestamp_ns,
                 sealed: take(&mut sealed, length)?.to_vec(),
-            }),
-            false => None,
+            })
+        } else {
+            None
         };
         found.push(Found {
             index,

@@ -163,12 +163,12 @@ impl Transaction {
             next = Some(last.map_or(Next::Keys(Seq(0)), |last| Next::Members(Some(last))));
         }
         if let Some(Next::Keys(after)) = next {
-            next = match cursor.is_encrypted {
-                true => self
-                    .key_baselines(id, is_room, after, &mut parts)
+            next = if cursor.is_encrypted {
+                self.key_baselines(id, is_room, after, &mut parts)
                     .await?
-                    .map(Next::Keys),
-                false => None,
+                    .map(Next::Keys)
+            } else {
+                None
             };
         }
         let Some(next) = next else {

@@ -81,9 +81,10 @@ impl Database {
         );
         let settings = replica.registers.settings;
         let newer = (settings.announcement, settings.link_epoch);
-        let sealed = match newer == Default::default() {
-            true => self.encrypt(place(&REPLICA, &[key]), &fields)?,
-            false => self.encrypt(place(&REPLICA, &[key]), &(fields, newer))?,
+        let sealed = if newer == Default::default() {
+            self.encrypt(place(&REPLICA, &[key]), &fields)?
+        } else {
+            self.encrypt(place(&REPLICA, &[key]), &(fields, newer))?
         };
         Ok(entity::Replica {
             slot: RowSlot(placement::slot(&id.0)),

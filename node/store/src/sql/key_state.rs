@@ -56,9 +56,10 @@ impl Database {
 
     pub(crate) fn missing_key(&self, generation: u32) -> StoreError {
         let database = self.name().clone();
-        match generation <= self.keys().seal.retired {
-            true => StoreError::StorageKeyRetired { database, generation },
-            false => StoreError::StorageKeyMissing { database, generation },
+        if generation <= self.keys().seal.retired {
+            StoreError::StorageKeyRetired { database, generation }
+        } else {
+            StoreError::StorageKeyMissing { database, generation }
         }
     }
 }

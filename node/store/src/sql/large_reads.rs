@@ -64,11 +64,12 @@ impl Transaction {
     #[tim_macros::boxed]
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<(), StoreError> {
         let permits = &self.database.inner.large_reads;
-        match self.large_reads.reserve(permits, bytes).await {
-            true => Ok(()),
-            false => Err(StoreError::Overloaded {
+        if self.large_reads.reserve(permits, bytes).await {
+            Ok(())
+        } else {
+            Err(StoreError::Overloaded {
                 database: self.database.name().clone(),
-            }),
+            })
         }
     }
 }

@@ -300,9 +300,10 @@ impl Transaction {
 
     /// Fails unless [`Store::trusts_absence`].
     pub(crate) fn check_absence_trusted(&self) -> Result<(), StoreError> {
-        match self.database.inner.shared.timelines.summary().trusts_absence() {
-            true => Ok(()),
-            false => Err(StoreError::RewindUnconfirmed),
+        if self.database.inner.shared.timelines.summary().trusts_absence() {
+            Ok(())
+        } else {
+            Err(StoreError::RewindUnconfirmed)
         }
     }
 
@@ -321,12 +322,13 @@ impl Transaction {
                 .timelines
                 .raise(&database.inner.timeline, mark);
         }
-        match mark.epoch() == self.rewind_epoch() {
-            true => Ok(()),
-            false => Err(StoreError::Contention {
+        if mark.epoch() == self.rewind_epoch() {
+            Ok(())
+        } else {
+            Err(StoreError::Contention {
                 database: database.name().clone(),
                 attempts: 1,
-            }),
+            })
         }
     }
 
@@ -346,9 +348,10 @@ impl Transaction {
         let repair = row
             .repair
             .merge(self.database.inner.shared.timelines.summary().repair);
-        match repair.is_pending() {
-            true => Err(StoreError::RepairPending),
-            false => Ok(()),
+        if repair.is_pending() {
+            Err(StoreError::RepairPending)
+        } else {
+            Ok(())
         }
     }
 

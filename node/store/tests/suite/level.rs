@@ -128,9 +128,12 @@ async fn bodies(database: &Database, pair: &Pair, epoch: Epoch) -> Vec<String> {
         max_bytes: usize::MAX,
     };
     let entries = database.entries_after(query).await.unwrap();
-    let bodies = entries.iter().map(|entry| match entry.kind.has_content() {
-        true => String::from_utf8_lossy(&entry.body).into_owned(),
-        false => "-".to_owned(),
+    let bodies = entries.iter().map(|entry| {
+        if entry.kind.has_content() {
+            String::from_utf8_lossy(&entry.body).into_owned()
+        } else {
+            "-".to_owned()
+        }
     });
     bodies.collect()
 }

@@ -206,9 +206,10 @@ impl World {
     /// Draws the extra delay of a presence change on its way to a replica.
     fn lag(&mut self, message: &PeerMessage) -> u64 {
         let may = self.options.has_lagging_replicas() && matches!(message, PeerMessage::Replicate(_));
-        match may && self.random.random_range(0..100) < LATE_CHANGES {
-            true => self.between(MILLISECOND, LATE_MAX),
-            false => 0,
+        if may && self.random.random_range(0..100) < LATE_CHANGES {
+            self.between(MILLISECOND, LATE_MAX)
+        } else {
+            0
         }
     }
 

@@ -120,9 +120,12 @@ impl World {
             .filter_map(|n| NodeName::new(format!("n{n}")).ok())
             .collect();
         // Repartitions get an empty database of the other kind.
-        let homes = |n: i32| match shared == (n < database_count) {
-            true => HomePlacement::PerDatabase,
-            false => HomePlacement::PerConversation,
+        let homes = |n: i32| {
+            if shared == (n < database_count) {
+                HomePlacement::PerDatabase
+            } else {
+                HomePlacement::PerConversation
+            }
         };
         let mut database_names: Vec<(DatabaseName, HomePlacement)> = (0..database_count
             + i32::from(options.has_repartitions()))

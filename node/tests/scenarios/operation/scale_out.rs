@@ -221,9 +221,10 @@ async fn full_scaling_to_16_nodes_and_back_moves_no_data_and_loses_nothing() {
     assert_eq!((map.as_array().unwrap().len(), fences.len()), (2, 2));
     for size in [4, NODES, 4, 1] {
         while scaling.serving != size {
-            match scaling.serving < size {
-                true => scaling.add_node().await,
-                false => scaling.remove_node().await,
+            if scaling.serving < size {
+                scaling.add_node().await;
+            } else {
+                scaling.remove_node().await;
             }
             futures::future::join_all(scaling.pairs.iter().map(|pair| pair.more(3))).await;
         }

@@ -207,9 +207,10 @@ impl User {
     /// Returns a message with a new client ID and the current key epoch, whose ciphertext is `text`.
     pub async fn encrypt(&mut self, chat: &str, text: &str) -> TimMessage {
         static NEXT_ID: AtomicI64 = AtomicI64::new(1);
-        let base = match is_room(chat) {
-            true => to_room(chat, NORMAL, ""),
-            false => TimMessage::direct(chat, NORMAL),
+        let base = if is_room(chat) {
+            to_room(chat, NORMAL, "")
+        } else {
+            TimMessage::direct(chat, NORMAL)
         };
         TimMessage {
             id: Some(NEXT_ID.fetch_add(1, Ordering::Relaxed)),

@@ -172,11 +172,12 @@ pub(super) fn is_restricted(rejection: &Rejection) -> bool {
 
 pub(super) fn not_registered(name: &str, rejection: &Rejection) -> Failure {
     let failure = Failure::new(&command_line::ACCOUNT_REFUSED, format!("\"{name}\": {rejection}"));
-    match is_restricted(rejection) {
-        true => failure.remedy(
+    if is_restricted(rejection) {
+        failure.remedy(
             "follow that advice; if the account exists, supply its correct password in TIM_PASSWORD or with --password-file",
-        ),
-        false => failure,
+        )
+    } else {
+        failure
     }
 }
 

@@ -42,9 +42,10 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
     if let Some(invitation) = peer.filter(|peer| is_invitation(peer)) {
         inspect(invitation).map_err(failure)?;
     }
-    let (place, encryption, events) = match arguments.network {
-        true => Box::pin(log_in_as_address(terminal, global, login)).await?,
-        false => Box::pin(log_in(terminal, global, login)).await?,
+    let (place, encryption, events) = if arguments.network {
+        Box::pin(log_in_as_address(terminal, global, login)).await?
+    } else {
+        Box::pin(log_in(terminal, global, login)).await?
     };
     let mut options = PrivateOptions::default();
     if let Some(tls) = servers::trusting_others(login.ca.as_deref())? {

@@ -94,9 +94,10 @@ pub(super) fn lines(row: &RewindRow, verbose: bool, now: Timestamp) -> Vec<Strin
     if row.repaired && !is_unconfirmed && !verbose && !rewind::is_recent(row.epoch, now.as_second()) {
         return Vec::new();
     }
-    let advice = match is_unconfirmed {
-        true => format!(" {}", rewind::advice(row.diverged)),
-        false => String::new(),
+    let advice = if is_unconfirmed {
+        format!(" {}", rewind::advice(row.diverged))
+    } else {
+        String::new()
     };
     wrap(
         &format!("Rewind: {} [{}].{advice}", row.message, REWOUND.code),

@@ -484,9 +484,10 @@ fn missing_range(observed: &Observation) -> Option<Assessment> {
 fn pending_repair(observed: &Observation) -> Option<Assessment> {
     let latest = observed.rewind()?;
     let has_loss = rewind::is_unconfirmed(latest) && (latest.diverged || latest.n_lost_accounts != Some(0));
-    let cause = match latest.repaired {
-        false => &storage::REWOUND,
-        true => has_loss.then_some(&storage::REWIND_UNCONFIRMED)?,
+    let cause = if latest.repaired {
+        has_loss.then_some(&storage::REWIND_UNCONFIRMED)?
+    } else {
+        &storage::REWOUND
     };
     let reason = format!("{}; {}", rewind::events(latest), rewind::outcome(latest));
     Some(Assessment::new(Verdict::Degraded, reason, cause.meaning).because(cause))

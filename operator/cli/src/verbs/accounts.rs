@@ -115,9 +115,10 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
                 .remedy("tim accounts list"));
         }
     };
-    let endpoint = match arguments.dry_run {
-        true => None,
-        false => Some(Endpoint::open(global, &arguments.admin).await?),
+    let endpoint = if arguments.dry_run {
+        None
+    } else {
+        Some(Endpoint::open(global, &arguments.admin).await?)
     };
     let told = import(terminal, open(file).await?, endpoint.as_ref()).await?;
     if global.output.is_document() {

@@ -119,9 +119,10 @@ impl Host {
     /// Returns the output, or the errors of a script that fails.
     fn try_run(&self, script: &str) -> Result<String, String> {
         let mut running = self.start(script);
-        match running.finish().success() {
-            true => Ok(running.output()),
-            false => Err(running.output() + &running.errors()),
+        if running.finish().success() {
+            Ok(running.output())
+        } else {
+            Err(running.output() + &running.errors())
         }
     }
 

@@ -23,12 +23,13 @@ impl Runner {
             if is_own || port::is_free(port) {
                 continue;
             }
-            let remedy = match client_port == Some(port) {
-                true => format!(
+            let remedy = if client_port == Some(port) {
+                format!(
                     "tim up --port {}, or omit --port to use a free port",
                     port.saturating_add(1)
-                ),
-                false => "free the port, or declare another one in the manifest".to_owned(),
+                )
+            } else {
+                "free the port, or declare another one in the manifest".to_owned()
             };
             return Err(port_taken(in_use((listener, port))).with_remedy(remedy));
         }

@@ -322,9 +322,12 @@ fn judge(
     let phase = status.phase;
     let reason = phase.as_str();
     let rewound = is_rewound(status);
-    let message = || match rewound && cut_over {
-        true => "failed; the target serves the range",
-        false => phase_message(phase),
+    let message = || {
+        if rewound && cut_over {
+            "failed; the target serves the range"
+        } else {
+            phase_message(phase)
+        }
     };
     let verified = !rewound && (is_copied(phase) || status.point_of_no_return);
     let flag = |type_, holds: bool| {

@@ -36,9 +36,10 @@ fn documented_resources_are_valid() -> anyhow::Result<()> {
     let mut clusters = 0;
     for (file, page) in pages()? {
         for block in blocks(&page, "yaml") {
-            let text = match block.starts_with("spec:") {
-                true => format!("{FRONT}{block}"),
-                false => block,
+            let text = if block.starts_with("spec:") {
+                format!("{FRONT}{block}")
+            } else {
+                block
             };
             let documents = read(&file, &text).map_err(|problems| anyhow::anyhow!("{problems}\n{text}"))?;
             for document in documents.objects {

@@ -128,9 +128,10 @@ impl Sender<'_> {
             );
             let (sent, records): (Vec<_>, Vec<_>) = pending.drain(..count).unzip();
             for (owed, error) in sent.into_iter().zip(self.request(records).await?) {
-                match error.is_empty() {
-                    true => done.push(owed),
-                    false => outcome = Err(self.refusal(&error)),
+                if error.is_empty() {
+                    done.push(owed);
+                } else {
+                    outcome = Err(self.refusal(&error));
                 }
             }
         }

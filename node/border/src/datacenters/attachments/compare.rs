@@ -195,9 +195,10 @@ impl Comparisons<'_> {
             min: self.backoff,
             max: longest,
         };
-        self.backoff = match self.last.missing == before.missing {
-            true => growth.delay(1),
-            false => TICK,
+        self.backoff = if self.last.missing == before.missing {
+            growth.delay(1)
+        } else {
+            TICK
         };
         let is_settled = result.is_ok() && self.last.missing == 0 && !self.is_retiring;
         let pause = if is_settled { interval } else { self.backoff };

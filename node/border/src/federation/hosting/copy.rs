@@ -135,7 +135,7 @@ impl Attempt<'_> {
     pub(super) async fn accept(self, room: RoomName) -> Followers {
         let (scope, members) = (Scope::Room(room), Vec::new());
         let copy = [Work::Copy { scope, members }.of(self.address)];
-        match self
+        if self
             .federation
             .runtime
             .databases
@@ -143,8 +143,9 @@ impl Attempt<'_> {
             .await?
             .is_empty()
         {
-            true => Ok(Vec::new()),
-            false => Err("the room is being copied".into()),
+            Ok(Vec::new())
+        } else {
+            Err("the room is being copied".into())
         }
     }
 
@@ -161,9 +162,10 @@ impl Attempt<'_> {
     /// Fetches what the other participants' hosts have, as far as they are reachable.
     pub(super) async fn catch_up(self, scope: Scope) -> Result<(), Retry> {
         let sources = self.fetch_all(self.holding_clusters(scope).await?, scope).await;
-        match sources.contains(&Source::Arriving) && self.age_ms <= STALL_LIMIT_MS {
-            true => Err("events are arriving".into()),
-            false => Ok(()),
+        if sources.contains(&Source::Arriving) && self.age_ms <= STALL_LIMIT_MS {
+            Err("events are arriving".into())
+        } else {
+            Ok(())
         }
     }
 

@@ -118,9 +118,10 @@ impl Attempt<'_> {
                 return Err("the other host does not hold the conversation yet".into());
             }
         }
-        match states::push(federation, other, &self.address, &conversation.id()).await? {
-            true => Ok(Vec::new()),
-            false => Err("a cursor refers to events that the other host lacks".into()),
+        if states::push(federation, other, &self.address, &conversation.id()).await? {
+            Ok(Vec::new())
+        } else {
+            Err("a cursor refers to events that the other host lacks".into())
         }
     }
 
@@ -168,9 +169,10 @@ impl Attempt<'_> {
             },
         };
         let scopes = service.addresses.scopes_of(&self.address).await?.into_iter();
-        let mut work: Vec<Work> = match is_last {
-            true => scopes.map(|scope| Work::Withdraw(scope, sent)).collect(),
-            false => scopes.map(Work::Handover).collect(),
+        let mut work: Vec<Work> = if is_last {
+            scopes.map(|scope| Work::Withdraw(scope, sent)).collect()
+        } else {
+            scopes.map(Work::Handover).collect()
         };
         work.push(Work::Erase);
         Ok(work)
@@ -186,13 +188,14 @@ impl Attempt<'_> {
             .withdraw(&host, scope, sent)
             .await?;
         let databases = &self.federation.runtime.databases;
-        match databases
+        if databases
             .owed_peers(&self.conversation(scope).id())
             .await?
             .is_empty()
         {
-            true => Ok(Vec::new()),
-            false => Err("events are owed".into()),
+            Ok(Vec::new())
+        } else {
+            Err("events are owed".into())
         }
     }
 

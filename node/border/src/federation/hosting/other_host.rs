@@ -93,9 +93,10 @@ pub(super) async fn request_states(
         conversation: Some(encode_name(conversation)),
     };
     let response = client(federation, other).await?.request_states(request).await?;
-    match response.into_inner().is_complete {
-        true => Ok(()),
-        false => Err("a cursor refers to events that have not arrived".into()),
+    if response.into_inner().is_complete {
+        Ok(())
+    } else {
+        Err("a cursor refers to events that have not arrived".into())
     }
 }
 

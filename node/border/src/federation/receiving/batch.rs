@@ -54,9 +54,10 @@ pub(super) async fn next_batch(
                 requests.message().await.transpose()?,
             ))
         };
-        let next = match batch.requests.is_empty() {
-            true => Some(next.await),
-            false => next.now_or_never(),
+        let next = if batch.requests.is_empty() {
+            Some(next.await)
+        } else {
+            next.now_or_never()
         };
         let (slot, request) = match next {
             Some(Some(next)) => next,

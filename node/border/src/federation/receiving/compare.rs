@@ -77,9 +77,10 @@ async fn one(
         access.store_new_records(federation).await?;
     }
     if !heads.iter().all(|head| claim.heads.contains(head)) {
-        let offered = match claim.heads.is_empty() {
-            true => Box::pin(databases.offer_log(&[id], peer)).await,
-            false => Box::pin(databases.offer(&[id], Some(peer))).await,
+        let offered = if claim.heads.is_empty() {
+            Box::pin(databases.offer_log(&[id], peer)).await
+        } else {
+            Box::pin(databases.offer(&[id], Some(peer))).await
         };
         offered.map_err(unavailable)?;
     }

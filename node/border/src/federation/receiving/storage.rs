@@ -105,9 +105,10 @@ async fn reserve(
             return Ok((reservations, Some(Obstacle::Unproven)));
         }
         let is_content = matches!(&transfer.body, Body::Present(body) if !body.is_empty());
-        let bytes = match is_exempt(federation, access, event) {
-            true => 0,
-            false => transfer.stored_bytes(),
+        let bytes = if is_exempt(federation, access, event) {
+            0
+        } else {
+            transfer.stored_bytes()
         };
         let reserved = databases.reserve_remote(payer, bytes, is_content);
         match reserved.await.map_err(unavailable)? {

@@ -91,9 +91,10 @@ async fn route_each(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Rep
     for row in rows.chunks(1) {
         routed.extend(Box::pin(route(gateway, row)).await.unwrap_or_default());
     }
-    match routed.is_empty() && rows.len() < PAGE_ROWS {
-        true => Err(report),
-        false => Ok(routed),
+    if routed.is_empty() && rows.len() < PAGE_ROWS {
+        Err(report)
+    } else {
+        Ok(routed)
     }
 }
 

@@ -54,9 +54,12 @@ impl Link {
             let (mut confirmations, mut is_caught_up) = (Vec::new(), false);
             for event in batch {
                 for key in growing.apply(self.client(), &event) {
-                    let text = growing.get(&key).map(|message| match message.has_gap() {
-                        true => format!("…{}", message.text()),
-                        false => message.text().to_owned(),
+                    let text = growing.get(&key).map(|message| {
+                        if message.has_gap() {
+                            format!("…{}", message.text())
+                        } else {
+                            message.text().to_owned()
+                        }
                     });
                     changes.push(Change::Stream(key, text));
                 }

@@ -133,9 +133,10 @@ impl Link {
             .mid
             .ok_or_else(|| Error::invalid("the server stores no messages"))?;
         // The echo of a duplicate lacks what has happened to the message since.
-        let page = match is_resend {
-            true => Some(self.page(id, Some(mid.saturating_add(1)), 1).await?),
-            false => None,
+        let page = if is_resend {
+            Some(self.page(id, Some(mid.saturating_add(1)), 1).await?)
+        } else {
+            None
         };
         let id = id.clone();
         let finish = move |state: &mut State| {

@@ -42,9 +42,10 @@ impl Link {
             Some(earlier) => earlier.clone(),
             None => self.reserve(id, message_id, file, attempt.is_encrypted).await?,
         };
-        let sent = match reservation.is_encrypted == attempt.is_encrypted {
-            true => Box::pin(self.transfer(id, message_id, file, &reservation)).await,
-            false => Ok(false),
+        let sent = if reservation.is_encrypted == attempt.is_encrypted {
+            Box::pin(self.transfer(id, message_id, file, &reservation)).await
+        } else {
+            Ok(false)
         };
         match sent {
             Ok(true) => {
@@ -74,13 +75,12 @@ impl Link {
         is_encrypted: bool,
     ) -> Result<Reservation> {
         let chat = id.chat()?;
-        let upload = match is_encrypted {
-            true => self.encryption.reserve_upload(&chat, key).await?,
-            false => {
-                self.client()
-                    .reserve_upload(&chat, &key.name, &key.media_type, key.size)
-                    .await?
-            }
+        let upload = if is_encrypted {
+            self.encryption.reserve_upload(&chat, key).await?
+        } else {
+            self.client()
+                .reserve_upload(&chat, &key.name, &key.media_type, key.size)
+                .await?
         };
         let reservation = Reservation {
             is_encrypted,

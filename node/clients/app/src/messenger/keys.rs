@@ -87,9 +87,10 @@ impl Messenger {
     ) -> Result<()> {
         let link = self.core.link()?;
         let mut device = link.encryption.device().await;
-        match is_verified {
-            true => Ok(Box::pin(device.verify(&account, &fingerprint)).await?),
-            false => Ok(Box::pin(device.accept(&account, &fingerprint)).await?),
+        if is_verified {
+            Ok(Box::pin(device.verify(&account, &fingerprint)).await?)
+        } else {
+            Ok(Box::pin(device.accept(&account, &fingerprint)).await?)
         }
     }
 

@@ -144,9 +144,10 @@ impl Messenger {
     /// Accepts or declines an invitation to a room.
     pub async fn answer_invitation(&self, room: String, accept: bool) -> Result<()> {
         let link = self.core.link()?;
-        match accept {
-            true => Ok(link.client().accept_invitation(&room).await?),
-            false => Ok(link.client().decline_invitation(&room).await?),
+        if accept {
+            Ok(link.client().accept_invitation(&room).await?)
+        } else {
+            Ok(link.client().decline_invitation(&room).await?)
         }
     }
 

@@ -161,9 +161,10 @@ impl Connection {
     }
 
     async fn copy(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, is_request: bool) {
-        let (cause, arrived) = match is_request {
-            true => (&*self.responded, &self.requested),
-            false => (&self.requested, &*self.responded),
+        let (cause, arrived) = if is_request {
+            (&*self.responded, &self.requested)
+        } else {
+            (&self.requested, &*self.responded)
         };
         let (wire, mut chunks) = mpsc::channel::<(Instant, u32, Vec<u8>)>(64);
         let read = async move {

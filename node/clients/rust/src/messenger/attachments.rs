@@ -430,9 +430,10 @@ impl Endpoint<'_> {
             .header(CONTENT_TYPE, "application/offset+octet-stream")
             .header(UPLOAD_OFFSET, offset);
         let (response, _) = Box::pin(self.stream(request, offset, length, content)).await?;
-        match upload_offset(&response)? == offset + length {
-            true => Ok(()),
-            false => Err(interrupted("the server kept only a part of the request")),
+        if upload_offset(&response)? == offset + length {
+            Ok(())
+        } else {
+            Err(interrupted("the server kept only a part of the request"))
         }
     }
 

@@ -117,9 +117,10 @@ impl Log {
         for seq in seqs {
             self.at_peer += u64::from(*seq == self.at_peer + 1);
         }
-        match heads.iter().all(|head| seq_of(head) <= self.at_peer) {
-            true => Answer::Present,
-            false => Answer::Missing,
+        if heads.iter().all(|head| seq_of(head) <= self.at_peer) {
+            Answer::Present
+        } else {
+            Answer::Missing
         }
     }
 

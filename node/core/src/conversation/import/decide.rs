@@ -30,9 +30,10 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
                 settings,
             } => {
                 verdicts[index] =
-                    match *first_room.get_or_insert((room, founder, settings)) == (room, founder, settings) {
-                        true => decider.room(room, founder, *created_ns, *settings),
-                        false => Verdict::Refused(Obstacle::Duplicate),
+                    if *first_room.get_or_insert((room, founder, settings)) == (room, founder, settings) {
+                        decider.room(room, founder, *created_ns, *settings)
+                    } else {
+                        Verdict::Refused(Obstacle::Duplicate)
                     }
             }
             Change::Message { entry, .. } => messages.push((entry.timestamp_ns, index)),
@@ -144,9 +145,10 @@ impl Decider {
         }
         state.unread_import = wanted;
         self.changed_readers.insert(account.clone());
-        match present == Unread::default() {
-            true => Verdict::Created,
-            false => Verdict::Updated,
+        if present == Unread::default() {
+            Verdict::Created
+        } else {
+            Verdict::Updated
         }
     }
 

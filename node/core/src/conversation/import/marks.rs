@@ -117,9 +117,10 @@ impl Runs {
     /// Returns the range that is in effect. A message that was imported later counts as read, and so do all before it.
     #[must_use]
     pub fn unread(&self, stored: Unread) -> Unread {
-        match stored.until < self.newest() {
-            true => Unread::default(),
-            false => stored,
+        if stored.until < self.newest() {
+            Unread::default()
+        } else {
+            stored
         }
     }
 

@@ -197,9 +197,10 @@ impl Decider<'_> {
             self.annotate(target, &annotation);
         }
         // An entry that is silent only here keeps its body, for relaying.
-        entry.body = match kind.has_content() {
-            true => submission.body.clone(),
-            false => Bytes::new(),
+        entry.body = if kind.has_content() {
+            submission.body.clone()
+        } else {
+            Bytes::new()
         };
         if is_twin {
             (entry.key, entry.client_id) = (twin_key(event), None);

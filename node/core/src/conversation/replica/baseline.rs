@@ -88,9 +88,10 @@ impl Submission {
     /// repair by the sweep. `key` must be random.
     #[must_use]
     pub fn encryption_baseline(conversation: ConversationId, is_room: bool, key: MessageKey) -> Self {
-        let operation = match is_room {
-            true => Operation::Room(RoomOperation::Encrypt),
-            false => Operation::Encrypt,
+        let operation = if is_room {
+            Operation::Room(RoomOperation::Encrypt)
+        } else {
+            Operation::Encrypt
         };
         Self::key_baseline(conversation, operation, Bytes::new(), key)
     }

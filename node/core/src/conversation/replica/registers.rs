@@ -453,9 +453,12 @@ impl Registers {
                 Write::Muted(_, until_ms) => _ = member.muted.set(stamp, *until_ms),
                 Write::Leaders(_) | Write::Founder(_) | Write::Managers(_) | Write::Manager(..) => {
                     self.change_ranks(|ranks| ranks.apply(stamp, write));
-                    let is_absent = |one: &&AccountId| match write.leaders().any(|named| named == *one) {
-                        true => !one.is_reserved() && !is_member(one),
-                        false => self.absent.contains(*one),
+                    let is_absent = |one: &&AccountId| {
+                        if write.leaders().any(|named| named == *one) {
+                            !one.is_reserved() && !is_member(one)
+                        } else {
+                            self.absent.contains(*one)
+                        }
                     };
                     self.absent = self.leaders.value.accounts().filter(is_absent).cloned().collect();
                 }

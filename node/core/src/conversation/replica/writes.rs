@@ -93,9 +93,10 @@ impl Registers {
     pub(in crate::conversation) fn writes_for_room(&self, request: RoomRequest<'_>) -> Vec<Write> {
         let RoomRequest { before, after, .. } = request;
         if request.is(RoomOperation::Restate) {
-            let leaders = match request.has_rank_writes {
-                true => Write::Founder(after.founder.clone()),
-                false => Write::Leaders(Leaders::of(Some(after))),
+            let leaders = if request.has_rank_writes {
+                Write::Founder(after.founder.clone())
+            } else {
+                Write::Leaders(Leaders::of(Some(after)))
             };
             return vec![leaders, Write::Cancelled(after.cancelled)];
         }

@@ -199,11 +199,11 @@ impl Operation<'_> {
     }
 
     fn may_publish(&self) -> Result<(), Refusal> {
-        match self.by_administrator {
-            true => Ok(()),
-            false => self
-                .room
-                .may_publish(&self.row(self.sender), self.found.now_ns / 1_000_000),
+        if self.by_administrator {
+            Ok(())
+        } else {
+            self.room
+                .may_publish(&self.row(self.sender), self.found.now_ns / 1_000_000)
         }
     }
 

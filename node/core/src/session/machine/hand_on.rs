@@ -92,9 +92,10 @@ impl Session {
             return vec![Arc::clone(erasure)];
         }
         // The range may reach the room's head, and so cover a revocation whose commit result is still in flight.
-        let to = match entries.is_empty() {
-            true => to.min(channel.wanted),
-            false => to,
+        let to = if entries.is_empty() {
+            to.min(channel.wanted)
+        } else {
+            to
         };
         channel.skip(from, to);
         entries

@@ -88,9 +88,10 @@ fn unreadable_conversation_delays_no_other() {
             entries: vec![entry(1)],
             skip: None,
         });
-        let effects = match answered {
-            true => rig.event(Event::FetchFailed(CHAT)),
-            false => rig.at(Config::default().answer_timeout_ms),
+        let effects = if answered {
+            rig.event(Event::FetchFailed(CHAT))
+        } else {
+            rig.at(Config::default().answer_timeout_ms)
         };
         assert!(is_batch(&effects));
         let mut effects = rig.confirm(1);

@@ -71,9 +71,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             call.respond(connection, result)
         });
     };
-    match is_typing {
-        true => start(connection),
-        false => super::after_outcomes(connection, start),
+    if is_typing {
+        start(connection);
+    } else {
+        super::after_outcomes(connection, start);
     }
 }
 

@@ -78,12 +78,13 @@ pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Conne
         leading.filter_map(First::id).collect(),
     );
     connection.wait(found, |connection, found| {
-        let asked = found
-            .map_err(Refusal::from)
-            .and_then(|found| match found.is_empty() {
-                false => ask::<First>(connection, nodes),
-                true => ask::<Second>(connection, nodes),
-            });
+        let asked = found.map_err(Refusal::from).and_then(|found| {
+            if found.is_empty() {
+                ask::<Second>(connection, nodes)
+            } else {
+                ask::<First>(connection, nodes)
+            }
+        });
         if let Err(refusal) = asked {
             refusal.answer(connection, Command::Nodes.tim_type());
         }

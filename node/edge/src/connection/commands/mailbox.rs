@@ -44,9 +44,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         return connection.out.close(CloseReason::Unauthenticated);
     }
     let mailboxes = &connection.edge.service.mailboxes;
-    let client = match connection.edge.throttle.is_off(COMMAND) {
-        true => Err(Refusal::switched_off(COMMAND)),
-        false => Client::new(mailboxes, connection.address, &connection.mailbox).map_err(Refusal::from),
+    let client = if connection.edge.throttle.is_off(COMMAND) {
+        Err(Refusal::switched_off(COMMAND))
+    } else {
+        Client::new(mailboxes, connection.address, &connection.mailbox).map_err(Refusal::from)
     };
     // Checked after the admission, so that a drain either finds the connection or is noticed here.
     if !connection.edge.runtime.takes_logins() {
@@ -62,9 +63,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             });
         }
         Err(refusal) => {
-            let reason = match refusal.passes() {
-                true => CloseReason::TryLater,
-                false => CloseReason::Unauthenticated,
+            let reason = if refusal.passes() {
+                CloseReason::TryLater
+            } else {
+                CloseReason::Unauthenticated
             };
             let response = call.finish(&connection.edge, Err(refusal), frame.encoding);
             connection.out.push(response);

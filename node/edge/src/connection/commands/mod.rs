@@ -229,9 +229,10 @@ fn before_login(connection: &mut Connection, frame: &ClientFrame) {
 pub(crate) fn seen(connection: &mut Connection) {
     let edge = Arc::clone(&connection.edge);
     if let Some(live) = &mut connection.live {
-        let event = match edge.runtime.databases.is_busy_with_cursors() {
-            true => Event::FrameUnderLoad,
-            false => Event::Frame,
+        let event = if edge.runtime.databases.is_busy_with_cursors() {
+            Event::FrameUnderLoad
+        } else {
+            Event::Frame
         };
         live.handle(&edge, &connection.mailbox, event, &mut connection.out);
     }

@@ -134,8 +134,9 @@ fn answer(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes, refus
         big_data::pass_over(connection, whole.clone());
         return refusal.answer(connection, tim_type);
     }
-    match frame_id::is_message(frame) {
-        true => message::refuse(connection, tim_type, frame_id::of(frame), refusal),
-        false => refusal.answer(connection, tim_type),
+    if frame_id::is_message(frame) {
+        message::refuse(connection, tim_type, frame_id::of(frame), refusal);
+    } else {
+        refusal.answer(connection, tim_type);
     }
 }

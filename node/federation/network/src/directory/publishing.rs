@@ -70,13 +70,12 @@ impl Network {
                 self.directory.has_pending.notified().await;
                 continue;
             };
-            let result = match self.is_elected() {
-                true => self.publish_here(address, record.clone()).await,
-                false => {
-                    self.publish_at_directory_node(address, record.as_ref())
-                        .boxed()
-                        .await
-                }
+            let result = if self.is_elected() {
+                self.publish_here(address, record.clone()).await
+            } else {
+                self.publish_at_directory_node(address, record.as_ref())
+                    .boxed()
+                    .await
             };
             if let Err(error) = result {
                 tracing::debug!(%error, "cannot hand a record to the directory");

@@ -176,9 +176,10 @@ fn round_trip(seed: u64) {
     let names = HEADERS.map(|names| Some(writer.pick(names).to_owned()));
     let mut order = [0, 1, 2, 3, 4];
     order.shuffle(&mut writer.random);
-    match writer.random.random_bool(0.7) {
-        true => writer.csv(&names, &rows, &order),
-        false => writer.json(&names, &rows, &order),
+    if writer.random.random_bool(0.7) {
+        writer.csv(&names, &rows, &order);
+    } else {
+        writer.json(&names, &rows, &order);
     }
     let mark = if encoding.ends_with("-bom") {
         "\u{feff}"

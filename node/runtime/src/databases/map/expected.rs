@@ -92,9 +92,10 @@ impl Databases {
             return Ok(map.is_some());
         }
         let is_explained = map.is_some_and(|map| seen.is_silent(&map.range_of(slot).database));
-        match !is_explained && is_founded(&self.store, &seen).await? {
-            true => Err(database.empty(&format!("is empty, and no other database holds slot {slot}"))),
-            false => Ok(true),
+        if !is_explained && is_founded(&self.store, &seen).await? {
+            Err(database.empty(&format!("is empty, and no other database holds slot {slot}")))
+        } else {
+            Ok(true)
         }
     }
 }

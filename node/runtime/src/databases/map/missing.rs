@@ -30,9 +30,10 @@ impl Databases {
     /// Records them while a gap is reported.
     pub(super) fn record_missing(&self, seen: &Seen) {
         let reports = self.registry.reports();
-        *self.missing.lock() = match reports.iter().any(|(place, ..)| *place == Component::Fences) {
-            true => missing(seen, &self.map()),
-            false => BTreeSet::new(),
+        *self.missing.lock() = if reports.iter().any(|(place, ..)| *place == Component::Fences) {
+            missing(seen, &self.map())
+        } else {
+            BTreeSet::new()
         };
     }
 }

@@ -128,12 +128,13 @@ impl From<String> for Stored {
 impl Stored {
     /// Wraps a stored hash, and computes the prefix only if the hash may come from upstream tim.
     pub(crate) fn of(text: String, before: impl FnOnce() -> Vec<u8>) -> Self {
-        match is_foreign(&text) {
-            true => Self {
+        if is_foreign(&text) {
+            Self {
                 before: before(),
                 text,
-            },
-            false => text.into(),
+            }
+        } else {
+            text.into()
         }
     }
 }

@@ -215,9 +215,10 @@ impl Directory {
     pub(super) async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         let asked = [from.as_str(), to.as_str()];
         let statement = (MAY_MESSAGE, self.config.may_message.as_str());
-        match self.returns_positive(statement, &asked).await? {
-            true => Ok(()),
-            false => Err(Error::DeniedByPolicy),
+        if self.returns_positive(statement, &asked).await? {
+            Ok(())
+        } else {
+            Err(Error::DeniedByPolicy)
         }
     }
 

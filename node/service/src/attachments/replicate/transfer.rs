@@ -120,9 +120,10 @@ impl Attachments {
                 let source = Download::foreign(record.id, host.clone())
                     .await
                     .map_err(unreadable)?;
-                match source.size == record.size {
-                    true => Ok(source),
-                    false => Err(Failure(Obstacle::Corrupt)),
+                if source.size == record.size {
+                    Ok(source)
+                } else {
+                    Err(Failure(Obstacle::Corrupt))
                 }
             }
         }

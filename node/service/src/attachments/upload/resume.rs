@@ -227,9 +227,10 @@ impl Upload<'_> {
         // The list is full only if this many attempts in a row have failed to write their part.
         self.parts.unused.truncate(LEFTOVERS_MAX - 1);
         self.parts.unused.push(id);
-        match self.write(AttachmentState::Partial(self.parts.clone())).await? {
-            true => Ok(id),
-            false => Err(AttachmentError::WrongOffset(self.current().await?.received()).into()),
+        if self.write(AttachmentState::Partial(self.parts.clone())).await? {
+            Ok(id)
+        } else {
+            Err(AttachmentError::WrongOffset(self.current().await?.received()).into())
         }
     }
 

@@ -52,9 +52,10 @@ impl Batch<'_> {
     /// Returns the block that a record needs. It never shortens one that an administrator has set.
     fn wanted_block(&mut self, account: &AccountId, record: &Account) -> Option<Block> {
         let present = self.directory.blocks.get_mut(account)?;
-        let until_ms = match record.deleted || record.deactivated == Some(true) {
-            true => DEACTIVATED_UNTIL_MS,
-            false => record.blocked_until.map_or(0, |time| time.0 / 1_000_000),
+        let until_ms = if record.deleted || record.deactivated == Some(true) {
+            DEACTIVATED_UNTIL_MS
+        } else {
+            record.blocked_until.map_or(0, |time| time.0 / 1_000_000)
         };
         let lifts =
             record.deactivated == Some(false) && *present == DEACTIVATED_UNTIL_MS && until_ms < *present;
@@ -195,11 +196,10 @@ impl Batch<'_> {
                 .try_into()
                 .map_err(|_| "nameDigest: not 32 bytes; leave it as exported")?,
         );
-        match existing.is_none_or(|account| name.matches(account)) {
-            true => Ok(name),
-            false => {
-                Err("account: another name has the same account ID here; leave its records out".to_owned())
-            }
+        if existing.is_none_or(|account| name.matches(account)) {
+            Ok(name)
+        } else {
+            Err("account: another name has the same account ID here; leave its records out".to_owned())
         }
     }
 

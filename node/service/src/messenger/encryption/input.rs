@@ -81,8 +81,9 @@ fn items<'a, T>(value: Option<&'a [T]>, field: &str, max: usize) -> Result<&'a [
 }
 
 fn check_length(length: usize, unit: &str, field: &str, max: usize) -> Result<(), Error> {
-    match (1..=max).contains(&length) {
-        true => Ok(()),
-        false => Err(invalid(field, &format!("{length} {unit}; must be 1 to {max}"))),
+    if (1..=max).contains(&length) {
+        Ok(())
+    } else {
+        Err(invalid(field, &format!("{length} {unit}; must be 1 to {max}")))
     }
 }

@@ -115,9 +115,10 @@ impl Addresses {
         let owned = owned.filter(|host| host.record.address == record.address && self.is_named(host));
         let Some(host) = owned else {
             let stored = databases.host(&record.address).await?;
-            return match stored.is_some_and(|stored| stored.record == record) {
-                true => Ok(()),
-                false => Err(NetworkError::NotJoined.into()),
+            return if stored.is_some_and(|stored| stored.record == record) {
+                Ok(())
+            } else {
+                Err(NetworkError::NotJoined.into())
             };
         };
         if !record.supersedes(Some(&host.record)) {

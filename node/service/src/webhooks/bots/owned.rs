@@ -30,9 +30,10 @@ fn owns_all(runtime: &Runtime) -> bool {
 
 pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
     runtime.takes_logins()
-        && match runtime.journal.is_active() {
-            true => runtime.owns(Duty::BotWebhook(Some(bot))),
-            false => owns_all(runtime),
+        && if runtime.journal.is_active() {
+            runtime.owns(Duty::BotWebhook(Some(bot)))
+        } else {
+            owns_all(runtime)
         }
 }
 
@@ -85,9 +86,10 @@ impl Owned {
                 }
                 continue;
             }
-            let until_ms = match is_blocked {
-                true => runtime.databases.blocked_until(&bot).await?,
-                false => None,
+            let until_ms = if is_blocked {
+                runtime.databases.blocked_until(&bot).await?
+            } else {
+                None
             };
             self.blocked_until_ms.insert(bot, until_ms.unwrap_or(0));
         }

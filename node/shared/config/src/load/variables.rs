@@ -45,9 +45,12 @@ fn list(whole: Value, text: &str, of_numbers: bool) -> Value {
         _ => text,
     };
     let items = items.split(',').map(str::trim).filter(|item| !item.is_empty());
-    let item = |item: &str| match of_numbers {
-        true => guess(item),
-        false => as_text(guess(item), item),
+    let item = |item: &str| {
+        if of_numbers {
+            guess(item)
+        } else {
+            as_text(guess(item), item)
+        }
     };
     Value::from(items.map(item).collect::<Vec<_>>())
 }

@@ -97,9 +97,10 @@ impl JsonValue for Bytes {
     fn from_text(value: &str) -> Option<Self> {
         // MIME encoders break base64 into lines, and upstream tim ignores the breaks.
         let is_broken = value.bytes().any(|byte| matches!(byte, b'\r' | b'\n'));
-        let decoded = match is_broken {
-            false => BASE64.decode(value),
-            true => BASE64.decode(value.replace(['\r', '\n'], "")),
+        let decoded = if is_broken {
+            BASE64.decode(value.replace(['\r', '\n'], ""))
+        } else {
+            BASE64.decode(value)
         };
         decoded.ok().map(Self::from)
     }

@@ -49,9 +49,10 @@ impl HttpConnector for Transport {
 #[async_trait::async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let client = match request.body().content_length() <= SMALL_BODY_BYTES_MAX {
-            true => &self.requests,
-            false => &self.uploads,
+        let client = if request.body().content_length() <= SMALL_BODY_BYTES_MAX {
+            &self.requests
+        } else {
+            &self.uploads
         };
         let client = client.for_uri(request.uri());
         let client = client.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;

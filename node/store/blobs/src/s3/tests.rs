@@ -267,9 +267,12 @@ async fn download_resumes_for_as_long_as_it_makes_progress() {
 #[tokio::test]
 async fn probe_needs_to_read_what_it_wrote() {
     for (status, body) in [(200, crate::PROBE_CONTENT), (200, "other"), (403, "")] {
-        let mock = Mock::start(move |head| match head.starts_with("get") {
-            true => response(status, body),
-            false => response(200, ""),
+        let mock = Mock::start(move |head| {
+            if head.starts_with("get") {
+                response(status, body)
+            } else {
+                response(200, "")
+            }
         })
         .await;
         let blobs = Blobs {

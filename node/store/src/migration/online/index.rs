@@ -135,9 +135,10 @@ impl Runner<'_> {
         self.database
             .transact(Access::Write, async |transaction| {
                 let instead = self.claim(transaction).await?;
-                let state = match self.is_busy(transaction, index).await? {
-                    true => State::Busy,
-                    false => self.state(transaction, index).await?,
+                let state = if self.is_busy(transaction, index).await? {
+                    State::Busy
+                } else {
+                    self.state(transaction, index).await?
                 };
                 if index.next(&state).is_none() {
                     transaction.mark_done(self.step).await?;

@@ -74,9 +74,10 @@ fn read(database: &DatabaseName, fence: &Fence, map: &PartitionMap) -> Option<Re
         Stage::Marked => Epoch(newest_epoch(map).0 + 1),
         _ => fence.epoch,
     };
-    let (source, target) = match is_source {
-        true => (database, &moving.other),
-        false => (&moving.other, database),
+    let (source, target) = if is_source {
+        (database, &moving.other)
+    } else {
+        (&moving.other, database)
     };
     let homes = map.range_of(moving.from).homes;
     let plan = Plan {
@@ -90,9 +91,10 @@ fn read(database: &DatabaseName, fence: &Fence, map: &PartitionMap) -> Option<Re
         target_epoch: Epoch(epoch.0.saturating_sub(raises)),
         homes,
         kind: moving.kind,
-        direction: match moving.reversible {
-            true => Direction::Reversible { source_homes: homes },
-            false => Direction::OneWay,
+        direction: if moving.reversible {
+            Direction::Reversible { source_homes: homes }
+        } else {
+            Direction::OneWay
         },
     };
     Some(Record {

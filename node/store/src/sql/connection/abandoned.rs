@@ -74,9 +74,10 @@ impl Abandoned {
             .iter()
             .filter(is_late)
             .find_map(|session| session.wait.as_deref())?;
-        let reason = match wait == "SyncRep" || wait.contains("semi-sync") {
-            true => format!("a commit is waiting for a synchronous standby ({wait})"),
-            false => format!("a commit is still running on the server ({wait})"),
+        let reason = if wait == "SyncRep" || wait.contains("semi-sync") {
+            format!("a commit is waiting for a synchronous standby ({wait})")
+        } else {
+            format!("a commit is still running on the server ({wait})")
         };
         Some(DriverError::new(Fault::Stalled, reason))
     }
@@ -92,16 +93,17 @@ impl Abandoned {
 /// After a failover, an unrelated session can have one of the IDs. It counts only until a check finds it idle.
 pub(super) fn query(is_mysql: bool, ids: &[u64]) -> String {
     let ids = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-    match is_mysql {
-        true => format!(
+    if is_mysql {
+        format!(
             "SELECT CAST(ID AS CHAR), CAST(COALESCE(STATE, '') AS CHAR) FROM information_schema.PROCESSLIST \
              WHERE ID IN ({ids}) AND ID <> CONNECTION_ID() AND DB <=> DATABASE() AND COMMAND IN ('Query', 'Prepare', 'Execute')"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "SELECT pid::text, coalesce(wait_event, state) FROM pg_catalog.pg_stat_activity \
              WHERE pid IN ({ids}) AND pid <> pg_backend_pid() AND datname = current_database() \
              AND backend_type = 'client backend' AND (state = 'active' OR wait_event = 'SyncRep')"
-        ),
+        )
     }
 }
 

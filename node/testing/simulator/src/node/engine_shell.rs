@@ -34,9 +34,10 @@ impl World {
     pub(crate) fn post(&mut self, node: NodeIndex, input: Input) {
         let (count, boot) = (self.nodes[node].workers.len(), self.nodes[node].boot);
         for shard in input.shard(count).map_or(0..count, |shard| shard..shard + 1) {
-            let delay = match count > 1 && self.chance(0.01) {
-                true => self.between(MILLISECOND, 20 * MILLISECOND),
-                false => self.between(5, 50),
+            let delay = if count > 1 && self.chance(0.01) {
+                self.between(MILLISECOND, 20 * MILLISECOND)
+            } else {
+                self.between(5, 50)
             };
             let worker = &mut self.nodes[node].workers[shard];
             worker.busy_until = worker.busy_until.max(self.now + delay);

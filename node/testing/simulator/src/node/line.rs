@@ -17,18 +17,20 @@ impl World {
         };
         let client = held.client;
         let is_slow = self.clients[client].manners == ConfirmBehaviour::Slow;
-        let after = match is_slow {
-            true => self.between(SECOND, 4 * SECOND),
-            false => self.between(200, 15_000),
+        let after = if is_slow {
+            self.between(SECOND, 4 * SECOND)
+        } else {
+            self.between(200, 15_000)
         };
         let now = self.now;
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
         // On a slow connection, the delays of consecutive frames add up.
-        let at = match is_slow {
-            true => held.last_sent.max(now) + after,
-            false => held.last_sent.max(now + after),
+        let at = if is_slow {
+            held.last_sent.max(now) + after
+        } else {
+            held.last_sent.max(now + after)
         };
         held.last_sent = at;
         if let Some((sync_id, entries)) = frame.to_confirm().filter(|_| is_slow) {

@@ -52,9 +52,10 @@ impl World {
             self.session_event(node, session, session::Event::Confirmed(sync_id));
             return;
         }
-        let event = match self.options.has_load() {
-            true => session::Event::FrameUnderLoad,
-            false => session::Event::Frame,
+        let event = if self.options.has_load() {
+            session::Event::FrameUnderLoad
+        } else {
+            session::Event::Frame
         };
         self.session_event(node, session, event);
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {

@@ -66,11 +66,12 @@ impl World {
             target_epoch: Epoch(newest + 1),
             homes: self.databases[target].homes,
             kind,
-            direction: match reversible {
-                true => Direction::Reversible {
+            direction: if reversible {
+                Direction::Reversible {
                     source_homes: range.homes,
-                },
-                false => Direction::OneWay,
+                }
+            } else {
+                Direction::OneWay
             },
         }
     }

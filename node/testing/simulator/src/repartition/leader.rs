@@ -132,9 +132,10 @@ impl World {
 
     /// Draws a step's latency. Steps are slow compared with the chat, so that writes fall into every phase.
     fn step_latency(&mut self) -> u64 {
-        match self.storm && self.chance(0.02) {
-            true => self.between(SECOND, 5 * SECOND),
-            false => self.between(MILLISECOND, 80 * MILLISECOND),
+        if self.storm && self.chance(0.02) {
+            self.between(SECOND, 5 * SECOND)
+        } else {
+            self.between(MILLISECOND, 80 * MILLISECOND)
         }
     }
 

@@ -105,9 +105,10 @@ impl Move<'_> {
     fn check_accepts_copies(&mut self) -> Result<(), StepError> {
         let plan = self.plan;
         let fence = self.fence(self.target)?;
-        let accepts = match plan.is_reverse() {
-            true => matches!(fence.state, State::Moved(_)) && fence.marked,
-            false => fence.state == State::Incoming,
+        let accepts = if plan.is_reverse() {
+            matches!(fence.state, State::Moved(_)) && fence.marked
+        } else {
+            fence.state == State::Incoming
         };
         (accepts && fence.belongs_to(plan))
             .then_some(())

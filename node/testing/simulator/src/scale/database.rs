@@ -68,13 +68,14 @@ impl Databases {
 
     pub(super) fn load(&mut self, id: ConversationId) -> Load {
         let version = self.conversation(id).0.version;
-        match id == self.room {
-            true => Load::Room {
+        if id == self.room {
+            Load::Room {
                 version,
                 members: self.members.clone(),
                 members_since: Seq(0),
-            },
-            false => Load::Version(version),
+            }
+        } else {
+            Load::Version(version)
         }
     }
 

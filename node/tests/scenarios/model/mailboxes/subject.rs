@@ -169,9 +169,10 @@ impl Subject {
         let Nodes::DataCenters(deployment) = &self.nodes else {
             panic!("a cluster has no link")
         };
-        match is_cut {
-            true => deployment.cut(EAST, WEST),
-            false => deployment.heal(EAST, WEST),
+        if is_cut {
+            deployment.cut(EAST, WEST);
+        } else {
+            deployment.heal(EAST, WEST);
         }
         // The proxies run on this runtime.
         sleep(POLL_INTERVAL).await;

@@ -68,9 +68,10 @@ impl<'a> Mover<'a> {
     async fn begin(&mut self, source: Database, route: Option<Route>) -> Checked {
         self.started += 1;
         let status = Box::pin(self.cluster.status(0)).await;
-        let (operation, from, at) = match moving_range(&status).unwrap()["from"] == MOVING_FROM {
-            true => (RepartitionOperation::Move, MOVING_FROM, 0),
-            false => (RepartitionOperation::Split, 0, MOVING_FROM),
+        let (operation, from, at) = if moving_range(&status).unwrap()["from"] == MOVING_FROM {
+            (RepartitionOperation::Move, MOVING_FROM, 0)
+        } else {
+            (RepartitionOperation::Split, 0, MOVING_FROM)
         };
         let has_window = route.is_some_and(|route| route != Route::OneWay);
         let request = StartRepartitionRequest {

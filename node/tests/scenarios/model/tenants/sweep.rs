@@ -50,9 +50,10 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     let without_tenants = format!("{CONFIG}{web_push}{root_section}");
     let with_tenants = format!("{without_tenants}{section}{ENABLED}");
     let mut cluster = TestCluster::prepare(plan.nodes, &["d0", "d1"]).with_attachments("");
-    cluster.extra = match plan.is_enabled && !plan.has_crossings {
-        true => with_tenants.clone(),
-        false => without_tenants,
+    cluster.extra = if plan.is_enabled && !plan.has_crossings {
+        with_tenants.clone()
+    } else {
+        without_tenants
     };
     Box::pin(cluster.run_all()).await;
     let [mut own, mut other] = [OWN, plan.other].map(|domain| App::new(&cluster, domain, &root, &url));

@@ -107,9 +107,10 @@ impl Transcript {
             format!("   ({})", remarks.join(", "))
         };
         let author = if message.own { "you" } else { name };
-        let line = match message.revoked {
-            true => format!("#{} {author} revoked this message", index + 1),
-            false => format!("#{} {author}: {}", index + 1, message.text),
+        let line = if message.revoked {
+            format!("#{} {author} revoked this message", index + 1)
+        } else {
+            format!("#{} {author}: {}", index + 1, message.text)
         };
         match self.messages.get_mut(index) {
             Some(shown) => *shown = message,

@@ -60,10 +60,11 @@ impl ForwardedListener {
 
     /// Returns the URL for the scheme `http` or `ws`, or for its TLS variant.
     pub fn url(&self, scheme: &str) -> String {
-        match self.has_tls() {
+        if self.has_tls() {
             // Node certificates list this name, and no IP address.
-            true => format!("{scheme}s://localhost:{}", self.local_port),
-            false => format!("{scheme}://127.0.0.1:{}", self.local_port),
+            format!("{scheme}s://localhost:{}", self.local_port)
+        } else {
+            format!("{scheme}://127.0.0.1:{}", self.local_port)
         }
     }
 

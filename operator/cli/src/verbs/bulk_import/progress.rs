@@ -26,9 +26,10 @@ pub(crate) struct Progress<'a> {
 impl<'a> Progress<'a> {
     /// `total` is an estimate.
     pub(crate) fn new(terminal: &'a Terminal, verb: &'static str, total: Option<u64>) -> Self {
-        let target = match terminal.can_redraw() && total != Some(0) {
-            true => ProgressDrawTarget::stderr(),
-            false => ProgressDrawTarget::hidden(),
+        let target = if terminal.can_redraw() && total != Some(0) {
+            ProgressDrawTarget::stderr()
+        } else {
+            ProgressDrawTarget::hidden()
         };
         let template = match total {
             Some(_) => "{msg} [{bar:30}] {human_pos} of {human_len} records, {eta} left",

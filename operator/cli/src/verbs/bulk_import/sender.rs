@@ -224,9 +224,10 @@ impl Sender {
 
     /// Sends all batches of a window, and returns their results in the window's order.
     pub(super) async fn window(&self, pass: &Pass<'_>, window: &Window) -> Outcome<Vec<Sent>> {
-        let (one, other) = match self.has_lookup() {
-            true => window.lanes(),
-            false => window.batches.split_at(window.batches.len()),
+        let (one, other) = if self.has_lookup() {
+            window.lanes()
+        } else {
+            window.batches.split_at(window.batches.len())
         };
         let held = pass.held.lock().take();
         let lanes = (
@@ -363,12 +364,13 @@ impl Sender {
             .endpoint
             .retrying_up_to(ATTEMPTS, &post(&route, LINES, body))
             .await?;
-        match result.outcomes.len() == count {
-            true => Ok(result),
-            false => Err(format!(
+        if result.outcomes.len() == count {
+            Ok(result)
+        } else {
+            Err(format!(
                 "the server returned {} results for {count} records",
                 result.outcomes.len()
-            )),
+            ))
         }
     }
 }

@@ -94,9 +94,10 @@ pub(super) async fn run(
         rooms: before.rooms,
         deletions: left.deletions,
     };
-    match global.output.is_document() {
-        true => write_document(terminal, global.output, &document)?,
-        false => terminal.result(result),
+    if global.output.is_document() {
+        write_document(terminal, global.output, &document)?;
+    } else {
+        terminal.result(result);
     }
     Ok(Exit::Done)
 }

@@ -49,9 +49,10 @@ struct Phone {
 
 impl Phone {
     fn online(&mut self) -> Result<Status, String> {
-        let status = match std::mem::replace(&mut self.is_told, true) {
-            true => run(self.user.device.sync()),
-            false => run(self.user.device.rewound()),
+        let status = if std::mem::replace(&mut self.is_told, true) {
+            run(self.user.device.sync())
+        } else {
+            run(self.user.device.rewound())
         };
         status.map_err(|error| format!("cannot sync: {}", error.code()))
     }

@@ -140,9 +140,10 @@ impl Shipper {
         } else {
             self.rows.found_at = now;
         }
-        let interval_ms = match now.since_ms(self.rows.found_at) < IDLE_AFTER_MS {
-            true => self.config.poll_ms,
-            false => self.config.idle_poll_ms,
+        let interval_ms = if now.since_ms(self.rows.found_at) < IDLE_AFTER_MS {
+            self.config.poll_ms
+        } else {
+            self.config.idle_poll_ms
         };
         if self.config.polls {
             self.rows.poll_at = now.plus_ms(interval_ms + pause_ms);
@@ -215,9 +216,10 @@ impl Shipper {
                 }
             }
         }
-        let stream = match is_live && self.room(Stream::Live) > 0 {
-            true => Stream::Live,
-            false => Stream::Backlog,
+        let stream = if is_live && self.room(Stream::Live) > 0 {
+            Stream::Live
+        } else {
+            Stream::Backlog
         };
         if self.room(stream) == 0 {
             return false;

@@ -270,9 +270,10 @@ impl Ending<'_> {
         facts.sort_by_key(|fact| fact.event);
         let (mut edit, mut reactions) = (None, BTreeMap::new());
         for fact in facts {
-            match fact.is_edit() {
-                true => edit = Some(fact.tag),
-                false => _ = reactions.insert(&fact.sender, fact.event.mid),
+            if fact.is_edit() {
+                edit = Some(fact.tag);
+            } else {
+                _ = reactions.insert(&fact.sender, fact.event.mid);
             }
         }
         (edit, reactions)
@@ -359,9 +360,10 @@ impl Ending<'_> {
         });
         let is_sound =
             count == room.members as usize && is_open && is_led && room.managers.iter().all(is_member);
-        match is_sound && (was_mirror || !room.is_mirror()) {
-            true => Ok(()),
-            false => Err(format!("{room:?} does not fit {:?}", log.members)),
+        if is_sound && (was_mirror || !room.is_mirror()) {
+            Ok(())
+        } else {
+            Err(format!("{room:?} does not fit {:?}", log.members))
         }
     }
 
